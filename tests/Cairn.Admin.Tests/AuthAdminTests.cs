@@ -17,7 +17,14 @@ public sealed class AuthAdminTests(ClusterFixture fixture)
         const string Profile = "profile volumes-admin pool=k8s";
         await Cluster.CreatePoolAsync("k8s");
         await Cluster.CairnAsync(
-            "auth", "add", "client.kubernetes", "mon", $"allow r, {Profile}, profile volume-host-issuer user=client.k8s-*", "osd", Profile);
+            "auth",
+            "add",
+            "client.kubernetes",
+            "mon",
+            $"allow r, {Profile}, profile volume-host-issuer user=client.k8s-*",
+            "osd",
+            Profile
+        );
         await Cluster.CairnAsync("auth", "issue", "client.kubernetes");
 
         await using CairnAdmin admin = new(CairnClientOptions.FromFile(Cluster.ConfPath, "client.kubernetes"));
@@ -26,12 +33,18 @@ public sealed class AuthAdminTests(ClusterFixture fixture)
         string directory = Path.Combine(Cluster.DataDirectory, "new-node");
         AuthAdmin.SaveIdentity(directory, "client.k8s-new", key, certificates);
         await using CairnClient node = await CairnClient.ConnectAsync(
-            CairnClientOptions.FromFile(Cluster.ConfPath, "client.k8s-new") with { TlsDirectory = directory });
+            CairnClientOptions.FromFile(Cluster.ConfPath, "client.k8s-new") with
+            {
+                TlsDirectory = directory,
+            }
+        );
 
         await Cluster.CairnAsync("auth", "add", "client.k8s-backup", "mon", "allow r", "osd", "allow r");
         await AssertDeniedAsync(admin.Auth.IssueVolumeHostAsync("client.other", new PublicKey(key)));
         await AssertDeniedAsync(admin.Auth.AddClientAsync("client.k8s-root", new("allow *", "allow *")));
-        await AssertDeniedAsync(admin.Auth.CreateTokenAsync(new(Common.EntityName.Client("k8s-backup"), []), TimeSpan.FromMinutes(1)));
+        await AssertDeniedAsync(
+            admin.Auth.CreateTokenAsync(new(Common.EntityName.Client("k8s-backup"), []), TimeSpan.FromMinutes(1))
+        );
     }
 
     private static async Task AssertDeniedAsync(Task call)

@@ -9,7 +9,9 @@ public sealed class PoolAdminTests(ClusterFixture fixture)
 {
     private InProcessCluster Cluster => fixture.Cluster;
 
-    /// <summary>The name can change hands after a caller, such as the console, has checked the pool's identity.</summary>
+    /// <summary>
+    /// The name can change hands after a caller, such as the console, has checked the pool's identity.
+    /// </summary>
     [Fact]
     public async Task The_monitors_spare_a_pool_that_has_taken_the_name_of_a_listed_one()
     {

@@ -4,8 +4,8 @@ using System.Reflection.PortableExecutable;
 namespace Cairn.Architecture.Tests;
 
 /// <summary>
-/// The external references of a compiled assembly. The type and member reference tables contain every external type and member in its code,
-/// signatures and attributes, some of which source analysis for banned namespaces would miss.
+/// The external references of a compiled assembly. The type and member reference tables contain every external type and
+/// member in its code, signatures and attributes, some of which source analysis for banned namespaces would miss.
 /// </summary>
 internal sealed class CompiledAssembly
 {
@@ -19,7 +19,9 @@ internal sealed class CompiledAssembly
 
     public string[] Assemblies { get; }
 
-    /// <summary>The full names of the referenced types. A nested type appears as <c>Namespace.Outer.Inner</c>.</summary>
+    /// <summary>
+    /// The full names of the referenced types. A nested type appears as <c>Namespace.Outer.Inner</c>.
+    /// </summary>
     public string[] Types { get; }
 
     /// <summary>The referenced members, such as <c>System.DateTime.get_UtcNow</c>.</summary>
@@ -35,9 +37,17 @@ internal sealed class CompiledAssembly
         return new CompiledAssembly(
             [.. reader.AssemblyReferences.Select(h => reader.GetString(reader.GetAssemblyReference(h).Name))],
             [.. reader.TypeReferences.Select(h => GetFullName(reader, h))],
-            [.. reader.MemberReferences.Select(h => GetFullName(reader, reader.GetMemberReference(h))).OfType<string>()],
-            [.. reader.MethodDefinitions.Where(h => !reader.GetMethodDefinition(h).GetImport().Module.IsNil)
-                .Select(h => reader.GetString(reader.GetMethodDefinition(h).Name))]);
+            [
+                .. reader
+                    .MemberReferences.Select(h => GetFullName(reader, reader.GetMemberReference(h)))
+                    .OfType<string>(),
+            ],
+            [
+                .. reader
+                    .MethodDefinitions.Where(h => !reader.GetMethodDefinition(h).GetImport().Module.IsNil)
+                    .Select(h => reader.GetString(reader.GetMethodDefinition(h).Name)),
+            ]
+        );
     }
 
     private static string GetFullName(MetadataReader reader, TypeReferenceHandle handle)

@@ -8,10 +8,13 @@ public sealed partial class OptionsTests
 {
     private static readonly string[] Sources =
     [
-        .. Directory.EnumerateFiles(Path.Combine(ProjectFile.Root, "src"), "*.cs", SearchOption.AllDirectories)
-            .Where(static f => !Path.GetFileName(f).StartsWith("KnownOptions", StringComparison.Ordinal)
+        .. Directory
+            .EnumerateFiles(Path.Combine(ProjectFile.Root, "src"), "*.cs", SearchOption.AllDirectories)
+            .Where(static f =>
+                !Path.GetFileName(f).StartsWith("KnownOptions", StringComparison.Ordinal)
                 && !Path.GetFileName(f).StartsWith("OptionCatalog", StringComparison.Ordinal)
-                && !f.Contains("/obj/", StringComparison.Ordinal))
+                && !f.Contains("/obj/", StringComparison.Ordinal)
+            )
             .Select(File.ReadAllText),
     ];
 
@@ -20,11 +23,15 @@ public sealed partial class OptionsTests
     {
         Regex[] patterns =
         [
-            .. Sources.SelectMany(static s => OptionNamePattern().Matches(s)).Select(static m => ToRegex(m.Groups["name"].Value)).Distinct()
+            .. Sources
+                .SelectMany(static s => OptionNamePattern().Matches(s))
+                .Select(static m => ToRegex(m.Groups["name"].Value))
+                .Distinct()
                 .Select(static p => new Regex(p)),
         ];
-        Assert.All(
-            KnownOptions.All, option => Assert.True(Array.Exists(patterns, r => r.IsMatch(option.Name)), $"{option.Name} is never read"));
+        Assert.All(KnownOptions.All, option =>
+            Assert.True(Array.Exists(patterns, r => r.IsMatch(option.Name)), $"{option.Name} is never read")
+        );
     }
 
     /// <summary>A value that is read into an options record must also be used.</summary>
@@ -37,9 +44,15 @@ public sealed partial class OptionsTests
     [InlineData("Scheduling/SchedulerOptions.cs")]
     public void Every_property_of_an_options_record_is_used(string file)
     {
-        string own = File.ReadAllText(Directory
-            .EnumerateFiles(Path.Combine(ProjectFile.Root, "src"), Path.GetFileName(file), SearchOption.AllDirectories)
-            .Single(f => f.EndsWith(file, StringComparison.Ordinal)));
+        string own = File.ReadAllText(
+            Directory
+                .EnumerateFiles(
+                    Path.Combine(ProjectFile.Root, "src"),
+                    Path.GetFileName(file),
+                    SearchOption.AllDirectories
+                )
+                .Single(f => f.EndsWith(file, StringComparison.Ordinal))
+        );
         string[] properties = [.. PropertyPattern().Matches(own).Select(static m => m.Groups[1].Value)];
         Assert.NotEmpty(properties);
         // One occurrence is the declaration. Assignments do not count as uses.
@@ -47,7 +60,9 @@ public sealed partial class OptionsTests
     }
 
     private static int CountUses(string property) =>
-        Sources.Where(s => s.Contains(property, StringComparison.Ordinal)).Sum(s => Regex.Count(s, $@"\b{property}\b(?! = )"));
+        Sources
+            .Where(s => s.Contains(property, StringComparison.Ordinal))
+            .Sum(s => Regex.Count(s, $@"\b{property}\b(?! = )"));
 
     // Interpolated names, such as the scheduler's for each work class, match all options that fit the pattern.
     private static string ToRegex(string name) => $"^{Regex.Replace(name, @"\{[^}]*\}", "[a-z_]+")}$";

@@ -1,7 +1,8 @@
 namespace Cairn.Architecture.Tests;
 
 /// <summary>
-/// The allowed dependencies between projects. A project can reference its direct and transitive dependencies, and cycles are not allowed.
+/// The allowed dependencies between projects. A project can reference its direct and transitive dependencies, and
+/// cycles are not allowed.
 /// </summary>
 internal static class ProjectDependencies
 {
@@ -31,19 +32,45 @@ internal static class ProjectDependencies
         ["Cairn.Nbd"] = ["Cairn.Volumes", "Cairn.Daemons"],
         ["Cairn.Backups"] = ["Cairn.Volumes"],
         ["Cairn.BackupService"] = ["Cairn.Admin", "Cairn.Daemons"],
-        ["Cairn.Admin"] = ["Cairn.Backups", "Cairn.Buckets", "Cairn.Client", "Cairn.Volumes", "Cairn.Hosting", "Cairn.Monitor.State"],
+        ["Cairn.Admin"] =
+        [
+            "Cairn.Backups",
+            "Cairn.Buckets",
+            "Cairn.Client",
+            "Cairn.Volumes",
+            "Cairn.Hosting",
+            "Cairn.Monitor.State",
+        ],
         ["Cairn.Buckets"] = ["Cairn.Client"],
         ["Cairn.S3"] = ["Cairn.Admin", "Cairn.Daemons"],
         ["Cairn.Csi"] = ["Cairn.Admin", "Cairn.Daemons"],
         ["Cairn.Cli"] = ["Cairn.Admin"],
         ["Cairn.Web"] = ["Cairn.Admin", "Cairn.Daemons"],
         ["Cairn.App"] =
-            ["Cairn.BackupService", "Cairn.Cli", "Cairn.Csi", "Cairn.Monitor", "Cairn.Nbd", "Cairn.Osd", "Cairn.S3", "Cairn.Web"],
+        [
+            "Cairn.BackupService",
+            "Cairn.Cli",
+            "Cairn.Csi",
+            "Cairn.Monitor",
+            "Cairn.Nbd",
+            "Cairn.Osd",
+            "Cairn.S3",
+            "Cairn.Web",
+        ],
     };
 
     /// <summary>The pure projects: all of <c>src/core</c>.</summary>
     public static readonly string[] Core =
-        ["Cairn.Common", "Cairn.Crush", "Cairn.Erasure", "Cairn.Maps", "Cairn.Metrics", "Cairn.Objects", "Cairn.Pg", "Cairn.Monitor.State"];
+    [
+        "Cairn.Common",
+        "Cairn.Crush",
+        "Cairn.Erasure",
+        "Cairn.Maps",
+        "Cairn.Metrics",
+        "Cairn.Objects",
+        "Cairn.Pg",
+        "Cairn.Monitor.State",
+    ];
 
     /// <summary>Returns every project that <paramref name="project"/> is allowed to reference.</summary>
     public static SortedSet<string> GetAllowedReferences(string project)

@@ -18,16 +18,18 @@ public sealed class PurityCheckerTests
     [Theory]
     [MemberData(nameof(Core))]
     public void A_core_project_references_no_package_except_Protobuf(string project) =>
-        Assert.All(
-            CompiledAssembly.Load(project).Assemblies,
-            name => Assert.True(
-                name.StartsWith("System.", StringComparison.Ordinal) || name.StartsWith("Cairn.", StringComparison.Ordinal)
+        Assert.All(CompiledAssembly.Load(project).Assemblies, name =>
+            Assert.True(
+                name.StartsWith("System.", StringComparison.Ordinal)
+                    || name.StartsWith("Cairn.", StringComparison.Ordinal)
                     || name is "Google.Protobuf",
-                $"{project} uses {name}"));
+                $"{project} uses {name}"
+            )
+        );
 
     /// <summary>
-    /// The check must detect a type that appears only in a signature, and a member that appears only in a method body. This assembly has
-    /// both.
+    /// The check must detect a type that appears only in a signature, and a member that appears only in a method body.
+    /// This assembly has both.
     /// </summary>
     [Theory]
     [InlineData("System.Diagnostics.Stopwatch")]
@@ -35,7 +37,10 @@ public sealed class PurityCheckerTests
     [InlineData("System.Guid.NewGuid")]
     [InlineData("System.Environment.get_TickCount64")]
     public void An_impure_assembly_is_detected(string impurity) =>
-        Assert.Contains(impurity, PurityChecker.FindImpurities(CompiledAssembly.Load(typeof(PurityCheckerTests).Assembly.GetName().Name!)));
+        Assert.Contains(
+            impurity,
+            PurityChecker.FindImpurities(CompiledAssembly.Load(typeof(PurityCheckerTests).Assembly.GetName().Name!))
+        );
 
     private interface IImpure
     {

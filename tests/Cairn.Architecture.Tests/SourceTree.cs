@@ -6,7 +6,8 @@ internal static class SourceTree
     private static readonly string[] GeneratedDirectories = ["bin", "obj", "artifacts", "node_modules", ".git"];
 
     /// <summary>The paths relative to the repository root.</summary>
-    public static IReadOnlyList<string> Files { get; } = [.. EnumerateFiles(ProjectFile.Root).Order(StringComparer.Ordinal)];
+    public static IReadOnlyList<string> Files { get; } =
+    [.. EnumerateFiles(ProjectFile.Root).Order(StringComparer.Ordinal)];
 
     private static IEnumerable<string> EnumerateFiles(string directory)
     {
@@ -15,8 +16,11 @@ internal static class SourceTree
             yield return Path.GetRelativePath(ProjectFile.Root, file);
         }
 
-        foreach (string inner in Directory.EnumerateDirectories(directory).Where(
-            static d => !GeneratedDirectories.Contains(Path.GetFileName(d))))
+        foreach (
+            string inner in Directory
+                .EnumerateDirectories(directory)
+                .Where(static d => !GeneratedDirectories.Contains(Path.GetFileName(d)))
+        )
         {
             foreach (string file in EnumerateFiles(inner))
             {

@@ -13,7 +13,9 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
 {
     private const long Segment = SegmentMap.Bytes;
 
-    /// <summary>A simulated disk copies an entire object for each write, but a backup looks for each object of the volume.</summary>
+    /// <summary>
+    /// A simulated disk copies an entire object for each write, but a backup looks for each object of the volume.
+    /// </summary>
     private const int ObjectSize = 256 << 10;
 
     private readonly ConcurrentDictionary<string, byte[]> _objects = new();
@@ -29,7 +31,8 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
 
     private VolumePool Pool => cluster.Pool;
 
-    public async ValueTask InitializeAsync() => _volume = await Pool.CreateAsync($"v{Guid.NewGuid():N}", 3 * Segment, ObjectSize);
+    public async ValueTask InitializeAsync() =>
+        _volume = await Pool.CreateAsync($"v{Guid.NewGuid():N}", 3 * Segment, ObjectSize);
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
@@ -41,8 +44,15 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
             await WriteAsync();
             if (i % 4 == 1)
             {
-                _volume = await Pool.ResizeAsync(_volume, (_random.Next(1, 4) * Segment) + (_random.Next(64) * 4096), allowShrink: true);
-                _content.Keys.Where(offset => offset >= _volume.Size).ToList().ForEach(offset => _content.Remove(offset));
+                _volume = await Pool.ResizeAsync(
+                    _volume,
+                    (_random.Next(1, 4) * Segment) + (_random.Next(64) * 4096),
+                    allowShrink: true
+                );
+                _content
+                    .Keys.Where(offset => offset >= _volume.Size)
+                    .ToList()
+                    .ForEach(offset => _content.Remove(offset));
             }
 
             BackupResult result = Assert.Single(await BackUpAsync());
@@ -53,7 +63,10 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
                 await Pool.Snapshots.RestoreAsync(_volume, result.Backup.Snapshot);
                 _content.Clear();
                 _expected[result.Backup.Snapshot].ToList().ForEach(block => _content.Add(block.Key, block.Value));
-                await Open().RemoveAsync([.. (await CheckAsync()).SkipLast(1).Where(_ => _random.Next(2) == 0).Select(static b => b.Id)]);
+                await Open()
+                    .RemoveAsync([
+                        .. (await CheckAsync()).SkipLast(1).Where(_ => _random.Next(2) == 0).Select(static b => b.Id),
+                    ]);
             }
         }
 
@@ -104,18 +117,20 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
 
             string previous = (await Open().ListAsync().SingleAsync()).Id;
             await WriteAsync(writes: 1);
-            Exception? failure = await Record.ExceptionAsync(() => BackUpAsync(async now =>
-            {
-                if (now == request)
+            Exception? failure = await Record.ExceptionAsync(() =>
+                BackUpAsync(async now =>
                 {
-                    count = request + 2;
+                    if (now == request)
+                    {
+                        count = request + 2;
 
-                    // The removal cannot free space while the running backup may need it.
-                    Exception? refusal = await Record.ExceptionAsync(() => Open().RemoveAsync([previous]));
-                    Assert.True(refusal is null or BackupException { Code: ErrorCode.InUse }, $"{refusal}");
-                    Assert.False(await Open().ListAsync().AnyAsync(backup => backup.Id == previous));
-                }
-            }));
+                        // The removal cannot free space while the running backup may need it.
+                        Exception? refusal = await Record.ExceptionAsync(() => Open().RemoveAsync([previous]));
+                        Assert.True(refusal is null or BackupException { Code: ErrorCode.InUse }, $"{refusal}");
+                        Assert.False(await Open().ListAsync().AnyAsync(backup => backup.Id == previous));
+                    }
+                })
+            );
 
             refused += failure is null ? 0 : 1;
             Assert.True(failure is null or BackupException { Code: ErrorCode.ConcurrentChange }, $"{failure}");
@@ -134,7 +149,9 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         await BackUpAsync();
         BackupInfo[] backups = await CheckAsync();
         KeyValuePair<string, byte[]>[] needed = [.. _objects.Where(static o => !IsBookkeeping(o.Key))];
-        foreach (((string path, byte[] original), bool isMissing) in needed.SelectMany(o => new[] { (o, true), (o, false) }))
+        foreach (
+            ((string path, byte[] original), bool isMissing) in needed.SelectMany(o => new[] { (o, true), (o, false) })
+        )
         {
             _objects[path] = [.. original[..^20], (byte)~original[^20], .. original[^19..]];
             _ = isMissing && _objects.TryRemove(path, out _);
@@ -144,14 +161,18 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
             Assert.Contains(verified, static result => result.Problem != "");
             foreach (BackupVerification result in verified)
             {
-                Exception? failure = await Record.ExceptionAsync(async () => await Open().ReadAsync(result.Backup).CountAsync());
+                Exception? failure = await Record.ExceptionAsync(async () =>
+                    await Open().ReadAsync(result.Backup).CountAsync()
+                );
                 Assert.Equal(result.Problem != "", failure is BackupException { Code: ErrorCode.DataCorrupt });
             }
 
             _objects[path] = original;
         }
 
-        _objects[_objects.Keys.First(path => path.EndsWith($"{backups[1].Name}.manifest", StringComparison.Ordinal))][0] ^= 1;
+        _objects[_objects.Keys.First(path => path.EndsWith($"{backups[1].Name}.manifest", StringComparison.Ordinal))][
+            0
+        ] ^= 1;
         int objects = _objects.Count;
         await Assert.ThrowsAsync<BackupException>(() => Open().RemoveAsync([backups[0].Id]));
         Assert.Equal(objects - 2, _objects.Keys.Count(static path => Path.GetExtension(path) != ".removed"));
@@ -170,7 +191,10 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         await BackUpAsync();
         await RemoveAllButNewestAsync();
 
-        Assert.Equal(first.Id, (await Open().VerifyAsync([]).SingleAsync(static result => result.Problem != "")).Backup.Id);
+        Assert.Equal(
+            first.Id,
+            (await Open().VerifyAsync([]).SingleAsync(static result => result.Problem != "")).Backup.Id
+        );
         _objects[path] = lost!;
         Assert.Equal(2, (await CheckAsync()).Length);
     }
@@ -225,7 +249,10 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
     {
         await WriteAsync(writes: 1);
         BackupResult removed = Assert.Single(await BackUpAsync());
-        KeyValuePair<string, byte[]>[] records = [.. _objects.Where(static o => o.Key.StartsWith("backups/", StringComparison.Ordinal))];
+        KeyValuePair<string, byte[]>[] records =
+        [
+            .. _objects.Where(static o => o.Key.StartsWith("backups/", StringComparison.Ordinal)),
+        ];
         await Open().RemoveAsync([removed.Backup.Id]);
         _objects.Clear();
         foreach ((string path, byte[] content) in records)
@@ -252,9 +279,15 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
     public async Task A_backup_fails_if_the_target_loses_what_it_has_written_and_a_full_one_resumes_nothing()
     {
         await WriteAsync();
-        await Assert.ThrowsAsync<BackupException>(() => BackUpAsync(_ =>
-            Task.FromResult(_objects.Keys.Count(
-                path => path.EndsWith(".0", StringComparison.Ordinal) && _objects.TryRemove(path, out byte[]? _)))));
+        await Assert.ThrowsAsync<BackupException>(() =>
+            BackUpAsync(_ =>
+                Task.FromResult(
+                    _objects.Keys.Count(path =>
+                        path.EndsWith(".0", StringComparison.Ordinal) && _objects.TryRemove(path, out byte[]? _)
+                    )
+                )
+            )
+        );
 
         Assert.Empty(await CheckAsync());
         Assert.True(Assert.Single(await BackUpAsync(isFull: true)) is { IsFull: true, IsResumed: false });
@@ -294,19 +327,25 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
 
         // The only request between choosing the base and opening it is the removal of an abandoned attempt.
         (int objects, int listing) = (_objects.Count, 0);
-        await Assert.ThrowsAsync<IOException>(
-            () => BackUpAsync(_ => _objects.Count > objects ? throw new IOException() : Task.CompletedTask));
-        await Pool.Snapshots.RemoveAsync(_volume, [(await Pool.Snapshots.ListAsync(_volume)).Single(s => s.Name != name).Name]);
+        await Assert.ThrowsAsync<IOException>(() =>
+            BackUpAsync(_ => _objects.Count > objects ? throw new IOException() : Task.CompletedTask)
+        );
+        await Pool.Snapshots.RemoveAsync(
+            _volume,
+            [(await Pool.Snapshots.ListAsync(_volume)).Single(s => s.Name != name).Name]
+        );
         await Open(_ => Task.FromResult(Interlocked.Increment(ref listing))).GetChain(_volume.Id).ListAsync(default);
 
-        await Assert.ThrowsAsync<VolumeNotFoundException>(() => BackUpAsync(async request =>
-        {
-            if (request == listing)
+        await Assert.ThrowsAsync<VolumeNotFoundException>(() =>
+            BackUpAsync(async request =>
             {
-                await Pool.Snapshots.RemoveAsync(_volume, [name]);
-                await Pool.Snapshots.CreateAsync(_volume, name);
-            }
-        }));
+                if (request == listing)
+                {
+                    await Pool.Snapshots.RemoveAsync(_volume, [name]);
+                    await Pool.Snapshots.CreateAsync(_volume, name);
+                }
+            })
+        );
         Assert.True((await BackUpAsync())[^1].IsFull);
         await CheckAsync();
     }
@@ -317,10 +356,16 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         await using CairnClient client = await cluster.Cluster.ConnectAsync();
         VolumeCommand create = new()
         {
-            Client = new() { Id = client.Id }, Create = new() { Size = 4096 },
-            Volumes = { new VolumeTarget { Pool = _volume.PoolId, Name = "chosen" } },
+            Client = new() { Id = client.Id },
+            Create = new() { Size = 4096 },
+            Volumes =
+            {
+                new VolumeTarget { Pool = _volume.PoolId, Name = "chosen" },
+            },
         };
-        await client.SendCommandAsync(new Command { Id = ByteString.CopyFromUtf8("0123456789abcdef"), Volume = create }.ToByteArray());
+        await client.SendCommandAsync(
+            new Command { Id = ByteString.CopyFromUtf8("0123456789abcdef"), Volume = create }.ToByteArray()
+        );
 
         string predicted = Convert.ToHexStringLower(SHA256.HashData("0123456789abcdefclient.admin"u8));
         string id = (await Pool.GetAsync("chosen")).Id;
@@ -346,9 +391,14 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         Path.GetFileName(path) is "inventory" or "finished" || Path.GetExtension(path) == ".removed";
 
     private BackupRepository Open(Func<int, Task>? before = null) =>
-        new(new MemoryBackupStore(_objects) { BeforeRequest = before ?? (static _ => Task.CompletedTask) }, new(new byte[32]));
+        new(
+            new MemoryBackupStore(_objects) { BeforeRequest = before ?? (static _ => Task.CompletedTask) },
+            new(new byte[32])
+        );
 
-    /// <summary>Changes blocks around the starts of segments, so that changes overlap each other and the boundaries.</summary>
+    /// <summary>
+    /// Changes blocks around the starts of segments, so that changes overlap each other and the boundaries.
+    /// </summary>
     private async Task WriteAsync(int writes = 6)
     {
         await using Volume volume = await Pool.OpenAsync(_volume);
@@ -358,8 +408,11 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
             offset = Math.Clamp(offset, 0, volume.Size - 4096);
             int length = (int)Math.Min(_random.Next(1, 24) * 4096, volume.Size - offset);
             byte value = (byte)(i > 0 && _random.Next(4) == 0 ? 0 : _random.Next(1, 256));
-            await (value == 0 ? volume.WriteZeroesAsync(offset, length, allocate: _random.Next(2) == 0)
-                : volume.WriteAsync(offset, Enumerable.Repeat(value, length).ToArray()));
+            await (
+                value == 0
+                    ? volume.WriteZeroesAsync(offset, length, allocate: _random.Next(2) == 0)
+                    : volume.WriteAsync(offset, Enumerable.Repeat(value, length).ToArray())
+            );
             for (long at = offset; at < offset + length; at += 4096)
             {
                 _content[at] = value;
@@ -380,7 +433,9 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         }
         finally
         {
-            (await Pool.Snapshots.ListAsync(_volume)).ToList().ForEach(snapshot => _expected.TryAdd(snapshot.Name, [.. _content]));
+            (await Pool.Snapshots.ListAsync(_volume))
+                .ToList()
+                .ForEach(snapshot => _expected.TryAdd(snapshot.Name, [.. _content]));
         }
     }
 
@@ -400,7 +455,9 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
                 }
             }
 
-            Assert.Equal(_expected[backup.Snapshot], blocks, static (left, right) => left.Key == right.Key && left.Value == right.Value);
+            Assert.Equal(_expected[backup.Snapshot], blocks, static (left, right) =>
+                left.Key == right.Key && left.Value == right.Value
+            );
         }
 
         return complete;
@@ -409,7 +466,9 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
     private async Task RemoveAllButNewestAsync() =>
         await Open().RemoveAsync([.. (await CheckAsync()).SkipLast(1).Select(static backup => backup.Id)]);
 
-    /// <summary>Asserts that the volume has one snapshot, and that the target has nothing but what its complete backups read.</summary>
+    /// <summary>
+    /// Asserts that the volume has one snapshot, and that the target has nothing but what its complete backups read.
+    /// </summary>
     private async Task AssertCleanAsync()
     {
         Assert.Single(await Pool.Snapshots.ListAsync(_volume));
@@ -419,7 +478,10 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         {
             foreach (SegmentObjects segment in await Open().GetChain(backup.Id).ReadManifestAsync(backup.Name, default))
             {
-                needed.UnionWith([(segment.Owner, segment.Number, -1), .. segment.Packs.Select(p => (p.Owner, segment.Number, p.Number))]);
+                needed.UnionWith([
+                    (segment.Owner, segment.Number, -1),
+                    .. segment.Packs.Select(p => (p.Owner, segment.Number, p.Number)),
+                ]);
             }
         }
 

@@ -39,11 +39,22 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
         File.Delete(Directory.GetFiles(Work, "0.1", SearchOption.AllDirectories).Single());
 
         CliResult verified = await Cluster.TryCairnAsync("backup", "verify", _name);
-        Assert.Equal((1, true), (verified.ExitCode, verified.Output.Contains("0.1 is missing", StringComparison.Ordinal)));
-        foreach (string[] destination in (string[][])[["--volume", $"{Volume}-2"], ["--file", $"{Work}/image"]])
+        Assert.Equal(
+            (1, true),
+            (verified.ExitCode, verified.Output.Contains("0.1 is missing", StringComparison.Ordinal))
+        );
+        foreach (
+            string[] destination in (string[][])
+                [
+                    ["--volume", $"{Volume}-2"],
+                    ["--file", $"{Work}/image"],
+                ]
+        )
         {
             ErrorAssert.Printed(
-                ErrorCode.DataCorrupt, (await Cluster.TryCairnAsync(["backup", "restore", _name, id, .. destination])).Error);
+                ErrorCode.DataCorrupt,
+                (await Cluster.TryCairnAsync(["backup", "restore", _name, id, .. destination])).Error
+            );
         }
 
         Assert.Empty(Directory.GetFiles(Work));
@@ -100,7 +111,18 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
         await Cluster.CairnAsync("volume", "set", Volume, "label", $"test={_name}");
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
         string manual = await CreateAsync();
-        await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "10s=1", "--from", "vms", "--label", $"test={_name}");
+        await Cluster.CairnAsync(
+            "backup",
+            "policy",
+            "add",
+            _name,
+            _name,
+            "10s=1",
+            "--from",
+            "vms",
+            "--label",
+            $"test={_name}"
+        );
         ErrorAssert.Printed(ErrorCode.InUse, (await Cluster.TryCairnAsync("backup", "target", "rm", _name)).Error);
         await Cluster.CairnAsync("backup", "setup");
         Assert.Contains(manual, await Cluster.CairnAsync("backup", "ls", _name, "--format", "json"));
@@ -108,8 +130,11 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
         // Polling with a command would connect to the cluster each time.
         using BackupRepository target = await BackupRepository.OpenAsync(new($"{Work}/target"), TimeProvider.System);
         async Task<string[]> ListAsync() => await target.ListAsync().Select(static backup => backup.Id).ToArrayAsync();
-        async Task<bool> IsFailingAsync() => (await Cluster.TryCairnAsync("health", "detail"))
-            .Output.Contains($"{Volume} (policy {_name}) failed", StringComparison.Ordinal);
+        async Task<bool> IsFailingAsync() =>
+            (await Cluster.TryCairnAsync("health", "detail")).Output.Contains(
+                $"{Volume} (policy {_name}) failed",
+                StringComparison.Ordinal
+            );
 
         Directory.Move($"{Work}/target", $"{Work}/unmounted");
         try
@@ -120,7 +145,9 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
             await Hang.UntilAsync(ListAsync, static ids => ids.Length > 1);
             await Hang.UntilAsync(async () => !await IsFailingAsync());
             string first = (await ListAsync())[1];
-            await Hang.UntilAsync(async () => await ListAsync() is [var oldest, var newest] && oldest == manual && newest != first);
+            await Hang.UntilAsync(async () =>
+                await ListAsync() is [var oldest, var newest] && oldest == manual && newest != first
+            );
         }
         finally
         {
@@ -134,31 +161,49 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
         (string standby, string profile) = ($"{_name}/{_name}", $"profile volumes pool={_name}");
         await Cluster.CreatePoolAsync(_name);
         await Cluster.CairnAsync(
-            "auth", "add", $"client.{_name}", "mon", $"{profile}, profile volumes-backup pool={_name}", "osd", profile);
+            "auth",
+            "add",
+            $"client.{_name}",
+            "mon",
+            $"{profile}, profile volumes-backup pool={_name}",
+            "osd",
+            profile
+        );
         await Cluster.CairnAsync("auth", "issue", $"client.{_name}");
         await Cluster.CairnAsync("backup", "target", "add-cluster", _name, Cluster.ConfPath, $"client.{_name}", _name);
         await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "daily=1", "--from", Volume);
         await Cluster.CairnAsync("backup", "setup");
-        Task WaitForAsync(string pool, string state) => Hang.UntilAsync(
-            () => Cluster.CairnAsync("volume", "ls", pool), list => list.Split('\n').Any(l => l.Contains(_name) && l.Contains(state)));
+        Task WaitForAsync(string pool, string state) =>
+            Hang.UntilAsync(
+                () => Cluster.CairnAsync("volume", "ls", pool),
+                list => list.Split('\n').Any(l => l.Contains(_name) && l.Contains(state))
+            );
 
         await Cluster.CairnAsync("backup", "create", _name, Volume);
         await WaitForAsync(_name, "standby, lag");
         Assert.Contains("cairn-mirror-", await Cluster.CairnAsync("backup", "status"));
         ErrorAssert.Printed(
-            ErrorCode.InvalidArgument, (await Cluster.TryCairnAsync("backup", "create", _name, Volume, "--full")).Error, "is a cluster");
+            ErrorCode.InvalidArgument,
+            (await Cluster.TryCairnAsync("backup", "create", _name, Volume, "--full")).Error,
+            "is a cluster"
+        );
         await Cluster.CairnAsync("volume", "demote", Volume);
         try
         {
             await using InProcessService service = StartService();
             await using CairnClient client = await Cluster.ConnectAsync();
             VolumePool standbys = await VolumePool.OpenAsync(client, _name);
-            await Hang.UntilAsync(() => standbys.GetAsync(_name), static volume => volume.MirrorRole == MirrorRole.Ready);
+            await Hang.UntilAsync(
+                () => standbys.GetAsync(_name),
+                static volume => volume.MirrorRole == MirrorRole.Ready
+            );
             await WaitForAsync(_name, "ready for promotion");
             await Cluster.CairnAsync("volume", "promote", standby);
             await Cluster.CairnAsync("volume", "resize", standby, "+1M");
             await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "10s=1", "--from", Volume, "--replace");
-            await Hang.UntilAsync(async () => await fixture.Pool.GetAsync(_name) is { Size: 10 << 20, Operation: VolumeOperation.None });
+            await Hang.UntilAsync(async () =>
+                await fixture.Pool.GetAsync(_name) is { Size: 10 << 20, Operation: VolumeOperation.None }
+            );
         }
         finally
         {
@@ -174,7 +219,10 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
         await CreateAsync();
         await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "daily=1", "--from", Volume);
         await Cluster.CairnAsync("pool", "set", _name, "quota_max_bytes", "64K");
-        ErrorAssert.Printed(ErrorCode.QuotaExceeded, (await Cluster.TryCairnAsync("volume", "move", Volume, _name)).Error);
+        ErrorAssert.Printed(
+            ErrorCode.QuotaExceeded,
+            (await Cluster.TryCairnAsync("volume", "move", Volume, _name)).Error
+        );
         await Cluster.CairnAsync("pool", "set", _name, "quota_max_bytes", "1G");
         await Cluster.CairnAsync("volume", "move", Volume, _name);
         await Cluster.CairnAsync("backup", "policy", "rm", _name);
@@ -209,8 +257,12 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
         await volume.WriteAsync(0, data);
     }
 
-    private InProcessService StartService() => InProcessService.Start(BackupCommandLine.Build(), "--conf", Cluster.ConfPath);
+    private InProcessService StartService() =>
+        InProcessService.Start(BackupCommandLine.Build(), "--conf", Cluster.ConfPath);
 
-    private async Task<string> CreateAsync(params string[] options) => (string)JsonNode.Parse(
-        await Cluster.CairnAsync(["backup", "create", _name, Volume, "--format", "json", .. options]))![0]!["backup"]!["id"]!;
+    private async Task<string> CreateAsync(params string[] options) =>
+        (string)
+            JsonNode.Parse(
+                await Cluster.CairnAsync(["backup", "create", _name, Volume, "--format", "json", .. options])
+            )![0]!["backup"]!["id"]!;
 }

@@ -11,13 +11,17 @@ public sealed class BackupObjectCodecTests
     {
         BackupObjectCodec codec = new(isEncrypted ? new byte[32] : null);
         byte[] stored = [.. codec.Encode("a", Content)];
-        byte[]? Decode(byte[] bytes, string path = "a", int limit = int.MaxValue) => codec.TryDecode(path, [.. bytes], limit);
+        byte[]? Decode(byte[] bytes, string path = "a", int limit = int.MaxValue) =>
+            codec.TryDecode(path, [.. bytes], limit);
 
         Assert.Equal(Content, Decode(stored));
         Assert.InRange(stored.Length, 0, 100);
         Assert.Equal(isEncrypted, stored.AsSpan().IndexOf("secret"u8) < 0);
         Assert.Equal(isEncrypted, !stored.SequenceEqual(codec.Encode("a", Content)));
-        Assert.All([Decode(stored, "b"), Decode([.. stored, 0]), Decode(stored, limit: Content.Length - 1)], Assert.Null);
+        Assert.All(
+            [Decode(stored, "b"), Decode([.. stored, 0]), Decode(stored, limit: Content.Length - 1)],
+            Assert.Null
+        );
         Assert.Null(new BackupObjectCodec(new byte[33]).TryDecode("a", [.. stored], int.MaxValue));
         for (int i = 0; i < stored.Length; i++)
         {

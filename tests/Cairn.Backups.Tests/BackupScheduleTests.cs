@@ -8,8 +8,13 @@ public sealed class BackupScheduleTests
     private const long Midnight = 20_000 * 24 * Hour;
 
     [Fact]
-    public void The_newest_backup_is_kept_even_if_its_period_has_an_earlier_one() => Assert.Equal(
-        [0, 25], new BackupSchedule(["daily=2"]).FindExpired<long>([0, 24, 25, 48, 49], static hours => Midnight + (hours * Hour)));
+    public void The_newest_backup_is_kept_even_if_its_period_has_an_earlier_one() =>
+        Assert.Equal(
+            [0, 25],
+            new BackupSchedule(["daily=2"]).FindExpired<long>([0, 24, 25, 48, 49], static hours =>
+                Midnight + (hours * Hour)
+            )
+        );
 
     [Fact]
     public void A_clock_that_was_years_ahead_neither_stops_backups_nor_expires_them()
@@ -17,14 +22,27 @@ public sealed class BackupScheduleTests
         BackupSchedule schedule = new(["hourly=3"]);
         const long Future = Midnight + (100_000 * Hour);
 
-        Assert.True(schedule.IsDue(new() { SuccessUnixMs = Future, FailureUnixMs = Future, Failures = 9 }, Midnight));
+        Assert.True(
+            schedule.IsDue(
+                new()
+                {
+                    SuccessUnixMs = Future,
+                    FailureUnixMs = Future,
+                    Failures = 9,
+                },
+                Midnight
+            )
+        );
         Assert.Empty(schedule.FindExpired([Midnight, Future, Midnight + Hour], static time => time));
     }
 
     [Fact]
     public void A_failed_backup_is_retried_within_a_quarter_of_an_hour_but_not_at_once()
     {
-        (BackupSchedule schedule, StatusRecord status) = (new(["daily=1"]), new() { FailureUnixMs = Midnight, Failures = 1000 });
+        (BackupSchedule schedule, StatusRecord status) = (
+            new(["daily=1"]),
+            new() { FailureUnixMs = Midnight, Failures = 1000 }
+        );
 
         Assert.False(schedule.IsDue(status, Midnight + 60_000));
         Assert.True(schedule.IsDue(status, Midnight + (Hour / 4)));

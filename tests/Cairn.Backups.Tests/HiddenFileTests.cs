@@ -4,14 +4,20 @@ using System.Text;
 
 namespace Cairn.Backups.Tests;
 
-/// <summary>Creates, removes and prunes backups at random, while the target hides arbitrary files from listings, reads or both.</summary>
+/// <summary>
+/// Creates, removes and prunes backups at random, while the target hides arbitrary files from listings, reads or both.
+/// </summary>
 public sealed class HiddenFileTests
 {
-    /// <param name="movesFiles">Whether records and inventories are instead moved away, and later moved back over newer ones.</param>
+    /// <param name="movesFiles">
+    /// Whether records and inventories are instead moved away, and later moved back over newer ones.
+    /// </param>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Every_backup_that_was_completed_and_not_removed_is_restored_when_the_files_reappear(bool movesFiles)
+    public async Task Every_backup_that_was_completed_and_not_removed_is_restored_when_the_files_reappear(
+        bool movesFiles
+    )
     {
         for (int seed = 0; seed < 100; seed++)
         {
@@ -21,7 +27,9 @@ public sealed class HiddenFileTests
         }
     }
 
-    /// <summary>The backups of a volume whose first two blocks are each filled with the number of the step that last wrote them.</summary>
+    /// <summary>
+    /// The backups of a volume whose first two blocks are each filled with the number of the step that last wrote them.
+    /// </summary>
     private sealed class History : IDisposable
     {
         private const string ChainId = "0123456789abcdef";
@@ -109,13 +117,14 @@ public sealed class HiddenFileTests
 
         private static byte[] GetBlock(int step) => [.. Enumerable.Repeat((byte)step, SegmentMap.BlockBytes)];
 
-        private Task RunStepAsync(int step) => _random.Next(12) switch
-        {
-            < 6 => CreateAsync(step, _movesFiles),
-            < 9 => RemoveAsync(),
-            < 11 => PruneAsync(),
-            _ => AdoptAsync(),
-        };
+        private Task RunStepAsync(int step) =>
+            _random.Next(12) switch
+            {
+                < 6 => CreateAsync(step, _movesFiles),
+                < 9 => RemoveAsync(),
+                < 11 => PruneAsync(),
+                _ => AdoptAsync(),
+            };
 
         private void Disturb()
         {
@@ -159,7 +168,9 @@ public sealed class HiddenFileTests
             _moved.Remove(files);
         }
 
-        /// <summary>Stays within the guide's limits: if a removed backup's records return, some trace of its removal is visible.</summary>
+        /// <summary>
+        /// Stays within the guide's limits: if a removed backup's records return, some trace of its removal is visible.
+        /// </summary>
         private void DropManifestsThatOnlyTheInventoryContradicts()
         {
             IEnumerable<string> givenUp = _givenUp.Select(static backup => $"backups/{ChainId}/{backup.Name}");
@@ -189,7 +200,9 @@ public sealed class HiddenFileTests
             _store.IsUnreadable = path => affectsReads && IsHidden(path);
         }
 
-        /// <summary>Takes the steps of a backup without a cluster, and is sometimes interrupted before the manifest.</summary>
+        /// <summary>
+        /// Takes the steps of a backup without a cluster, and is sometimes interrupted before the manifest.
+        /// </summary>
         private async Task CreateAsync(int step, bool canMoveFiles)
         {
             BackupInfo[] backups = await Chain.ListAsync(default);
@@ -233,11 +246,30 @@ public sealed class HiddenFileTests
             {
                 bool isChanged = parent == "" || _random.Next(3) == 0;
                 content[block] = isChanged ? step : _contents[parent][block];
-                index.Packs.Add(new SegmentIndex.Types.Pack { Owner = GetName(content[block]), Number = block, Blocks = 1 });
-                index.Extents.Add(new SegmentIndex.Types.Extent { Block = block, Count = 1, Pack = block });
+                index.Packs.Add(
+                    new SegmentIndex.Types.Pack
+                    {
+                        Owner = GetName(content[block]),
+                        Number = block,
+                        Blocks = 1,
+                    }
+                );
+                index.Extents.Add(
+                    new SegmentIndex.Types.Extent
+                    {
+                        Block = block,
+                        Count = 1,
+                        Pack = block,
+                    }
+                );
                 if (isChanged)
                 {
-                    Func<CancellationToken, Task<int>> upload = Chain.EncodePack(name, segment: 0, block, GetBlock(step));
+                    Func<CancellationToken, Task<int>> upload = Chain.EncodePack(
+                        name,
+                        segment: 0,
+                        block,
+                        GetBlock(step)
+                    );
                     await upload(default);
                 }
             }
@@ -280,7 +312,9 @@ public sealed class HiddenFileTests
         private async Task AdoptAsync()
         {
             BackupAdoption shown = await _repository.PlanAdoptionAsync();
-            IEnumerable<string> starts = _store.Objects.Keys.Where(static path => Path.GetExtension(path) == ChainState.Start);
+            IEnumerable<string> starts = _store.Objects.Keys.Where(static path =>
+                Path.GetExtension(path) == ChainState.Start
+            );
             IEnumerable<string> started = starts.Select(static path => Path.GetFileNameWithoutExtension(path));
             IEnumerable<string> expected = started.Union(_kept.Select(static backup => backup.Name));
             if (expected.All(name => shown.Backups.Any(backup => backup.Name == name)))
@@ -289,7 +323,9 @@ public sealed class HiddenFileTests
             }
         }
 
-        /// <summary>Tries the worst case on a copy: all other backups are removed while files of this one are hidden.</summary>
+        /// <summary>
+        /// Tries the worst case on a copy: all other backups are removed while files of this one are hidden.
+        /// </summary>
         private async Task AssertSurvivesAloneAsync(BackupInfo survivor, string hidden)
         {
             ConcurrentDictionary<string, byte[]> original = _store.Objects;

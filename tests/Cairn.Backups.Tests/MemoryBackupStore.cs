@@ -15,26 +15,33 @@ internal sealed class MemoryBackupStore(ConcurrentDictionary<string, byte[]> obj
     public static Func<int, Task> KillAt(int request) =>
         count => count < request ? Task.CompletedTask : throw new BackupException(ErrorCode.Interrupted, "killed");
 
-    public Task<byte[]?> ReadAsync(string path, CancellationToken token) => RunAsync(() => objects.GetValueOrDefault(path)?.ToArray());
+    public Task<byte[]?> ReadAsync(string path, CancellationToken token) =>
+        RunAsync(() => objects.GetValueOrDefault(path)?.ToArray());
 
-    public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token) => RunAsync(() =>
-    {
-        if (objects.ContainsKey(path) && Path.GetFileName(path) != "inventory")
+    public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token) =>
+        RunAsync(() =>
         {
-            throw new InvalidOperationException($"{path} was overwritten");
-        }
+            if (objects.ContainsKey(path) && Path.GetFileName(path) != "inventory")
+            {
+                throw new InvalidOperationException($"{path} was overwritten");
+            }
 
-        objects[path] = [.. content];
-        return 0;
-    });
+            objects[path] = [.. content];
+            return 0;
+        });
 
     public Task DeleteAsync(string path, CancellationToken token) => RunAsync(() => objects.TryRemove(path, out _));
 
-    public Task<List<string>> ListAsync(string path, CancellationToken token) => RunAsync<List<string>>(() =>
-    [
-        .. objects.Keys.Where(key => key.StartsWith($"{path}/", StringComparison.Ordinal))
-            .Select(key => key[(path.Length + 1)..].Split('/')[0]).Distinct().Order(StringComparer.Ordinal),
-    ]);
+    public Task<List<string>> ListAsync(string path, CancellationToken token) =>
+        RunAsync<List<string>>(() =>
+            [
+                .. objects
+                    .Keys.Where(key => key.StartsWith($"{path}/", StringComparison.Ordinal))
+                    .Select(key => key[(path.Length + 1)..].Split('/')[0])
+                    .Distinct()
+                    .Order(StringComparer.Ordinal),
+            ]
+        );
 
     public void Dispose()
     {

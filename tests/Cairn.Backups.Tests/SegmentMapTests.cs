@@ -19,7 +19,10 @@ public sealed class SegmentMapTests
         {
             (int, int, bool)[] changes =
             [
-                .. Enumerable.Range(0, runs).Select(_ => random.Next(Blocks / runBlocks)).Distinct()
+                .. Enumerable
+                    .Range(0, runs)
+                    .Select(_ => random.Next(Blocks / runBlocks))
+                    .Distinct()
                     .Select(run => (run * runBlocks, runBlocks, random.Next(20) > 0)),
             ];
             int changed = changes.Length * runBlocks;
@@ -42,7 +45,15 @@ public sealed class SegmentMapTests
     {
         SegmentIndex index = new() { Packs = { new SegmentIndex.Types.Pack { Blocks = 2 } } };
         Assert.True(SegmentMap.IsValid(index, blocks: 10));
-        index.Extents.Add(new SegmentIndex.Types.Extent { Block = block, Count = count, Pack = pack, PackBlock = packBlock });
+        index.Extents.Add(
+            new SegmentIndex.Types.Extent
+            {
+                Block = block,
+                Count = count,
+                Pack = pack,
+                PackBlock = packBlock,
+            }
+        );
         Assert.False(SegmentMap.IsValid(index, blocks: 10));
     }
 
@@ -65,11 +76,21 @@ public sealed class SegmentMapTests
             }
 
             (SegmentMap map, string owner) = (new(Index), $"{++_last}");
-            int[] pending = map.Apply([.. changes.Select(static c => new VolumeExtent(c.Block * 4096L, c.Count * 4096L, c.IsData))]);
+            int[] pending = map.Apply([
+                .. changes.Select(static c => new VolumeExtent(c.Block * 4096L, c.Count * 4096L, c.IsData)),
+            ]);
             foreach ((int number, int[] blocks) in pending.Chunk(SegmentMap.PackBlocks).Index())
             {
                 _packs[(owner, number)] = [.. blocks.Select(block => Content[block])];
-                map.Add(new() { Owner = owner, Number = number, Blocks = blocks.Length }, blocks);
+                map.Add(
+                    new()
+                    {
+                        Owner = owner,
+                        Number = number,
+                        Blocks = blocks.Length,
+                    },
+                    blocks
+                );
             }
 
             Index = map.ToIndex();

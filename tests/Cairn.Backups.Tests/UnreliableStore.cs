@@ -51,8 +51,8 @@ internal sealed class UnreliableStore : IBackupStore
 
     public Task<List<string>> ListAsync(string path, CancellationToken token)
     {
-        IEnumerable<string> names = StartRequest().Keys
-            .Where(key => key.StartsWith($"{path}/", StringComparison.Ordinal) && !IsUnlisted(key))
+        IEnumerable<string> names = StartRequest()
+            .Keys.Where(key => key.StartsWith($"{path}/", StringComparison.Ordinal) && !IsUnlisted(key))
             .Where(key => Unlisted is null || !Regex.IsMatch(key, Unlisted))
             .Select(key => key[(path.Length + 1)..].Split('/')[0]);
         return Task.FromResult(names.Distinct().Order(StringComparer.Ordinal).ToList());

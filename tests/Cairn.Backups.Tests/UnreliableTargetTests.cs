@@ -2,7 +2,9 @@ using Cairn.Backups.Stores;
 
 namespace Cairn.Backups.Tests;
 
-/// <summary>Removes backups while the target does not show everything that it has, or while something else intervenes.</summary>
+/// <summary>
+/// Removes backups while the target does not show everything that it has, or while something else intervenes.
+/// </summary>
 public sealed class UnreliableTargetTests : IDisposable
 {
     private const string ChainId = "0123456789abcdef";
@@ -181,7 +183,10 @@ public sealed class UnreliableTargetTests : IDisposable
         BackupAdoption shown = await _repository.PlanAdoptionAsync();
         _store.Unlisted = "/00000003-";
 
-        ErrorAssert.Is(ErrorCode.ConcurrentChange, await Assert.ThrowsAsync<BackupException>(() => _repository.AdoptAsync(shown.Code)));
+        ErrorAssert.Is(
+            ErrorCode.ConcurrentChange,
+            await Assert.ThrowsAsync<BackupException>(() => _repository.AdoptAsync(shown.Code))
+        );
 
         Assert.DoesNotContain(Inventory, _store.Objects.Keys);
     }
@@ -225,7 +230,11 @@ public sealed class UnreliableTargetTests : IDisposable
         _store.Objects.TryRemove(Inventory, out _);
 
         ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), "removed ");
-        ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(2, 9)), GetName(9));
+        ErrorAssert.Is(
+            ErrorCode.NotFound,
+            await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(2, 9)),
+            GetName(9)
+        );
 
         await AssertRestorableAsync(2);
     }
@@ -239,7 +248,11 @@ public sealed class UnreliableTargetTests : IDisposable
         await CreateAsync(4, owner: 4);
         await CreateAsync(5, owner: 4);
 
-        ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), "backup adopt");
+        ErrorAssert.Is(
+            ErrorCode.NotFound,
+            await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)),
+            "backup adopt"
+        );
 
         _store.Unlisted = null;
         await AssertRestorableAsync(2, 3, 4, 5);
@@ -272,10 +285,16 @@ public sealed class UnreliableTargetTests : IDisposable
         LoseRecords(2);
         await CreateAsync(4, owner: 4);
 
-        ErrorAssert.Is(ErrorCode.DataCorrupt, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1, 3)), GetName(2));
+        ErrorAssert.Is(
+            ErrorCode.DataCorrupt,
+            await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1, 3)),
+            GetName(2)
+        );
 
         Assert.Equal(4, ListData().Length);
-        BackupVerification damaged = await _repository.VerifyAsync([]).SingleAsync(static result => result.Problem != "");
+        BackupVerification damaged = await _repository
+            .VerifyAsync([])
+            .SingleAsync(static result => result.Problem != "");
         Assert.Equal(GetName(2), damaged.Backup.Name);
         await RemoveAsync(2, 4);
         AssertAllRemoved();
@@ -308,7 +327,11 @@ public sealed class UnreliableTargetTests : IDisposable
         }
 
         _store.Capacity = _store.Objects.Count - 2;
-        ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), "backup adopt");
+        ErrorAssert.Is(
+            ErrorCode.NotFound,
+            await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)),
+            "backup adopt"
+        );
 
         await AdoptAsync();
 
@@ -326,7 +349,10 @@ public sealed class UnreliableTargetTests : IDisposable
         BackupAdoption shown = await _repository.PlanAdoptionAsync();
         LoseRecords(2);
 
-        ErrorAssert.Is(ErrorCode.ConcurrentChange, await Assert.ThrowsAsync<BackupException>(() => _repository.AdoptAsync(shown.Code)));
+        ErrorAssert.Is(
+            ErrorCode.ConcurrentChange,
+            await Assert.ThrowsAsync<BackupException>(() => _repository.AdoptAsync(shown.Code))
+        );
 
         Assert.Equal(4, ListData().Length);
     }
@@ -445,7 +471,10 @@ public sealed class UnreliableTargetTests : IDisposable
         BackupInfo removed = await _repository.GetAsync($"{ChainId}-{GetName(1)}");
         Assert.False(removed.IsComplete);
         Assert.False(removed.CanBeParent);
-        ErrorAssert.Is(ErrorCode.ConcurrentChange, await Assert.ThrowsAsync<BackupException>(() => CreateAsync(2, owner: 1)));
+        ErrorAssert.Is(
+            ErrorCode.ConcurrentChange,
+            await Assert.ThrowsAsync<BackupException>(() => CreateAsync(2, owner: 1))
+        );
     }
 
     [Fact]
@@ -454,7 +483,10 @@ public sealed class UnreliableTargetTests : IDisposable
         await CreateAsync(1, owner: 1);
         _store.MoveAway(Inventory);
 
-        ErrorAssert.Is(ErrorCode.ConcurrentChange, await Assert.ThrowsAsync<BackupException>(() => CreateAsync(2, owner: 1)));
+        ErrorAssert.Is(
+            ErrorCode.ConcurrentChange,
+            await Assert.ThrowsAsync<BackupException>(() => CreateAsync(2, owner: 1))
+        );
 
         Assert.DoesNotContain(Inventory, _store.Objects.Keys);
     }
@@ -466,7 +498,10 @@ public sealed class UnreliableTargetTests : IDisposable
         _store.MoveAway(Inventory);
         await Chain.WriteManifestAsync(GetName(1), [], default);
 
-        ErrorAssert.Is(ErrorCode.ConcurrentChange, await Assert.ThrowsAsync<BackupException>(() => Chain.FinishAsync(GetName(1), default)));
+        ErrorAssert.Is(
+            ErrorCode.ConcurrentChange,
+            await Assert.ThrowsAsync<BackupException>(() => Chain.FinishAsync(GetName(1), default))
+        );
 
         Assert.Empty(await Chain.ListAsync(default));
     }
@@ -541,7 +576,11 @@ public sealed class UnreliableTargetTests : IDisposable
         try
         {
             string mountPoint = root.CreateSubdirectory("mnt").FullName;
-            using BackupRepository repository = await BackupRepository.OpenAsync(new(mountPoint), TimeProvider.System, create: true);
+            using BackupRepository repository = await BackupRepository.OpenAsync(
+                new(mountPoint),
+                TimeProvider.System,
+                create: true
+            );
             BackupChain chain = repository.GetChain(ChainId);
             Directory.Move(mountPoint, Path.Combine(root.FullName, "disk"));
             Directory.CreateDirectory(mountPoint);
@@ -560,7 +599,8 @@ public sealed class UnreliableTargetTests : IDisposable
 
     private static string GetName(int number) => $"{number:d8}-abcdef01";
 
-    private static string[] GetIds(int[] numbers) => [.. numbers.Select(static number => $"{ChainId}-{GetName(number)}")];
+    private static string[] GetIds(int[] numbers) =>
+        [.. numbers.Select(static number => $"{ChainId}-{GetName(number)}")];
 
     private Task RemoveAsync(params int[] numbers) => _repository.RemoveAsync(GetIds(numbers));
 
@@ -580,13 +620,14 @@ public sealed class UnreliableTargetTests : IDisposable
     }
 
     private string[] ListData() =>
-    [
-        .. _store.Objects.Keys
-            .Where(static path => path.StartsWith("data/", StringComparison.Ordinal))
-            .Where(static path => Path.GetFileName(path) != "finished"),
-    ];
+        [
+            .. _store
+                .Objects.Keys.Where(static path => path.StartsWith("data/", StringComparison.Ordinal))
+                .Where(static path => Path.GetFileName(path) != "finished"),
+        ];
 
-    private void AssertAllRemoved() => Assert.All(_store.Objects.Keys, static path => Assert.Matches("(inventory|removed)$", path));
+    private void AssertAllRemoved() =>
+        Assert.All(_store.Objects.Keys, static path => Assert.Matches("(inventory|removed)$", path));
 
     private async Task AdoptAsync()
     {
@@ -625,7 +666,12 @@ public sealed class UnreliableTargetTests : IDisposable
         SegmentIndex index = map.ToIndex();
         if (number == owner)
         {
-            Func<CancellationToken, Task<int>> upload = Chain.EncodePack(name, segment: 0, number: 0, new byte[SegmentMap.BlockBytes]);
+            Func<CancellationToken, Task<int>> upload = Chain.EncodePack(
+                name,
+                segment: 0,
+                number: 0,
+                new byte[SegmentMap.BlockBytes]
+            );
             await upload(default);
             await Chain.WriteIndexAsync(name, segment: 0, index, default);
         }

@@ -1,22 +1,30 @@
 using BenchmarkDotNet.Running;
 using Cairn.Benchmarks.Crush;
 
-// "speed" runs a quick CRUSH benchmark, "pg" one of the PG write path, and "crc" one of checksums. "sizes" prints the encoded size of a
-// map, "map RACKS HOSTS OSDS" prints a map text for crushtool, and "mon OSDS" measures the load of a large cluster on its leader.
-// "catalog CONF VOLUMES MONITOR_PID" measures volume commands on a running cluster, and "leases CAIRN" locks and notifications on
-// one of its own. "fill CONF BUCKET KEY COUNT" adds keys to an S3 bucket. "web CAIRN CONF" measures the console of a dev
-// cluster. Any other arguments go to BenchmarkDotNet.
+// "speed" runs a quick CRUSH benchmark, "pg" one of the PG write path, and "crc" one of checksums. "sizes" prints the
+// encoded size of a map, "map RACKS HOSTS OSDS" prints a map text for crushtool, and "mon OSDS" measures the load of a
+// large cluster on its leader. "catalog CONF VOLUMES MONITOR_PID" measures volume commands on a running cluster, and
+// "leases CAIRN" locks and notifications on one of its own. "fill CONF BUCKET KEY COUNT" adds keys to an S3 bucket.
+// "web CAIRN CONF" measures the console of a dev cluster. Any other arguments go to BenchmarkDotNet.
 switch (args)
 {
     case ["pg"]:
         Cairn.Benchmarks.Pg.PgWriteQuickBenchmark.Print(Console.Out);
         break;
     case ["mon", var count]:
-        Environment.ExitCode = Cairn.Benchmarks.Monitors.LargeClusterBenchmark.Run(int.Parse(count), Console.Out) ? 0 : 1;
+        Environment.ExitCode = Cairn.Benchmarks.Monitors.LargeClusterBenchmark.Run(int.Parse(count), Console.Out)
+            ? 0
+            : 1;
         break;
     case ["catalog", var conf, var volumes, var pid]:
-        Environment.ExitCode =
-            await Cairn.Benchmarks.Volumes.CatalogBenchmark.RunAsync(conf, int.Parse(volumes), int.Parse(pid), Console.Out) ? 0 : 1;
+        Environment.ExitCode = await Cairn.Benchmarks.Volumes.CatalogBenchmark.RunAsync(
+            conf,
+            int.Parse(volumes),
+            int.Parse(pid),
+            Console.Out
+        )
+            ? 0
+            : 1;
         break;
     case ["leases", var executable]:
         Environment.ExitCode = await Cairn.Benchmarks.Client.LeaseBenchmark.RunAsync(executable, Console.Out) ? 0 : 1;
@@ -25,7 +33,9 @@ switch (args)
         await Cairn.Benchmarks.Buckets.BucketLoader.FillAsync(conf, bucket, key, int.Parse(count));
         break;
     case ["web", var executable, var conf]:
-        Environment.ExitCode = await new Cairn.Benchmarks.Web.ConsoleBenchmark(executable, conf, Console.Out).RunAsync() ? 0 : 1;
+        Environment.ExitCode = await new Cairn.Benchmarks.Web.ConsoleBenchmark(executable, conf, Console.Out).RunAsync()
+            ? 0
+            : 1;
         break;
     case ["crc"]:
         Cairn.Benchmarks.Checksums.Crc32CQuickBenchmark.Print(Console.Out);
@@ -40,8 +50,12 @@ switch (args)
         CrushQuickBenchmark.Print(Console.Out);
         break;
     case ["map", var racks, var hosts, var osds]:
-        Console.Out.Write(Cairn.Crush.Text.CrushText.Write(
-            BenchMaps.Build(int.Parse(racks), int.Parse(hosts), int.Parse(osds)), Cairn.Crush.Text.CrushTextDialect.Pacific));
+        Console.Out.Write(
+            Cairn.Crush.Text.CrushText.Write(
+                BenchMaps.Build(int.Parse(racks), int.Parse(hosts), int.Parse(osds)),
+                Cairn.Crush.Text.CrushTextDialect.Pacific
+            )
+        );
         break;
     default:
         BenchmarkSwitcher.FromAssembly(typeof(BenchMaps).Assembly).Run(args);

@@ -25,7 +25,8 @@ internal sealed class CliFixture : IAsyncDisposable
         ConfPath = TempDir.Write(
             "cairn.conf",
             $"[global]\nfsid = {Cluster.Map.Fsid}\nmon_host = {Monitor.Address}\ntls_dir = {Cluster.TlsDirectory}\n"
-            + string.Concat(FakeCluster.Timeouts.Select(static option => $"{option.Key} = {option.Value}\n")));
+                + string.Concat(FakeCluster.Timeouts.Select(static option => $"{option.Key} = {option.Value}\n"))
+        );
     }
 
     public TestDirectory TempDir { get; } = new();
@@ -47,11 +48,13 @@ internal sealed class CliFixture : IAsyncDisposable
     /// <summary>Starts the CLI as a separate process, so that a test can send it signals.</summary>
     /// <param name="line">A shell command, in which $0 is the executable and $1 the configuration file.</param>
     public Process Start(string line) =>
-        Process.Start(new ProcessStartInfo("/bin/sh", ["-c", line, Path.Combine(AppContext.BaseDirectory, "cairn"), ConfPath])
-        {
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-        })!;
+        Process.Start(
+            new ProcessStartInfo("/bin/sh", ["-c", line, Path.Combine(AppContext.BaseDirectory, "cairn"), ConfPath])
+            {
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+            }
+        )!;
 
     public async ValueTask DisposeAsync()
     {

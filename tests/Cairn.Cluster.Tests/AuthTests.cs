@@ -7,7 +7,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>
-/// Tests client capabilities with real processes: monitors and OSDs enforce them, and removing one takes effect on connected clients.
+/// Tests client capabilities with real processes: monitors and OSDs enforce them, and removing one takes effect on
+/// connected clients.
 /// </summary>
 public sealed class AuthTests(SharedCluster shared)
 {
@@ -24,22 +25,40 @@ public sealed class AuthTests(SharedCluster shared)
         await cluster.CairnAsync("put", "-p", "private", file, "secret");
         await cluster.CairnAsync("auth", "issue", "client.backup");
         ErrorAssert.Printed(
-            ErrorCode.PermissionDenied, await GetErrorAsync(cluster, "put", "-p", "backups", file), "client.backup", "'allow r'");
+            ErrorCode.PermissionDenied,
+            await GetErrorAsync(cluster, "put", "-p", "backups", file),
+            "client.backup",
+            "'allow r'"
+        );
 
         await cluster.CairnAsync("auth", "add", "client.backup", "mon", "allow r", "osd", "allow rw pool=backups");
         Assert.Matches(
             @"^client\.backup\n\tcaps: \[mon] allow r\n\tcaps: \[osd] allow rw pool=backups\n\tcertificate [0-9a-f]{16}: valid, .*$",
-            (await cluster.CairnAsync("auth", "get", "client.backup")).Trim());
+            (await cluster.CairnAsync("auth", "get", "client.backup")).Trim()
+        );
         await cluster.CairnAsync(["put", "-p", "backups", file, "copy", .. AsBackup]);
         Assert.Equal("copy", (await cluster.CairnAsync(["ls", "-p", "backups", .. AsBackup])).Trim());
         ErrorAssert.Printed(
-            ErrorCode.PermissionDenied, await GetErrorAsync(cluster, "get", "-p", "private", "secret", "-"), "client.backup");
-        ErrorAssert.Printed(ErrorCode.PermissionDenied, await GetErrorAsync(cluster, "ls", "-p", "private"), "client.backup");
-        ErrorAssert.Printed(ErrorCode.PermissionDenied, await GetErrorAsync(cluster, "put", "-p", "private", file), "private");
+            ErrorCode.PermissionDenied,
+            await GetErrorAsync(cluster, "get", "-p", "private", "secret", "-"),
+            "client.backup"
+        );
+        ErrorAssert.Printed(
+            ErrorCode.PermissionDenied,
+            await GetErrorAsync(cluster, "ls", "-p", "private"),
+            "client.backup"
+        );
+        ErrorAssert.Printed(
+            ErrorCode.PermissionDenied,
+            await GetErrorAsync(cluster, "put", "-p", "private", file),
+            "private"
+        );
         ErrorAssert.Printed(ErrorCode.PermissionDenied, await GetErrorAsync(cluster, "osd", "out", "0"), "'allow rw'");
         ErrorAssert.Printed(ErrorCode.PermissionDenied, await GetErrorAsync(cluster, "scrub", "backups"), "'allow *'");
 
-        await using CairnClient connected = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(cluster.ConfPath, "client.backup"));
+        await using CairnClient connected = await CairnClient.ConnectAsync(
+            CairnClientOptions.FromFile(cluster.ConfPath, "client.backup")
+        );
         PoolContext pool = await connected.OpenPoolAsync("backups");
         await pool.WriteFullAsync("more", "data"u8.ToArray());
         await cluster.CairnAsync("auth", "caps", "client.backup", "mon", "allow r", "osd", "allow r pool=backups");
@@ -49,12 +68,18 @@ public sealed class AuthTests(SharedCluster shared)
             seen = await connected.WaitForMapAsync(seen.Epoch.Next);
         }
 
-        CairnException denied = await Assert.ThrowsAsync<CairnException>(() => pool.WriteFullAsync("more", "other"u8.ToArray()));
+        CairnException denied = await Assert.ThrowsAsync<CairnException>(() =>
+            pool.WriteFullAsync("more", "other"u8.ToArray())
+        );
         Assert.Equal(CairnStatus.PermissionDenied, denied.Status);
         Assert.Equal("data"u8.ToArray(), await pool.ReadAsync("more"));
 
         await cluster.CairnAsync("osd", "blocklist", "add", "client.backup", "--ttl", "10m");
-        Assert.Contains("client.backup until", await cluster.CairnAsync("osd", "blocklist", "ls"), StringComparison.Ordinal);
+        Assert.Contains(
+            "client.backup until",
+            await cluster.CairnAsync("osd", "blocklist", "ls"),
+            StringComparison.Ordinal
+        );
         ErrorAssert.Printed(ErrorCode.Blocklisted, await GetErrorAsync(cluster, "get", "-p", "backups", "copy", "-"));
         await cluster.CairnAsync("osd", "blocklist", "rm", "client.backup");
         Assert.Equal("data", await cluster.CairnAsync(["get", "-p", "backups", "copy", "-", .. AsBackup]));

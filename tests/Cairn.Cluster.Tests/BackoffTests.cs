@@ -6,7 +6,9 @@ namespace Cairn.Cluster.Tests;
 [Soak]
 public sealed class BackoffTests
 {
-    /// <summary>Otherwise the requests that are waiting for a PG would use up the OSD's entire request budget.</summary>
+    /// <summary>
+    /// Otherwise the requests that are waiting for a PG would use up the OSD's entire request budget.
+    /// </summary>
     [Fact]
     public async Task A_pool_that_cannot_serve_does_not_block_another()
     {
@@ -20,7 +22,10 @@ public sealed class BackoffTests
 
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext stuck = await client.OpenPoolAsync("stuck");
-        Task[] waiting = [.. Enumerable.Range(0, 400).Select(i => stuck.AppendAsync($"o{i % 40}", new byte[] { (byte)(i / 40) }))];
+        Task[] waiting =
+        [
+            .. Enumerable.Range(0, 400).Select(i => stuck.AppendAsync($"o{i % 40}", new byte[] { (byte)(i / 40) })),
+        ];
         await using CairnClient other = await cluster.ConnectAsync();
         PoolContext fine = await other.OpenPoolAsync("fine");
         await Task.WhenAll(Enumerable.Range(0, 100).Select(i => fine.WriteFullAsync($"o{i}", new byte[] { 1 })))
@@ -50,8 +55,14 @@ public sealed class BackoffTests
         PoolContext fine = await other.OpenPoolAsync("fine");
 
         await cluster.DevAsync("freeze", "osd.1"); // Writes at osd.0 now wait for their replica.
-        Task[] waiting = [.. Enumerable.Range(0, 2000).Select(i => stuck.AppendAsync($"o{i % 40}", new byte[] { (byte)(i / 40) }))];
-        await Hang.UntilAsync(() => cluster.CairnAsync("osd", "ops", "0"), static ops => ops.AsSpan().Count("append") >= 16);
+        Task[] waiting =
+        [
+            .. Enumerable.Range(0, 2000).Select(i => stuck.AppendAsync($"o{i % 40}", new byte[] { (byte)(i / 40) })),
+        ];
+        await Hang.UntilAsync(
+            () => cluster.CairnAsync("osd", "ops", "0"),
+            static ops => ops.AsSpan().Count("append") >= 16
+        );
         await cluster.DevAsync("kill", "osd.1");
         await cluster.WaitForAsync("osd.1 down", static s => s.OsdsUp == 1);
         await Task.WhenAll(Enumerable.Range(0, 100).Select(i => fine.WriteFullAsync($"o{i}", new byte[] { 1 })))
@@ -98,8 +109,16 @@ public sealed class BackoffTests
         Assert.Contains("\"unfound\":[\"1:unfound\"]", query, StringComparison.Ordinal);
 
         string[] revert = ["pg", "mark-unfound-lost", "1.0", "revert"];
-        Assert.Contains("such as 1:unfound; pass --yes-i", (await cluster.TryCairnAsync(revert)).Error, StringComparison.Ordinal);
-        Assert.Contains("marked 1 unfound", await cluster.CairnAsync([.. revert, "--yes-i-really-mean-it"]), StringComparison.Ordinal);
+        Assert.Contains(
+            "such as 1:unfound; pass --yes-i",
+            (await cluster.TryCairnAsync(revert)).Error,
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "marked 1 unfound",
+            await cluster.CairnAsync([.. revert, "--yes-i-really-mean-it"]),
+            StringComparison.Ordinal
+        );
         Assert.Equal([0], await waiting.WaitAsync(Hang.Limit));
         Assert.Contains("no unfound objects", await cluster.CairnAsync(revert), StringComparison.Ordinal);
     }
@@ -116,13 +135,13 @@ public sealed class BackoffTests
         await cluster.WaitForAsync("osd.1 down", static s => s.OsdsUp == 1);
         await pool.AppendAsync("unfound", new byte[] { 1 });
         await cluster.DevAsync("start", "osd.1");
-        await cluster.WaitForAsync(
-            "osd.1 missing the object", static s => s.OsdsUp == 2
-                && s.PgStates.All(static p => p.State.StartsWith("active+degraded", StringComparison.Ordinal)));
+        await cluster.WaitForAsync("osd.1 missing the object", static s =>
+            s.OsdsUp == 2 && s.PgStates.All(static p => p.State.StartsWith("active+degraded", StringComparison.Ordinal))
+        );
         await cluster.DevAsync("kill", "osd.0");
-        await cluster.WaitForAsync(
-            "the object to be unfound", static s => s.OsdsUp == 1
-                && s.PgStates.All(static p => p.State.Contains("unfound", StringComparison.Ordinal)));
+        await cluster.WaitForAsync("the object to be unfound", static s =>
+            s.OsdsUp == 1 && s.PgStates.All(static p => p.State.Contains("unfound", StringComparison.Ordinal))
+        );
         return pool;
     }
 }

@@ -21,7 +21,10 @@ public sealed class BadInputTests
     public async Task Each_link_runs_its_own_daemon_and_reports_usage_errors(string daemon)
     {
         Assert.Contains(
-            $"{daemon} [", (await CairnExecutable.RunAsync(daemon, ["--help"])).EnsureSuccess().Output, StringComparison.Ordinal);
+            $"{daemon} [",
+            (await CairnExecutable.RunAsync(daemon, ["--help"])).EnsureSuccess().Output,
+            StringComparison.Ordinal
+        );
         ProcessResult result = await CairnExecutable.RunAsync(daemon, ["--conf"]);
         Assert.Equal(2, result.ExitCode);
         ErrorAssert.Printed(ErrorCode.Usage, result.Error, daemon, "--conf");
@@ -37,10 +40,45 @@ public sealed class BadInputTests
         {
             await File.WriteAllBytesAsync(file, new byte[100]);
             await AssertFailsAsync(cluster, ErrorCode.PoolNotFound, "no-such-pool", "put", "-p", "no-such-pool", file);
-            await AssertFailsAsync(cluster, ErrorCode.NameTooLong, "2049", "put", "-p", "data", file, new string('x', 2049));
-            await AssertFailsAsync(cluster, ErrorCode.PlacementImpossible, "wide", "pool", "create", "wide", "--size", "5");
-            await AssertFailsAsync(cluster, ErrorCode.ObjectNotFound, "no-such-object", "get", "-p", "data", "no-such-object", "-");
-            await AssertFailsAsync(cluster, ErrorCode.PoolNotFound, "no-such-pool", "pool", "rm", "no-such-pool", "no-such-pool");
+            await AssertFailsAsync(
+                cluster,
+                ErrorCode.NameTooLong,
+                "2049",
+                "put",
+                "-p",
+                "data",
+                file,
+                new string('x', 2049)
+            );
+            await AssertFailsAsync(
+                cluster,
+                ErrorCode.PlacementImpossible,
+                "wide",
+                "pool",
+                "create",
+                "wide",
+                "--size",
+                "5"
+            );
+            await AssertFailsAsync(
+                cluster,
+                ErrorCode.ObjectNotFound,
+                "no-such-object",
+                "get",
+                "-p",
+                "data",
+                "no-such-object",
+                "-"
+            );
+            await AssertFailsAsync(
+                cluster,
+                ErrorCode.PoolNotFound,
+                "no-such-pool",
+                "pool",
+                "rm",
+                "no-such-pool",
+                "no-such-pool"
+            );
             await AssertFailsAsync(cluster, ErrorCode.OsdNotFound, "99", "osd", "out", "99");
         }
         finally
@@ -61,13 +99,18 @@ public sealed class BadInputTests
         string conf = await File.ReadAllTextAsync(cluster.ConfPath);
 
         // mkfs over a store that is in use.
-        ProcessResult used = await CairnExecutable.RunAsync("cairn-osd", ["mkfs", "--id", "0", "--conf", cluster.ConfPath]);
+        ProcessResult used = await CairnExecutable.RunAsync(
+            "cairn-osd",
+            ["mkfs", "--id", "0", "--conf", cluster.ConfPath]
+        );
         Assert.Equal(1, used.ExitCode);
         Assert.Contains("osd.0", used.Error, StringComparison.Ordinal);
 
         // Another cluster's configuration.
         string foreign = Path.Combine(Path.GetDirectoryName(cluster.ConfPath)!, "foreign.conf");
-        string fsid = conf.Split('\n').Single(static l => l.StartsWith("fsid = ", StringComparison.Ordinal))["fsid = ".Length..];
+        string fsid = conf.Split('\n').Single(static l => l.StartsWith("fsid = ", StringComparison.Ordinal))[
+            "fsid = ".Length..
+        ];
         await File.WriteAllTextAsync(foreign, conf.Replace(fsid, Guid.NewGuid().ToString(), StringComparison.Ordinal));
         ProcessResult wrongFsid = await CairnExecutable.RunAsync("cairn-osd", ["--id", "0", "--conf", foreign]);
         Assert.Equal(1, wrongFsid.ExitCode);
@@ -87,8 +130,8 @@ public sealed class BadInputTests
     }
 
     /// <param name="areEqual">
-    /// If false, one OSD has an eighth of the others' capacity. The PGs for which it is not the primary could otherwise fill it until it
-    /// stops.
+    /// If false, one OSD has an eighth of the others' capacity. The PGs for which it is not the primary could otherwise
+    /// fill it until it stops.
     /// </param>
     [Theory]
     [InlineData(true)]
@@ -97,11 +140,16 @@ public sealed class BadInputTests
     public async Task A_full_disk_rejects_writes_but_allows_removals(bool areEqual)
     {
         await using TestCluster cluster = await TestCluster.StartAsync(
-            mons: 1, osds: areEqual ? 3 : 2, areEqual ? "osd_store_size=256MiB" : "osd_store_size=2GiB");
+            mons: 1,
+            osds: areEqual ? 3 : 2,
+            areEqual ? "osd_store_size=256MiB" : "osd_store_size=2GiB"
+        );
         if (!areEqual)
         {
             await File.WriteAllTextAsync(
-                cluster.ConfPath, (await File.ReadAllTextAsync(cluster.ConfPath)).Replace("2GiB", "256MiB", StringComparison.Ordinal));
+                cluster.ConfPath,
+                (await File.ReadAllTextAsync(cluster.ConfPath)).Replace("2GiB", "256MiB", StringComparison.Ordinal)
+            );
             await cluster.DevAsync("add-osd");
         }
 
@@ -128,7 +176,8 @@ public sealed class BadInputTests
             // A primary learns asynchronously that its replicas have free space again.
             ProcessResult again = await Hang.UntilAsync(
                 () => cluster.TryCairnAsync("put", "-p", "data", file, "again"),
-                static put => !put.Error.Contains(ErrorCode.NoSpace.GetName(), StringComparison.Ordinal));
+                static put => !put.Error.Contains(ErrorCode.NoSpace.GetName(), StringComparison.Ordinal)
+            );
             again.EnsureSuccess();
         }
         finally
@@ -137,7 +186,9 @@ public sealed class BadInputTests
         }
     }
 
-    /// <summary>The store has 136 MiB of usable space. Recent writes count as usage, so the first rejections come much earlier.</summary>
+    /// <summary>
+    /// The store has 136 MiB of usable space. Recent writes count as usage, so the first rejections come much earlier.
+    /// </summary>
     [Fact]
     [Soak]
     public async Task Rejected_writes_do_not_keep_a_disk_full()
@@ -148,17 +199,19 @@ public sealed class BadInputTests
         PoolContext pool = await client.OpenPoolAsync("data");
         using CancellationTokenSource hang = new(Hang.Limit);
         byte[] data = new byte[1 << 20];
-        for (int stored = 0; stored < 120;)
+        for (int stored = 0; stored < 120; )
         {
-            Exception? error = await Record.ExceptionAsync(() => pool.WriteAsync($"o{stored}", 0, data, cancellationToken: hang.Token));
+            Exception? error = await Record.ExceptionAsync(() =>
+                pool.WriteAsync($"o{stored}", 0, data, cancellationToken: hang.Token)
+            );
             Assert.True(error is null or NoSpaceException, $"after {stored} MiB: {error}");
             stored += error is null ? 1 : 0;
         }
     }
 
     /// <summary>
-    /// The reply is held until the write is durable. The data that was read must still be intact then, regardless of what else the OSD
-    /// reads in the meantime.
+    /// The reply is held until the write is durable. The data that was read must still be intact then, regardless of
+    /// what else the OSD reads in the meantime.
     /// </summary>
     [Fact]
     public async Task A_read_and_overwrite_in_one_operation_returns_the_old_data()
@@ -167,20 +220,32 @@ public sealed class BadInputTests
         await cluster.CreatePoolAsync("data");
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("data");
-        byte[][] values = [.. Enumerable.Range(0, 64).Select(static i => Enumerable.Repeat((byte)(i + 1), 300_000 + i).ToArray())];
+        byte[][] values =
+        [
+            .. Enumerable.Range(0, 64).Select(static i => Enumerable.Repeat((byte)(i + 1), 300_000 + i).ToArray()),
+        ];
         await Task.WhenAll(values.Select((value, i) => pool.WriteFullAsync($"o{i}", value)));
         for (int round = 1; round <= 10; round++)
         {
-            await Task.WhenAll(Enumerable.Range(0, values.Length).Select(async i =>
-            {
-                byte[] next = values[(i + round) % values.Length];
-                OperationResult result = await pool.OperateAsync($"o{i}", new ObjectOperation().Read().WriteFull(next));
-                Assert.True(result.Steps[0].Data.Span.SequenceEqual(values[(i + round - 1) % values.Length]));
-            }));
+            await Task.WhenAll(
+                Enumerable
+                    .Range(0, values.Length)
+                    .Select(async i =>
+                    {
+                        byte[] next = values[(i + round) % values.Length];
+                        OperationResult result = await pool.OperateAsync(
+                            $"o{i}",
+                            new ObjectOperation().Read().WriteFull(next)
+                        );
+                        Assert.True(result.Steps[0].Data.Span.SequenceEqual(values[(i + round - 1) % values.Length]));
+                    })
+            );
         }
     }
 
-    /// <summary>Otherwise it would occupy the OSD's request budget forever, and enough such requests would block all clients.</summary>
+    /// <summary>
+    /// Otherwise it would occupy the OSD's request budget forever, and enough such requests would block all clients.
+    /// </summary>
     [Fact]
     [Soak]
     public async Task A_request_with_an_impossibly_high_epoch_is_rejected()
@@ -193,9 +258,22 @@ public sealed class BadInputTests
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
         var answer = new FirstReplyHandler();
         DataConnection connection = await new DataConnector(DataPlaneOptions.From(config, identity)).ConnectAsync(
-            HostPort.Parse(client.Map.GetOsd(new OsdId(0))!.DataAddress), EntityName.Osd(0), answer, CancellationToken.None);
-        connection.Send(new OsdOpFrame(
-            new OsdOp(new RequestId(7, 1), new PgId(pool.PoolId, 0), null, new Epoch(uint.MaxValue), [new ListObjectsOp(null, 1, null)])));
+            HostPort.Parse(client.Map.GetOsd(new OsdId(0))!.DataAddress),
+            EntityName.Osd(0),
+            answer,
+            CancellationToken.None
+        );
+        connection.Send(
+            new OsdOpFrame(
+                new OsdOp(
+                    new RequestId(7, 1),
+                    new PgId(pool.PoolId, 0),
+                    null,
+                    new Epoch(uint.MaxValue),
+                    [new ListObjectsOp(null, 1, null)]
+                )
+            )
+        );
         OsdOpReply reply = (await answer.Task.WaitAsync(Hang.Limit)).Reply;
         connection.Close();
         Assert.Equal(OpStatus.InvalidArgument, reply.Status);
@@ -210,12 +288,15 @@ public sealed class BadInputTests
             TrySetResult((OsdOpReplyFrame)frame);
         }
 
-        public void OnClosed(DataConnection connection, Exception? reason)
-        {
-        }
+        public void OnClosed(DataConnection connection, Exception? reason) { }
     }
 
-    private static async Task AssertFailsAsync(TestCluster cluster, ErrorCode code, string expected, params string[] arguments)
+    private static async Task AssertFailsAsync(
+        TestCluster cluster,
+        ErrorCode code,
+        string expected,
+        params string[] arguments
+    )
     {
         ProcessResult run = await cluster.TryCairnAsync(arguments);
         Assert.True(run.ExitCode != 0, $"cairn {string.Join(' ', arguments)} succeeded");

@@ -26,18 +26,42 @@ public sealed class BenchTests(SharedCluster shared)
             "--duration",
             "0.1s",
             "--keep",
-            "--verify");
+            "--verify"
+        );
         await BenchAsync(cluster, "read", "--duration", "0.3s", "--verify");
-        await BenchAsync(cluster, "read", "--op-size", "512", "--pattern", "sequential", "--duration", "0.3s", "--verify");
         await BenchAsync(
-            cluster, "mixed", "--size", "8KiB", "--op-size", "1KiB", "--objects", "20", "--duration", "0.3s", "--name", "mixed",
-            "--verify");
+            cluster,
+            "read",
+            "--op-size",
+            "512",
+            "--pattern",
+            "sequential",
+            "--duration",
+            "0.3s",
+            "--verify"
+        );
+        await BenchAsync(
+            cluster,
+            "mixed",
+            "--size",
+            "8KiB",
+            "--op-size",
+            "1KiB",
+            "--objects",
+            "20",
+            "--duration",
+            "0.3s",
+            "--name",
+            "mixed",
+            "--verify"
+        );
     }
 
     private static async Task BenchAsync(TestCluster cluster, string work, params string[] arguments)
     {
         JsonElement report = JsonSerializer.Deserialize<JsonElement>(
-            await cluster.CairnAsync(["bench", work, "-p", "bench", "--format", "json", .. arguments]));
+            await cluster.CairnAsync(["bench", work, "-p", "bench", "--format", "json", .. arguments])
+        );
         Assert.True(report.GetProperty("ops").GetInt64() > 0);
         Assert.Equal(0, report.GetProperty("errors").GetInt64());
     }

@@ -3,7 +3,9 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>The cluster log of commands and health changes is durable, regardless of which monitors are running.</summary>
+/// <summary>
+/// The cluster log of commands and health changes is durable, regardless of which monitors are running.
+/// </summary>
 [Soak]
 public sealed class ClusterLogTests
 {
@@ -33,11 +35,21 @@ public sealed class ClusterLogTests
 
     private static async Task<long> GetCheckStartAsync(TestCluster cluster)
     {
-        using JsonDocument health = JsonDocument.Parse(await cluster.CairnAsync("health", "detail", "--format", "json"));
-        return health.RootElement.GetProperty("checks").EnumerateArray()
-            .Single(static c => c.GetProperty("code").GetString() == "OSDMAP_FLAGS").GetProperty("since_unix_ms").GetInt64();
+        using JsonDocument health = JsonDocument.Parse(
+            await cluster.CairnAsync("health", "detail", "--format", "json")
+        );
+        return health
+            .RootElement.GetProperty("checks")
+            .EnumerateArray()
+            .Single(static c => c.GetProperty("code").GetString() == "OSDMAP_FLAGS")
+            .GetProperty("since_unix_ms")
+            .GetInt64();
     }
 
     private static Task<string> WaitForLogAsync(TestCluster cluster, string search, string expected) =>
-        Hang.UntilAsync(() => cluster.CairnAsync("log", search), log => log.Contains(expected, StringComparison.Ordinal), expected);
+        Hang.UntilAsync(
+            () => cluster.CairnAsync("log", search),
+            log => log.Contains(expected, StringComparison.Ordinal),
+            expected
+        );
 }

@@ -19,7 +19,13 @@ public sealed class ConfigTests
 
         ProcessResult tooLow = await cluster.TryCairnAsync("config", "set", "osd", "osd_max_write_size", "1MiB");
         ErrorAssert.Printed(ErrorCode.OptionInvalid, tooLow.Error, "32MiB");
-        ProcessResult secret = await cluster.TryCairnAsync("config", "set", "osd", "osd_trace_endpoint", "http://me:hush@127.0.0.1:9/");
+        ProcessResult secret = await cluster.TryCairnAsync(
+            "config",
+            "set",
+            "osd",
+            "osd_trace_endpoint",
+            "http://me:hush@127.0.0.1:9/"
+        );
         ErrorAssert.Printed(ErrorCode.OptionInvalid, secret.Error, "password");
         await cluster.CairnAsync("config", "set", "osd", "osd_max_write_size", "32MiB");
         await cluster.CairnAsync("config", "set", "osd", "osd_mclock_scheduler_background_recovery_lim", "0.5");
@@ -55,8 +61,10 @@ public sealed class ConfigTests
         await ClusterWaits.WaitForLogAsync(Path.Combine(cluster.DataDirectory, "log", "osd.0.log"), "<7>");
     }
 
-    private static Task<string> WaitForOptionAsync(TestCluster cluster, string daemon, params string[] line) => Hang.UntilAsync(
-        () => cluster.CairnAsync("config", "show", daemon, line[0]),
-        shown => shown.Split('\n')[1].Split(' ', StringSplitOptions.RemoveEmptyEntries).SequenceEqual(line),
-        $"{daemon}: {string.Join(' ', line)}");
+    private static Task<string> WaitForOptionAsync(TestCluster cluster, string daemon, params string[] line) =>
+        Hang.UntilAsync(
+            () => cluster.CairnAsync("config", "show", daemon, line[0]),
+            shown => shown.Split('\n')[1].Split(' ', StringSplitOptions.RemoveEmptyEntries).SequenceEqual(line),
+            $"{daemon}: {string.Join(' ', line)}"
+        );
 }

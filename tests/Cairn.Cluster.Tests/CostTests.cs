@@ -4,10 +4,13 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>
-/// Upper bounds on the cost of an operation, in units that can be counted on any host: system calls, wakeups, allocated bytes and copies.
-/// Except for <see cref="Budgets"/>, each bound is what an unbatched path would need, or twice the observed value.
+/// Upper bounds on the cost of an operation, in units that can be counted on any host: system calls, wakeups, allocated
+/// bytes and copies. Except for <see cref="Budgets"/>, each bound is what an unbatched path would need, or twice the
+/// observed value.
 /// </summary>
-/// <remarks>The test runs alone, because on a busy host the allocations of timers would hide those of the operations.</remarks>
+/// <remarks>
+/// The test runs alone, because on a busy host the allocations of timers would hide those of the operations.
+/// </remarks>
 [Collection(nameof(CostTests))]
 [CollectionDefinition(nameof(CostTests), DisableParallelization = true)]
 public sealed class CostTests
@@ -15,14 +18,15 @@ public sealed class CostTests
     private const int MaxPasses = 5;
 
     /// <summary>
-    /// What the timers of the three OSDs allocate while a pass runs, and likewise those of the benchmark's client. This was measured as the
-    /// slope of a pass's allocations over its duration, which is ten times longer on a busy host.
+    /// What the timers of the three OSDs allocate while a pass runs, and likewise those of the benchmark's client. This
+    /// was measured as the slope of a pass's allocations over its duration, which is ten times longer on a busy host.
     /// </summary>
     private const int BackgroundBytesPerSecond = 220_000;
 
     /// <summary>
-    /// The bytes that a 4 KiB operation may allocate in the native build: about 7% more than in release 0.1. Lower a budget after an
-    /// improvement, and give the reason for raising one. The client's budget includes up to 2 MB per pass for the benchmark itself.
+    /// The bytes that a 4 KiB operation may allocate in the native build: about 7% more than in release 0.1. Lower a
+    /// budget after an improvement, and give the reason for raising one. The client's budget includes up to 2 MB per
+    /// pass for the benchmark itself.
     /// </summary>
     private static readonly AllocationBudget[] Budgets =
     [
@@ -40,10 +44,22 @@ public sealed class CostTests
         await cluster.CairnAsync("pool", "create", "erasure", "--erasure", "2+1", "--pg-num", "4");
         await cluster.CreatePoolAsync("data", pgs: 16);
 
-        // Five frames: to the primary, to two replicas, and back from them, plus the reply to the client. Each OSD's commit may wake its
-        // loop.
+        // Five frames: to the primary, to two replicas, and back from them, plus the reply to the client. Each OSD's
+        // commit may wake its loop.
         JsonElement small = await BenchAsync(
-            cluster, "write", "--size", "4KiB", "--objects", "3000", "--duration", "0s", "-t", "16", "--keep", "--verify");
+            cluster,
+            "write",
+            "--size",
+            "4KiB",
+            "--objects",
+            "3000",
+            "--duration",
+            "0s",
+            "-t",
+            "16",
+            "--keep",
+            "--verify"
+        );
         Assert.InRange(SumOverOsds(small, "sends_per_op"), double.Epsilon, 6);
         Assert.InRange(SumOverOsds(small, "receives_per_op"), double.Epsilon, 10);
         Assert.InRange(SumOverOsds(small, "wakes_per_op"), 0, 4);
@@ -57,9 +73,24 @@ public sealed class CostTests
 
         // No payload-sized allocation is made, although the data passes through three OSDs.
         JsonElement large = await BenchAsync(
-            cluster, "write", "--size", "1MiB", "--objects", "100", "--duration", "0s", "-t", "8", "--verify", "--name", "large");
+            cluster,
+            "write",
+            "--size",
+            "1MiB",
+            "--objects",
+            "100",
+            "--duration",
+            "0s",
+            "-t",
+            "8",
+            "--verify",
+            "--name",
+            "large"
+        );
         Assert.InRange(SumOverOsds(large, "allocated_bytes_per_op"), 1, 1 << 20);
-        Assert.All(GetOsdProcesses(large), static osd => Assert.InRange(osd.GetProperty("copies_per_byte").GetDouble(), 0, 0.5));
+        Assert.All(GetOsdProcesses(large), static osd =>
+            Assert.InRange(osd.GetProperty("copies_per_byte").GetDouble(), 0, 0.5)
+        );
 
         // These come last, when the caches and pools have stopped growing.
         foreach (AllocationBudget budget in Budgets)
@@ -69,41 +100,67 @@ public sealed class CostTests
     }
 
     /// <summary>
-    /// Runs a fixed number of operations one at a time, so that batching does not depend on the host's load. Growing caches and background
-    /// work can only add allocations, so the cheapest pass is the best measurement.
+    /// Runs a fixed number of operations one at a time, so that batching does not depend on the host's load. Growing
+    /// caches and background work can only add allocations, so the cheapest pass is the best measurement.
     /// </summary>
     private static async Task AssertWithinBudgetAsync(TestCluster cluster, AllocationBudget budget)
     {
-        string[] objects = budget.Work == "write" ? ["--size", "4KiB", "--objects", $"{budget.Operations}", "--keep"] : [];
+        string[] objects =
+            budget.Work == "write" ? ["--size", "4KiB", "--objects", $"{budget.Operations}", "--keep"] : [];
         string[] command =
-            ["bench", budget.Work, "-p", budget.Pool, "--name", "budget", "--duration", "0s", "-t", "1", "--format", "json", .. objects];
+        [
+            "bench",
+            budget.Work,
+            "-p",
+            budget.Pool,
+            "--name",
+            "budget",
+            "--duration",
+            "0s",
+            "-t",
+            "1",
+            "--format",
+            "json",
+            .. objects,
+        ];
         List<string> passes = [];
         while (passes.Count < MaxPasses)
         {
             JsonElement report = JsonSerializer.Deserialize<JsonElement>(await cluster.CairnAsync(command));
             Assert.Equal(budget.Operations, report.GetProperty("ops").GetInt32());
-            JsonElement client = report.GetProperty("processes").EnumerateArray()
+            JsonElement client = report
+                .GetProperty("processes")
+                .EnumerateArray()
                 .Single(static process => process.GetProperty("name").ValueEquals("client"));
-            double backgroundBytes = BackgroundBytesPerSecond * report.GetProperty("seconds").GetDouble() / budget.Operations;
+            double backgroundBytes =
+                BackgroundBytesPerSecond * report.GetProperty("seconds").GetDouble() / budget.Operations;
             double clientBytes = client.GetProperty("allocated_bytes_per_op").GetDouble() - backgroundBytes;
             double osdBytes = SumOverOsds(report, "allocated_bytes_per_op") - backgroundBytes;
             passes.Add($"OSDs {osdBytes:0}, client {clientBytes:0}");
-            TestContext.Current.TestOutputHelper?.WriteLine($"{budget}: {passes[^1]}, in {report.GetProperty("seconds")} s");
+            TestContext.Current.TestOutputHelper?.WriteLine(
+                $"{budget}: {passes[^1]}, in {report.GetProperty("seconds")} s"
+            );
             if (osdBytes <= budget.OsdBytes && clientBytes <= budget.ClientBytes)
             {
                 return;
             }
         }
 
-        Assert.Fail($"Every pass exceeded {budget}. The allocated bytes per operation were: {string.Join("; ", passes)}");
+        Assert.Fail(
+            $"Every pass exceeded {budget}. The allocated bytes per operation were: {string.Join("; ", passes)}"
+        );
     }
 
     private static async Task<JsonElement> BenchAsync(TestCluster cluster, string work, params string[] arguments) =>
-        JsonSerializer.Deserialize<JsonElement>(await cluster.CairnAsync(["bench", work, "-p", "data", "--format", "json", .. arguments]));
+        JsonSerializer.Deserialize<JsonElement>(
+            await cluster.CairnAsync(["bench", work, "-p", "data", "--format", "json", .. arguments])
+        );
 
     private static IEnumerable<JsonElement> GetOsdProcesses(JsonElement report) =>
-        report.GetProperty("processes").EnumerateArray().Where(
-            static p => p.GetProperty("name").GetString()!.StartsWith("osd.", StringComparison.Ordinal));
+        report
+            .GetProperty("processes")
+            .EnumerateArray()
+            .Where(static p => p.GetProperty("name").GetString()!.StartsWith("osd.", StringComparison.Ordinal));
 
     private static double SumOverOsds(JsonElement report, string what)
     {

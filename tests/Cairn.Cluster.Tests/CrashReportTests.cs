@@ -19,10 +19,14 @@ public sealed class CrashReportTests
         await cluster.DevAsync("start", "all");
 
         string[] daemons = [other, "osd.1"];
-        await cluster.WaitForAsync(
-            "both crashes", s => s.Health.Checks.Any(c => c.Summary == $"{string.Join(", ", daemons)} crashed recently"));
+        await cluster.WaitForAsync("both crashes", s =>
+            s.Health.Checks.Any(c => c.Summary == $"{string.Join(", ", daemons)} crashed recently")
+        );
         using JsonDocument crashes = JsonDocument.Parse(await cluster.CairnAsync("crash", "ls", "--format", "json"));
-        Assert.Equal(daemons, crashes.RootElement.EnumerateArray().Select(static c => c.GetProperty("daemon").GetString()).Order());
+        Assert.Equal(
+            daemons,
+            crashes.RootElement.EnumerateArray().Select(static c => c.GetProperty("daemon").GetString()).Order()
+        );
         string id = crashes.RootElement[0].GetProperty("id").GetString()!;
         Assert.Contains("exited unexpectedly", await cluster.CairnAsync("crash", "info", id), StringComparison.Ordinal);
 

@@ -9,7 +9,11 @@ public sealed class CrashTests
     [Fact]
     public async Task Killing_an_OSD_under_load_loses_nothing_and_writes_continue()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 4, "mon_osd_down_out_interval=1s");
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            mons: 1,
+            osds: 4,
+            "mon_osd_down_out_interval=1s"
+        );
         await cluster.CreatePoolAsync("data");
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("data");

@@ -17,9 +17,13 @@ public sealed class CrushTests
         string compiled = Path.Combine(directory, "crush.bin");
         await cluster.CairnAsync("osd", "getcrushmap", "-o", text);
         await cluster.CairnAsync("osd", "getcrushmap", "--binary", "-o", compiled);
-        Assert.Equal(await cluster.CairnAsync("crush", "decompile", text), await cluster.CairnAsync("crush", "decompile", compiled));
+        Assert.Equal(
+            await cluster.CairnAsync("crush", "decompile", text),
+            await cluster.CairnAsync("crush", "decompile", compiled)
+        );
 
-        await cluster.CairnAsync("osd", "crush", "rm-device-class", "0", "1", "2"); // Remove the class that was detected from the disk.
+        // Remove the class that was detected from the disk.
+        await cluster.CairnAsync("osd", "crush", "rm-device-class", "0", "1", "2");
         await cluster.CairnAsync("osd", "crush", "set-device-class", "nvme", "0", "1", "2");
         await cluster.CairnAsync("osd", "crush", "rule", "create-replicated", "fast", "default", "host", "nvme");
         Assert.Contains("fast", await cluster.CairnAsync("osd", "crush", "rule", "ls"), StringComparison.Ordinal);
@@ -30,7 +34,10 @@ public sealed class CrushTests
         await cluster.CairnAsync("osd", "crush", "weight-set", "reweight", "data", "osd.1", "0.5", "0.75", "1");
         Assert.Equal("data", (await cluster.CairnAsync("osd", "crush", "weight-set", "ls")).Trim());
         Assert.Contains(
-            "0.50000 0.75000 1.00000", await cluster.CairnAsync("osd", "crush", "weight-set", "dump"), StringComparison.Ordinal);
+            "0.50000 0.75000 1.00000",
+            await cluster.CairnAsync("osd", "crush", "weight-set", "dump"),
+            StringComparison.Ordinal
+        );
         Assert.Contains("choose_args", await cluster.CairnAsync("osd", "getcrushmap"), StringComparison.Ordinal);
         await cluster.CairnAsync("osd", "setcrushmap", compiled);
         Assert.Equal(await File.ReadAllTextAsync(text), await cluster.CairnAsync("osd", "getcrushmap"));
@@ -46,7 +53,11 @@ public sealed class CrushTests
     public async Task The_leader_balances_PGs_automatically_while_writes_continue()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(
-            mons: 1, osds: 4, "balancer_interval=500ms", "target_max_misplaced_ratio=0.2");
+            mons: 1,
+            osds: 4,
+            "balancer_interval=500ms",
+            "target_max_misplaced_ratio=0.2"
+        );
         await cluster.CreatePoolAsync("data", size: 2, pgs: 64);
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("data");
@@ -63,6 +74,9 @@ public sealed class CrushTests
     }
 
     /// <summary>Waits until no OSD deviates from its fair share by more than one PG.</summary>
-    private static Task<string> WaitForBalanceAsync(TestCluster cluster) => Hang.UntilAsync(
-        () => cluster.CairnAsync("osd", "balance"), static plan => plan.Contains("nothing to do", StringComparison.Ordinal));
+    private static Task<string> WaitForBalanceAsync(TestCluster cluster) =>
+        Hang.UntilAsync(
+            () => cluster.CairnAsync("osd", "balance"),
+            static plan => plan.Contains("nothing to do", StringComparison.Ordinal)
+        );
 }

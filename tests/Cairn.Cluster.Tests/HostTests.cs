@@ -31,10 +31,14 @@ public sealed class HostTests
         // Its OSD is still running, but is no longer relied on.
         await AssertFailsAsync(cluster, ErrorCode.UnsafeToStop, "host1", "host", "maintenance", "enter", "host2");
         await cluster.CairnAsync("osd", "set-group", "noout", "host3");
-        Assert.Matches(@"(?s)host1 .* maintenance +1\nhost2 .*host3 .* noout +3\n", await cluster.CairnAsync("host", "ls"));
+        Assert.Matches(
+            @"(?s)host1 .* maintenance +1\nhost2 .*host3 .* noout +3\n",
+            await cluster.CairnAsync("host", "ls")
+        );
         Assert.Matches(
             "(?s)HOST_IN_MAINTENANCE.*maintenance exit host1.*OSD_FLAGS.*unset-group noout 3",
-            await cluster.CairnAsync("health", "detail"));
+            await cluster.CairnAsync("health", "detail")
+        );
         await cluster.CairnAsync("host", "maintenance", "exit", "host1");
         await cluster.CairnAsync("host", "disks", "host0");
     }
@@ -60,24 +64,44 @@ public sealed class HostTests
 
         string uuid = Guid.NewGuid().ToString();
         await cluster.CairnAsync("osd", "new", uuid, "--osd-id", "2");
-        await cluster.CairnAsync("auth", "issue", "osd.2"); // The old disk's certificate was revoked when the OSD was destroyed.
-        (await CairnExecutable.RunAsync("cairn-osd", ["mkfs", "--id", "2", "--uuid", uuid, "--conf", cluster.ConfPath])).EnsureSuccess();
+
+        // The old disk's certificate was revoked when the OSD was destroyed.
+        await cluster.CairnAsync("auth", "issue", "osd.2");
+        (
+            await CairnExecutable.RunAsync(
+                "cairn-osd",
+                ["mkfs", "--id", "2", "--uuid", uuid, "--conf", cluster.ConfPath]
+            )
+        ).EnsureSuccess();
         ErrorAssert.Printed(ErrorCode.UnsafeToDestroy, (await ZapAsync(cluster, 2)).Error, "osd.2");
         await cluster.DevAsync("start", "osd.2");
         await cluster.CairnAsync("wait", "clean", "--timeout", $"{Hang.Limit.TotalSeconds}s");
     }
 
     private static Task<ProcessResult> ZapAsync(TestCluster cluster, int osd) =>
-        CairnExecutable.RunAsync("cairn-osd", ["zap", Path.Combine(cluster.DataDirectory, $"osd.{osd}"), "--conf", cluster.ConfPath]);
+        CairnExecutable.RunAsync(
+            "cairn-osd",
+            ["zap", Path.Combine(cluster.DataDirectory, $"osd.{osd}"), "--conf", cluster.ConfPath]
+        );
 
     private static async Task<string[]> GetUpSetsAsync(TestCluster cluster)
     {
         await using CairnClient client = await cluster.ConnectAsync();
         long pool = client.Map.Pools.Keys.Single();
-        return [.. Enumerable.Range(0, 8).Select(seed => string.Join(',', client.Map.MapPg(new Maps.PgId(pool, (uint)seed)).Up))];
+        return
+        [
+            .. Enumerable
+                .Range(0, 8)
+                .Select(seed => string.Join(',', client.Map.MapPg(new Maps.PgId(pool, (uint)seed)).Up)),
+        ];
     }
 
-    private static async Task AssertFailsAsync(TestCluster cluster, ErrorCode code, string expected, params string[] command)
+    private static async Task AssertFailsAsync(
+        TestCluster cluster,
+        ErrorCode code,
+        string expected,
+        params string[] command
+    )
     {
         ProcessResult run = await cluster.TryCairnAsync(command);
         Assert.Equal(1, run.ExitCode);

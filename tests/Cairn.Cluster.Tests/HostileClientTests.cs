@@ -15,7 +15,9 @@ using Grpc.Net.Client;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>A peer that has a certificate from the cluster's CA, or once had a valid one, cannot do harm with it.</summary>
+/// <summary>
+/// A peer that has a certificate from the cluster's CA, or once had a valid one, cannot do harm with it.
+/// </summary>
 public sealed class HostileClientTests(SharedCluster shared)
 {
     [Fact]
@@ -37,38 +39,59 @@ public sealed class HostileClientTests(SharedCluster shared)
         {
             // osd.0 accepts osd.1 until it has the map in which that OSD is destroyed.
             using GrpcChannel channel = GrpcChannelFactory.Create(
-                HostPort.Parse(map.Osds[0]!.AdminAddress), admin.Identity, EntityType.Osd);
+                HostPort.Parse(map.Osds[0]!.AdminAddress),
+                admin.Identity,
+                EntityType.Osd
+            );
             OsdAdmin.OsdAdminClient osd = new(channel);
-            await Hang.UntilAsync(
-                async () => (await osd.OsdStatusAsync(new OsdStatusRequest(), deadline: Deadline)).Epoch >= admin.Map.Epoch.Value);
+            await Hang.UntilAsync(async () =>
+                (await osd.OsdStatusAsync(new OsdStatusRequest(), deadline: Deadline)).Epoch >= admin.Map.Epoch.Value
+            );
         }
 
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
-        foreach ((EntityName entity, string expected) in new[]
-        {
-            (EntityName.Osd(1), "destroyed"),
-            (EntityName.Osd(7), "osd.7"),
-            (EntityName.Monitor("z"), "mon.z"),
-        })
+        foreach (
+            (EntityName entity, string expected) in new[]
+            {
+                (EntityName.Osd(1), "destroyed"),
+                (EntityName.Osd(7), "osd.7"),
+                (EntityName.Monitor("z"), "mon.z"),
+            }
+        )
         {
             using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, entity);
-            HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(
-                () => new DataConnector(DataPlaneOptions.From(config, identity)).ConnectAsync(
-                    HostPort.Parse(map.Osds[0]!.DataAddress), EntityName.Osd(0), new NullFrameHandler(),
-                    TestContext.Current.CancellationToken));
+            HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(() =>
+                new DataConnector(DataPlaneOptions.From(config, identity)).ConnectAsync(
+                    HostPort.Parse(map.Osds[0]!.DataAddress),
+                    EntityName.Osd(0),
+                    new NullFrameHandler(),
+                    TestContext.Current.CancellationToken
+                )
+            );
             Assert.Contains(expected, refused.Message, StringComparison.Ordinal);
 
-            using GrpcChannel toOsd = GrpcChannelFactory.Create(HostPort.Parse(map.Osds[0]!.AdminAddress), identity, EntityType.Osd);
-            await AssertDeniedAsync(
-                expected, async options => await new OsdAdmin.OsdAdminClient(toOsd).ListOpsAsync(new ListOpsRequest(), options));
-            await AssertDeniedAsync(
-                expected, async options => await new OsdAdmin.OsdAdminClient(toOsd).StopOsdAsync(new StopOsdRequest(), options));
-            await AssertDeniedAsync(
-                expected, async options => await new ObjectService.ObjectServiceClient(toOsd).OperateAsync(new OperateRequest(), options));
-            using GrpcChannel toMonitor = GrpcChannelFactory.Create(config.MonitorHosts[0], identity, EntityType.Monitor);
-            await AssertDeniedAsync(
-                expected,
-                async options => await new MonitorService.MonitorServiceClient(toMonitor).GetMapsAsync(new GetMapsRequest(), options));
+            using GrpcChannel toOsd = GrpcChannelFactory.Create(
+                HostPort.Parse(map.Osds[0]!.AdminAddress),
+                identity,
+                EntityType.Osd
+            );
+            await AssertDeniedAsync(expected, async options =>
+                await new OsdAdmin.OsdAdminClient(toOsd).ListOpsAsync(new ListOpsRequest(), options)
+            );
+            await AssertDeniedAsync(expected, async options =>
+                await new OsdAdmin.OsdAdminClient(toOsd).StopOsdAsync(new StopOsdRequest(), options)
+            );
+            await AssertDeniedAsync(expected, async options =>
+                await new ObjectService.ObjectServiceClient(toOsd).OperateAsync(new OperateRequest(), options)
+            );
+            using GrpcChannel toMonitor = GrpcChannelFactory.Create(
+                config.MonitorHosts[0],
+                identity,
+                EntityType.Monitor
+            );
+            await AssertDeniedAsync(expected, async options =>
+                await new MonitorService.MonitorServiceClient(toMonitor).GetMapsAsync(new GetMapsRequest(), options)
+            );
         }
 
         // Only the monitors and the administrator may stop an OSD.
@@ -76,9 +99,14 @@ public sealed class HostileClientTests(SharedCluster shared)
         foreach (EntityName entity in (EntityName[])[EntityName.Osd(0), EntityName.Client("unknown")])
         {
             using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, entity);
-            using GrpcChannel toOsd = GrpcChannelFactory.Create(HostPort.Parse(map.Osds[0]!.AdminAddress), identity, EntityType.Osd);
-            await AssertDeniedAsync(
-                $"{entity}", async options => await new OsdAdmin.OsdAdminClient(toOsd).StopOsdAsync(new StopOsdRequest(), options));
+            using GrpcChannel toOsd = GrpcChannelFactory.Create(
+                HostPort.Parse(map.Osds[0]!.AdminAddress),
+                identity,
+                EntityType.Osd
+            );
+            await AssertDeniedAsync($"{entity}", async options =>
+                await new OsdAdmin.OsdAdminClient(toOsd).StopOsdAsync(new StopOsdRequest(), options)
+            );
         }
     }
 
@@ -89,7 +117,9 @@ public sealed class HostileClientTests(SharedCluster shared)
         await cluster.CreatePoolAsync("disks", pgs: 4);
         await cluster.CairnAsync("auth", "issue", "client.old");
         await cluster.CairnAsync("auth", "add", "client.old", "mon", "allow r", "osd", "allow rw pool=disks");
-        await using CairnClient old = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(cluster.ConfPath, "client.old"));
+        await using CairnClient old = await CairnClient.ConnectAsync(
+            CairnClientOptions.FromFile(cluster.ConfPath, "client.old")
+        );
         PoolContext pool = await old.OpenPoolAsync("disks");
         await pool.WriteFullAsync("before", "data"u8.ToArray());
         await cluster.DevAsync("kill", "osd.1", "osd.2");
@@ -97,10 +127,13 @@ public sealed class HostileClientTests(SharedCluster shared)
         await old.RefreshAsync(CancellationToken.None);
         Task late = pool.WriteFullAsync("late", "data"u8.ToArray());
         await Hang.UntilAsync(
-            () => cluster.CairnAsync("osd", "ops", "0"), ops => late.IsCompleted || ops.Contains("late", StringComparison.Ordinal));
+            () => cluster.CairnAsync("osd", "ops", "0"),
+            ops => late.IsCompleted || ops.Contains("late", StringComparison.Ordinal)
+        );
         Assert.False(late.IsCompleted);
 
-        // A write that had to be resent is rejected only when its PG is active again. FenceTests covers the immediate rejection.
+        // A write that had to be resent is rejected only when its PG is active again. FenceTests covers the immediate
+        // rejection.
         await cluster.CairnAsync("osd", "blocklist", "add", "client.old");
         await cluster.DevAsync("start", "osd.1", "osd.2");
         CairnException refused = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Hang.Limit));
@@ -116,9 +149,13 @@ public sealed class HostileClientTests(SharedCluster shared)
         await cluster.CreatePoolAsync("forbidden", size: 1, pgs: 1);
         await cluster.CairnAsync("auth", "issue", "client.none");
         await cluster.CairnAsync("auth", "add", "client.none", "mon", "allow r");
-        await using CairnClient none = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(cluster.ConfPath, "client.none"));
+        await using CairnClient none = await CairnClient.ConnectAsync(
+            CairnClientOptions.FromFile(cluster.ConfPath, "client.none")
+        );
         PoolContext pool = await none.OpenPoolAsync("forbidden");
-        CairnException refused = await Assert.ThrowsAsync<CairnException>(() => pool.WriteFullAsync("large", new byte[8 << 20]));
+        CairnException refused = await Assert.ThrowsAsync<CairnException>(() =>
+            pool.WriteFullAsync("large", new byte[8 << 20])
+        );
         Assert.Equal(CairnStatus.PermissionDenied, refused.Status);
 
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.none");
@@ -126,12 +163,19 @@ public sealed class HostileClientTests(SharedCluster shared)
         using GrpcChannel channel = GrpcChannelFactory.Create(config.MonitorHosts[0], identity, EntityType.Monitor);
         MonitorService.MonitorServiceClient monitor = new(channel);
         Metadata compressed = new() { { "grpc-internal-encoding-request", "gzip" } };
-        RpcException unpacked = await Assert.ThrowsAsync<RpcException>(
-            async () => await monitor.ProbeAsync(new ProbeRequest(), compressed, Deadline));
+        RpcException unpacked = await Assert.ThrowsAsync<RpcException>(async () =>
+            await monitor.ProbeAsync(new ProbeRequest(), compressed, Deadline)
+        );
         Assert.Equal(StatusCode.Unimplemented, unpacked.StatusCode);
-        await Assert.ThrowsAsync<RpcException>(async () => await monitor.SubmitCommandAsync(
-            new Maps.Commands.Command { CrushSetMap = new Maps.Commands.CrushSetMap { Text = new string(' ', 1 << 20) } },
-            deadline: Deadline));
+        await Assert.ThrowsAsync<RpcException>(async () =>
+            await monitor.SubmitCommandAsync(
+                new Maps.Commands.Command
+                {
+                    CrushSetMap = new Maps.Commands.CrushSetMap { Text = new string(' ', 1 << 20) },
+                },
+                deadline: Deadline
+            )
+        );
         await monitor.ProbeAsync(new ProbeRequest(), deadline: Deadline);
     }
 

@@ -37,7 +37,8 @@ public sealed class KeyTests
         Assert.Equal(["osd.0"], joined.Daemons);
         Assert.Equal(
             ["ca.crt", "client.other.crt", "client.other.key", "osd.0.crt", "osd.0.key"],
-            Directory.GetFiles(joined.TlsDirectory).Select(Path.GetFileName).Order());
+            Directory.GetFiles(joined.TlsDirectory).Select(Path.GetFileName).Order()
+        );
     }
 
     [Fact]
@@ -48,18 +49,30 @@ public sealed class KeyTests
         await cluster.CreatePoolAsync("vms", size: 1, pgs: 1);
         await cluster.CairnAsync("volume", "create", "vms/db", "8M");
         string conf = Path.Combine(cluster.DataDirectory, "host", "cairn.conf");
-        await AuthAdmin.JoinAsync((await cluster.CairnAsync("host", "add", "other", "--pool", "vms")).Split("<<<")[1].Trim(), conf);
-        await using CairnClient host = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(conf, "client.other"));
+        await AuthAdmin.JoinAsync(
+            (await cluster.CairnAsync("host", "add", "other", "--pool", "vms")).Split("<<<")[1].Trim(),
+            conf
+        );
+        await using CairnClient host = await CairnClient.ConnectAsync(
+            CairnClientOptions.FromFile(conf, "client.other")
+        );
         await using Volume volume = await (await VolumePool.OpenAsync(host, "vms")).OpenAsync("db");
 
         ProcessResult refused = await cluster.TryCairnAsync("host", "add", "third", "other", "--pool", "secret");
         ErrorAssert.Printed(ErrorCode.ConfirmationRequired, refused.Error);
         Assert.Contains("vms/db", refused.Error, StringComparison.Ordinal);
-        Assert.DoesNotContain("secret", await cluster.CairnAsync("auth", "get", "client.other"), StringComparison.Ordinal);
+        Assert.DoesNotContain(
+            "secret",
+            await cluster.CairnAsync("auth", "get", "client.other"),
+            StringComparison.Ordinal
+        );
         ProcessResult invalid = await cluster.TryCairnAsync("host", "grant", "admin", "vms");
         Assert.Contains("invalid host name", invalid.Error, StringComparison.Ordinal);
         Assert.NotEqual(0, (await cluster.TryCairnAsync("host", "add", "third", "--ttl", "9999d")).ExitCode);
-        Assert.NotEqual(0, (await cluster.TryCairnAsync("host", "add", "third", "--monitor", "--pool", "a,b")).ExitCode);
+        Assert.NotEqual(
+            0,
+            (await cluster.TryCairnAsync("host", "add", "third", "--monitor", "--pool", "a,b")).ExitCode
+        );
         Assert.DoesNotContain("third", await cluster.CairnAsync("auth", "ls", "-f", "json"), StringComparison.Ordinal);
 
         string added = await cluster.CairnAsync("host", "add", "other", "--pool", "secret", "--yes-i-really-mean-it");
@@ -82,7 +95,12 @@ public sealed class KeyTests
         string conf = Path.Combine(cluster.DataDirectory, "host", "cairn.conf");
         await cluster.CairnAsync("auth", "join", token, "--conf", conf);
         ProcessResult again = await cluster.TryCairnAsync(
-            "auth", "join", token, "-c", Path.Combine(cluster.DataDirectory, "thief", "cairn.conf"));
+            "auth",
+            "join",
+            token,
+            "-c",
+            Path.Combine(cluster.DataDirectory, "thief", "cairn.conf")
+        );
         ErrorAssert.Printed(ErrorCode.TokenInvalid, again.Error);
         await using CairnClient web = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(conf, "client.web"));
         Assert.True(web.Identity.Certificate.MatchesHostname("web.example.org"));
@@ -91,7 +109,11 @@ public sealed class KeyTests
 
         // A running OSD is disconnected when its key is revoked, and the key no longer grants access.
         using EntityIdentity stolen = EntityIdentity.Load(config.TlsDirectory, EntityName.Osd(1));
-        Assert.Contains("--keep-old", (await cluster.TryCairnAsync("auth", "issue", "osd.1")).Error, StringComparison.Ordinal);
+        Assert.Contains(
+            "--keep-old",
+            (await cluster.TryCairnAsync("auth", "issue", "osd.1")).Error,
+            StringComparison.Ordinal
+        );
         HostPort peer = HostPort.Parse(web.Map.Osds[0]!.DataAddress);
         DataConnector connector = new(DataPlaneOptions.From(config, stolen));
         DataConnection open = await connector.ConnectAsync(peer, EntityName.Osd(0), new NullFrameHandler(), default);
@@ -101,21 +123,27 @@ public sealed class KeyTests
         await cluster.CairnAsync("auth", "issue", "osd.1", "--yes-i-really-mean-it");
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.GroupRead, File.GetUnixFileMode(keyFile));
         await open.Closed.WaitAsync(Hang.Limit);
-        HandshakeException refused =
-            await Assert.ThrowsAsync<HandshakeException>(
-                () => connector.ConnectAsync(peer, EntityName.Osd(0), new NullFrameHandler(), default));
+        HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(() =>
+            connector.ConnectAsync(peer, EntityName.Osd(0), new NullFrameHandler(), default)
+        );
         ErrorAssert.Mentions(refused.Message, "certificate", "osd.1");
         await ClusterWaits.WaitForLogAsync(
-            Path.Combine(cluster.DataDirectory, "log", "osd.1.log"), ErrorCode.CertificateRejected.GetName());
+            Path.Combine(cluster.DataDirectory, "log", "osd.1.log"),
+            ErrorCode.CertificateRejected.GetName()
+        );
 
         // The PG is now not serving, so a write is queued in it while its client's key is revoked.
         Task late = pool.WriteFullAsync("late", "data"u8.ToArray());
         await Hang.UntilAsync(
-            () => cluster.CairnAsync("osd", "ops", "0"), ops => late.IsCompleted || ops.Contains("late", StringComparison.Ordinal));
+            () => cluster.CairnAsync("osd", "ops", "0"),
+            ops => late.IsCompleted || ops.Contains("late", StringComparison.Ordinal)
+        );
         Assert.False(late.IsCompleted);
 
         using GrpcChannel channel = GrpcChannelFactory.Create(config.MonitorHosts[0], web.Identity, EntityType.Monitor);
-        using AsyncServerStreamingCall<MapUpdate> maps = new MonitorService.MonitorServiceClient(channel).SubscribeMaps(new());
+        using AsyncServerStreamingCall<MapUpdate> maps = new MonitorService.MonitorServiceClient(channel).SubscribeMaps(
+            new()
+        );
         await maps.ResponseStream.MoveNext();
         ProcessResult unwritable = await cluster.TryCairnAsync("auth", "issue", "client.web", "--output-dir", "/proc");
         ErrorAssert.Mentions(unwritable.Error, "no certificate was issued");
@@ -123,7 +151,11 @@ public sealed class KeyTests
         File.CreateSymbolicLink(Path.Combine(hostile, "client.web.lock"), Path.Combine(hostile, "target"));
         await cluster.TryCairnAsync("auth", "issue", "client.web", "--keep-old", "--output-dir", hostile);
         Assert.False(File.Exists(Path.Combine(hostile, "target")));
-        ErrorAssert.Mentions(await cluster.CairnAsync("auth", "issue", "client.web"), "revoked all", "client.web --keep-old");
+        ErrorAssert.Mentions(
+            await cluster.CairnAsync("auth", "issue", "client.web"),
+            "revoked all",
+            "client.web --keep-old"
+        );
         // If the write was delayed in transit, only a serving PG could determine that it is not a resend.
         CairnException failed = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Hang.Limit));
         Assert.Contains(failed.Status, (CairnStatus[])[CairnStatus.PermissionDenied, CairnStatus.OutcomeUnknown]);
@@ -136,7 +168,13 @@ public sealed class KeyTests
 
         // An OSD host can obtain certificates for the OSDs that it creates, and no others.
         await cluster.CairnAsync("auth", "add", "client.host", "mon", "profile osd-host");
-        await cluster.CairnAsync("auth", "issue", "client.host", "--output-dir", Path.Combine(cluster.DataDirectory, "host", "tls"));
+        await cluster.CairnAsync(
+            "auth",
+            "issue",
+            "client.host",
+            "--output-dir",
+            Path.Combine(cluster.DataDirectory, "host", "tls")
+        );
         string[] asHost = ["--conf", conf, "--id", "host"];
         await cluster.CairnAsync(["osd", "new", $"{Guid.NewGuid()}", .. asHost]);
         await cluster.CairnAsync(["auth", "issue", "osd.2", .. asHost]);
@@ -151,13 +189,18 @@ public sealed class KeyTests
         await cluster.CairnAsync("auth", "issue", "client.watcher");
         using EntityIdentity watcher = EntityIdentity.Load(config.TlsDirectory, EntityName.Client("watcher"));
         using GrpcChannel watching = GrpcChannelFactory.Create(config.MonitorHosts[0], watcher, EntityType.Monitor);
-        using AsyncServerStreamingCall<MapUpdate> watched = new MonitorService.MonitorServiceClient(watching).SubscribeMaps(new());
+        using AsyncServerStreamingCall<MapUpdate> watched = new MonitorService.MonitorServiceClient(
+            watching
+        ).SubscribeMaps(new());
         await watched.ResponseStream.MoveNext();
         await cluster.CairnAsync("auth", "caps", "client.watcher", "osd", "allow r");
         ErrorAssert.Mentions((await WaitForStreamErrorAsync(watched)).Status.Detail, "'allow r'");
 
         // An attacker who revokes the administrator's keys cannot lock out the holder of the CA key.
-        ErrorAssert.Printed(ErrorCode.ConfirmationRequired, (await cluster.TryCairnAsync("auth", "revoke", "client.admin")).Error);
+        ErrorAssert.Printed(
+            ErrorCode.ConfirmationRequired,
+            (await cluster.TryCairnAsync("auth", "revoke", "client.admin")).Error
+        );
         ErrorAssert.Mentions((await cluster.TryCairnAsync("auth", "revoke", "client.wbe")).Error, "client.wbe");
         await cluster.CairnAsync("auth", "revoke", "client.admin", "--yes-i-really-mean-it");
         ErrorAssert.Printed(ErrorCode.CertificateRejected, (await cluster.TryCairnAsync("status")).Error);
@@ -167,14 +210,24 @@ public sealed class KeyTests
         // A client that has the map does not accept a certificate or CAs from a monitor whose key is revoked.
         using EntityIdentity careful = EntityIdentity.Load(config.TlsDirectory, EntityName.Client("admin"));
         await CertificateClient.RenewAsync(careful, config.MonitorHosts, default);
-        careful.ApplyMap(web.Map with
-            { Revocations = web.Map.Revocations with { Generations = web.Map.Revocations.Generations.SetItem("mon.a", 1 << 30) } });
-        await Assert.ThrowsAsync<MonitorException>(() => CertificateClient.RenewAsync(careful, config.MonitorHosts, default));
+        careful.ApplyMap(
+            web.Map with
+            {
+                Revocations = web.Map.Revocations with
+                {
+                    Generations = web.Map.Revocations.Generations.SetItem("mon.a", 1 << 30),
+                },
+            }
+        );
+        await Assert.ThrowsAsync<MonitorException>(() =>
+            CertificateClient.RenewAsync(careful, config.MonitorHosts, default)
+        );
 
         // Without a certificate, only the calls that issue certificates are available.
         using GrpcChannel anonymous = GrpcChannelFactory.CreateAnonymous(config.MonitorHosts[0], stolen.TrustedCas);
-        RpcException denied = await Assert.ThrowsAsync<RpcException>(
-            async () => await new MonitorService.MonitorServiceClient(anonymous).ProbeAsync(new ProbeRequest()));
+        RpcException denied = await Assert.ThrowsAsync<RpcException>(async () =>
+            await new MonitorService.MonitorServiceClient(anonymous).ProbeAsync(new ProbeRequest())
+        );
         Assert.Equal(StatusCode.Unauthenticated, denied.StatusCode);
     }
 
@@ -196,9 +249,14 @@ public sealed class KeyTests
 
         // mon.b is on a host without the CA key.
         string ofB = Directory.CreateDirectory(Path.Combine(cluster.DataDirectory, "tls-b")).FullName;
-        Array.ForEach(["ca.crt", "mon.b.crt", "mon.b.key"], file => File.Copy(Path.Combine(tls, file), Path.Combine(ofB, file)));
+        Array.ForEach(["ca.crt", "mon.b.crt", "mon.b.key"], file =>
+            File.Copy(Path.Combine(tls, file), Path.Combine(ofB, file))
+        );
         string text = await File.ReadAllTextAsync(cluster.ConfPath);
-        await File.WriteAllTextAsync(cluster.ConfPath, text.Replace("[mon.b]\n", $"[mon.b]\ntls_dir = {ofB}\n", StringComparison.Ordinal));
+        await File.WriteAllTextAsync(
+            cluster.ConfPath,
+            text.Replace("[mon.b]\n", $"[mon.b]\ntls_dir = {ofB}\n", StringComparison.Ordinal)
+        );
         await cluster.DevAsync("start", "all");
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("p");
@@ -206,15 +264,17 @@ public sealed class KeyTests
 
         X509Certificate2 old = TrustedCas.Read(tls).Current;
         string away = Directory.CreateDirectory(Path.Combine(cluster.DataDirectory, "tls-away")).FullName;
-        Array.ForEach(
-            ["ca.crt", "client.admin.crt", "client.admin.key"], file => File.Copy(Path.Combine(tls, file), Path.Combine(away, file)));
+        Array.ForEach(["ca.crt", "client.admin.crt", "client.admin.key"], file =>
+            File.Copy(Path.Combine(tls, file), Path.Combine(away, file))
+        );
         for (int step = 1; step <= 3; step++)
         {
             await cluster.CairnAsync("auth", "rotate-ca");
             await pool.WriteFullAsync("o", new[] { (byte)step });
             if (step == 2)
             {
-                // The last step waits only for daemons, and would lock out a client that has not renewed its certificate yet.
+                // The last step waits only for daemons, and would lock out a client that has not renewed its
+                // certificate yet.
                 await Hang.UntilAsync(() => Task.FromResult(client.Identity.Certificate.Issuer != old.Subject));
             }
         }
@@ -254,18 +314,34 @@ public sealed class KeyTests
 
         // The OSD applies the user's rights, although the gateway itself has all.
         await cluster.CairnAsync("osd", "ops", "0", "--id", "gw", "--as", "client.web-view");
-        foreach (string[] denied in (string[][])[["scrub", "1.0"], ["ls", "-p", "p"], ["auth", "issue", "client.x"], ["volume", "serve"]])
+        foreach (
+            string[] denied in (string[][])
+                [
+                    ["scrub", "1.0"],
+                    ["ls", "-p", "p"],
+                    ["auth", "issue", "client.x"],
+                    ["volume", "serve"],
+                ]
+        )
         {
             ProcessResult run = await cluster.TryCairnAsync([.. denied, "--id", "gw", "--as", "client.web-view"]);
             ErrorAssert.Printed(ErrorCode.PermissionDenied, run.Error, "client.web-view");
         }
 
-        await using CairnClient first = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(cluster.ConfPath, "client.gw"));
+        await using CairnClient first = await CairnClient.ConnectAsync(
+            CairnClientOptions.FromFile(cluster.ConfPath, "client.gw")
+        );
         PoolContext pool = await first.OpenPoolAsync("p");
         string away = Path.Combine(cluster.DataDirectory, "away");
         await admin.Auth.IssueAsync(new(EntityName.Client("gw"), [], KeepOld: true), new(tls, away));
-        await admin.Auth.RevokeCertificateAsync(EntityName.Client("gw"), (await admin.Auth.GetClientAsync("client.gw")).Certificates[0].Id);
-        Assert.Equal([true, false], (await admin.Auth.GetClientAsync("client.gw")).Certificates.Select(static c => c.Revoked));
+        await admin.Auth.RevokeCertificateAsync(
+            EntityName.Client("gw"),
+            (await admin.Auth.GetClientAsync("client.gw")).Certificates[0].Id
+        );
+        Assert.Equal(
+            [true, false],
+            (await admin.Auth.GetClientAsync("client.gw")).Certificates.Select(static c => c.Revoked)
+        );
         await Hang.UntilAsync(() => Task.FromResult(!first.Map.Revocations.Keys.IsEmpty));
         await Assert.ThrowsAsync<CairnException>(() => pool.WriteFullAsync("o", "data"u8.ToArray()));
 
@@ -281,16 +357,30 @@ public sealed class KeyTests
         await cluster.CairnAsync(listFromAway);
 
         // That host misses the last two steps. It trusts the monitors, but they no longer trust it.
-        foreach (CertificateTrust trust in (CertificateTrust[])[CertificateTrust.NeedsRenewal, CertificateTrust.Untrusted])
+        foreach (
+            CertificateTrust trust in (CertificateTrust[])[CertificateTrust.NeedsRenewal, CertificateTrust.Untrusted]
+        )
         {
             await cluster.CairnAsync("auth", "rotate-ca");
-            await Hang.UntilAsync(async () => (await admin.Auth.GetClientAsync("client.gw")).Certificates[^1].Trust == trust);
+            await Hang.UntilAsync(async () =>
+                (await admin.Auth.GetClientAsync("client.gw")).Certificates[^1].Trust == trust
+            );
         }
 
-        ErrorAssert.Printed(ErrorCode.CertificateUntrusted, (await cluster.TryCairnAsync(listFromAway)).Error, "rejoin");
+        ErrorAssert.Printed(
+            ErrorCode.CertificateUntrusted,
+            (await cluster.TryCairnAsync(listFromAway)).Error,
+            "rejoin"
+        );
 
         await cluster.DevAsync("kill", "all");
-        ProcessResult offline = await cluster.TryCairnAsync("auth", "issue", "client.gw", "-o", "rados_mon_op_timeout=100ms");
+        ProcessResult offline = await cluster.TryCairnAsync(
+            "auth",
+            "issue",
+            "client.gw",
+            "-o",
+            "rados_mon_op_timeout=100ms"
+        );
         ErrorAssert.Printed(ErrorCode.MonitorUnreachable, offline.Error, "--keep-old");
     }
 
@@ -299,7 +389,10 @@ public sealed class KeyTests
         try
         {
             await Task.WhenAll(
-                client.Monitors.Clients.Select(static m => m.GetMapsAsync(new GetMapsRequest { Confirm = true }).ResponseAsync));
+                client.Monitors.Clients.Select(static m =>
+                    m.GetMapsAsync(new GetMapsRequest { Confirm = true }).ResponseAsync
+                )
+            );
             return true;
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.Unavailable)
@@ -311,12 +404,12 @@ public sealed class KeyTests
 
     private static Task<RpcException> WaitForStreamErrorAsync(AsyncServerStreamingCall<MapUpdate> maps) =>
         Assert.ThrowsAsync<RpcException>(async () =>
-    {
-        while (await maps.ResponseStream.MoveNext().WaitAsync(Hang.Limit))
         {
-            // It receives the maps up to the one that locks it out.
-        }
-    });
+            while (await maps.ResponseStream.MoveNext().WaitAsync(Hang.Limit))
+            {
+                // It receives the maps up to the one that locks it out.
+            }
+        });
 
     private sealed class NullFrameHandler : IFrameHandler
     {

@@ -16,7 +16,11 @@ public sealed class LargeIndexTests
     {
         // Use separate files, so that the names of the index's tables are visible.
         await using TestCluster cluster = await TestCluster.StartAsync(
-            mons: 1, osds: Osds, "osd_memory_target=128MiB", "osd_store_separate_files=true");
+            mons: 1,
+            osds: Osds,
+            "osd_memory_target=128MiB",
+            "osd_store_separate_files=true"
+        );
         await cluster.CreatePoolAsync("data", size: Osds);
         await using CairnClient client = await cluster.ConnectAsync();
         var objects = new SmallObjectSet(await client.OpenPoolAsync("data"), Objects);
@@ -37,7 +41,8 @@ public sealed class LargeIndexTests
         await objects.RemoveAsync(objects.All.Where(static number => number % 5 == 1));
         await objects.WriteAsync(Shuffle(objects.All.Where(static number => number % 3 == 0)));
 
-        // The faster the host, the fewer writes reach the index, because a later write replaces them before a checkpoint.
+        // The faster the host, the fewer writes reach the index, because a later write replaces them before a
+        // checkpoint.
         int[][] parts = [.. objects.All.Chunk(Objects / 8)];
         for (int part = 0; GetOldestTable(cluster, osd: 0) <= 2; part++)
         {
@@ -53,14 +58,19 @@ public sealed class LargeIndexTests
         for (int osd = 0; osd < Osds; osd++)
         {
             ProcessResult fsck = await CairnExecutable.RunAsync(
-                "cairn-osd", ["store", "fsck", "--id", $"{osd}", "--conf", cluster.ConfPath]);
+                "cairn-osd",
+                ["store", "fsck", "--id", $"{osd}", "--conf", cluster.ConfPath]
+            );
             Assert.Contains("0 error(s)", fsck.EnsureSuccess().Output, StringComparison.Ordinal);
         }
     }
 
-    /// <summary>Returns the number of the first table, or a negative number if there is none. Merges deleted the earlier ones.</summary>
+    /// <summary>
+    /// Returns the number of the first table, or a negative number if there is none. Merges deleted the earlier ones.
+    /// </summary>
     private static int GetOldestTable(TestCluster cluster, int osd) =>
-        Directory.EnumerateFiles(Path.Combine(cluster.DataDirectory, $"osd.{osd}"), "*.run", SearchOption.AllDirectories)
+        Directory
+            .EnumerateFiles(Path.Combine(cluster.DataDirectory, $"osd.{osd}"), "*.run", SearchOption.AllDirectories)
             .Select(static file => Convert.ToInt32(Path.GetFileNameWithoutExtension(file), 16))
             .DefaultIfEmpty(-1)
             .Min();

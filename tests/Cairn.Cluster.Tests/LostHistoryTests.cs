@@ -8,7 +8,9 @@ using Grpc.Core;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>An older copy of the monitors' data is restored, as after a disk restore, so their later map history is lost.</summary>
+/// <summary>
+/// An older copy of the monitors' data is restored, as after a disk restore, so their later map history is lost.
+/// </summary>
 [Soak]
 public sealed class LostHistoryTests
 {
@@ -17,7 +19,9 @@ public sealed class LostHistoryTests
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
-    public async Task No_data_is_lost_or_exposed_and_the_cluster_recovers_when_the_latest_monitor_data_is_restored(int monitors)
+    public async Task No_data_is_lost_or_exposed_and_the_cluster_recovers_when_the_latest_monitor_data_is_restored(
+        int monitors
+    )
     {
         await using TestCluster cluster = await TestCluster.StartAsync(monitors, osds: 3);
         await cluster.CreatePoolAsync("base", pgs: 4);
@@ -28,8 +32,9 @@ public sealed class LostHistoryTests
         await alice.WriteFullAsync("secret", Secret);
 
         string newest = await SwapMonitorDataAsync(cluster, older);
-        await WaitForHealthAsync(client, "the monitors to report lost history",
-            static h => h.Checks.Any(static c => c.Code == "MON_HISTORY_LOST"));
+        await WaitForHealthAsync(client, "the monitors to report lost history", static h =>
+            h.Checks.Any(static c => c.Code == "MON_HISTORY_LOST")
+        );
         ProcessResult refused = await cluster.TryCairnAsync("pool", "create", "bob", "--pg-num", "4");
         Assert.Equal(1, refused.ExitCode);
         ErrorAssert.Printed(ErrorCode.HistoryDiverged, refused.Error);
@@ -43,8 +48,9 @@ public sealed class LostHistoryTests
         await SwapMonitorDataAsync(cluster, newest);
         await cluster.WaitForAsync("all OSDs up", static s => s.OsdsUp == 3);
         await cluster.WaitForCleanAsync();
-        await WaitForHealthAsync(
-            client, "the lost history warning to clear", static h => h.Checks.All(static c => c.Code != "MON_HISTORY_LOST"));
+        await WaitForHealthAsync(client, "the lost history warning to clear", static h =>
+            h.Checks.All(static c => c.Code != "MON_HISTORY_LOST")
+        );
         await late;
         foreach (string name in new[] { "secret", "meanwhile", "late" })
         {
@@ -60,8 +66,8 @@ public sealed class LostHistoryTests
     }
 
     /// <summary>
-    /// One monitor was down while the others continued. It then formed a quorum with an older copy of one of them, and committed entries
-    /// that conflict with the latest logs. The test follows the advice in the health output.
+    /// One monitor was down while the others continued. It then formed a quorum with an older copy of one of them, and
+    /// committed entries that conflict with the latest logs. The test follows the advice in the health output.
     /// </summary>
     [Theory]
     [InlineData("mon.a", "mon.b", "mon.c")]
@@ -83,8 +89,9 @@ public sealed class LostHistoryTests
         Directory.Move(older, newest);
         await cluster.DevAsync("start", "mon.b", "mon.c");
         await using CairnClient client = await cluster.ConnectAsync();
-        await WaitForHealthAsync(client, "the monitors to report lost history",
-            static h => h.Checks.Any(static c => c.Code == "MON_HISTORY_LOST"));
+        await WaitForHealthAsync(client, "the monitors to report lost history", static h =>
+            h.Checks.Any(static c => c.Code == "MON_HISTORY_LOST")
+        );
         for (int i = 0; i < 3; i++)
         {
             // Each election adds an entry that conflicts with one that the others have.
@@ -107,8 +114,10 @@ public sealed class LostHistoryTests
         {
             await WaitForHealthAsync(client, "the monitors to agree on one history", static h => h.Checks.Count == 0);
             created = await cluster.TryCairnAsync("pool", "create", "later", "--pg-num", "4");
-        }
-        while (created.ExitCode != 0 && created.Error.Contains(ErrorCode.HistoryDiverged.GetName(), StringComparison.Ordinal));
+        } while (
+            created.ExitCode != 0
+            && created.Error.Contains(ErrorCode.HistoryDiverged.GetName(), StringComparison.Ordinal)
+        );
 
         Assert.True(created.ExitCode == 0, created.Error);
         await WaitForHealthAsync(client, "the new pool's PGs", static h => h.Checks.Count == 0);
@@ -117,7 +126,9 @@ public sealed class LostHistoryTests
         await (await client.OpenPoolAsync("alice")).WriteFullAsync("object", Secret);
     }
 
-    /// <summary>Stops the monitors, replaces the data in their directories unless the argument is null, and starts them again.</summary>
+    /// <summary>
+    /// Stops the monitors, replaces the data in their directories unless the argument is null, and starts them again.
+    /// </summary>
     /// <returns>The directory that now contains their previous data.</returns>
     private static async Task<string> SwapMonitorDataAsync(TestCluster cluster, string? restoreFrom)
     {
@@ -154,32 +165,40 @@ public sealed class LostHistoryTests
     }
 
     /// <summary>
-    /// Waits until all monitors have the same map. One that is rebuilding its state is briefly unavailable, and then behind.
+    /// Waits until all monitors have the same map. One that is rebuilding its state is briefly unavailable, and then
+    /// behind.
     /// </summary>
-    private static Task WaitForOneMapAsync(CairnClient client) => Hang.UntilAsync(async () =>
-    {
-        try
+    private static Task WaitForOneMapAsync(CairnClient client) =>
+        Hang.UntilAsync(async () =>
         {
-            MapUpdate[] maps = await Task.WhenAll(
-                client.Monitors.Clients.Select(static async m => await m.GetMapsAsync(new GetMapsRequest())));
-            return maps.DistinctBy(static m => OsdMap.Decode(m.Full.Span).Version).Count() == 1;
-        }
-        catch (RpcException)
-        {
-            // A monitor is not available yet.
-            return false;
-        }
-    });
+            try
+            {
+                MapUpdate[] maps = await Task.WhenAll(
+                    client.Monitors.Clients.Select(static async m => await m.GetMapsAsync(new GetMapsRequest()))
+                );
+                return maps.DistinctBy(static m => OsdMap.Decode(m.Full.Span).Version).Count() == 1;
+            }
+            catch (RpcException)
+            {
+                // A monitor is not available yet.
+                return false;
+            }
+        });
 
-    private static Task<HealthReport?> WaitForHealthAsync(CairnClient client, string what, Func<HealthReport, bool> condition) =>
-        Hang.UntilAsync(() => TryGetHealthAsync(client), health => health is not null && condition(health), what);
+    private static Task<HealthReport?> WaitForHealthAsync(
+        CairnClient client,
+        string what,
+        Func<HealthReport, bool> condition
+    ) => Hang.UntilAsync(() => TryGetHealthAsync(client), health => health is not null && condition(health), what);
 
     private static async Task<HealthReport?> TryGetHealthAsync(CairnClient client)
     {
         try
         {
             return await client.Monitors.CallAsync(
-                (monitor, options) => monitor.HealthAsync(new HealthRequest { Detail = true }, options), CancellationToken.None);
+                (monitor, options) => monitor.HealthAsync(new HealthRequest { Detail = true }, options),
+                CancellationToken.None
+            );
         }
         catch (MonitorException)
         {

@@ -39,7 +39,9 @@ public sealed class MapCatchUpTests
         await recorder.VerifyAsync(pool);
     }
 
-    /// <summary>The process keeps running, and resumes to find that the monitors have trimmed the maps that follow its own.</summary>
+    /// <summary>
+    /// The process keeps running, and resumes to find that the monitors have trimmed the maps that follow its own.
+    /// </summary>
     [Fact]
     public async Task An_OSD_that_hung_for_longer_than_maps_are_kept_rejoins_automatically()
     {
@@ -60,7 +62,10 @@ public sealed class MapCatchUpTests
 
         await cluster.DevAsync("thaw", "osd.2");
         await cluster.WaitForAsync("osd.2 up", static s => s.OsdsUp == 3);
-        await ClusterWaits.WaitForLogAsync(Path.Combine(cluster.DataDirectory, "log", "osd.2.log"), "the monitors have trimmed maps");
+        await ClusterWaits.WaitForLogAsync(
+            Path.Combine(cluster.DataDirectory, "log", "osd.2.log"),
+            "the monitors have trimmed maps"
+        );
         await cluster.CairnAsync("osd", "in", "2");
         await cluster.WaitForCleanAsync();
     }
@@ -78,13 +83,15 @@ public sealed class MapCatchUpTests
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
         await using var monitors = new MonitorSession(config, identity, NullLogger.Instance);
         Epoch created = client.Map.Pools.Values.Single(static p => p.Name == "data").CreatedIn;
-        await cluster.WaitForAsync(
-            "old maps trimmed", _ => monitors.Clients.Single().GetMaps(new GetMapsRequest()).OldestEpoch > created.Value);
+        await cluster.WaitForAsync("old maps trimmed", _ =>
+            monitors.Clients.Single().GetMaps(new GetMapsRequest()).OldestEpoch > created.Value
+        );
         await cluster.DevAsync("kill", "osd.2");
         await cluster.WaitForAsync("osd.2 down", static s => s.OsdsUp == 2);
         await cluster.CairnAsync("osd", "out", "2");
-        await cluster.WaitForAsync(
-            "PGs waiting for osd.2", static s => s.PgStates.Any(static p => p.State.Contains("down", StringComparison.Ordinal)));
+        await cluster.WaitForAsync("PGs waiting for osd.2", static s =>
+            s.PgStates.Any(static p => p.State.Contains("down", StringComparison.Ordinal))
+        );
 
         await cluster.CairnAsync("osd", "lost", "2", "--yes-i-really-mean-it");
         await cluster.WaitForCleanAsync();

@@ -71,14 +71,19 @@ public sealed class MembershipTests
         await cluster.DevAsync("add-osd");
         await cluster.WaitForAsync("all up", static s => s.OsdsUp == 3 && s.Osds == 3);
         ErrorAssert.Printed(
-            ErrorCode.OsdNotFound, (await cluster.TryCairnAsync("dev", "start", "osd.2", "--dir", cluster.DataDirectory)).Error, "osd.2");
+            ErrorCode.OsdNotFound,
+            (await cluster.TryCairnAsync("dev", "start", "osd.2", "--dir", cluster.DataDirectory)).Error,
+            "osd.2"
+        );
     }
 
     /// <summary>Returns the number of PGs that map to an OSD.</summary>
     private static async Task<uint> CountPgsAsync(CairnClient client, int osd)
     {
         DfReply df = await client.Monitors.CallAsync(
-            (monitor, options) => monitor.DfAsync(new DfRequest(), options), CancellationToken.None);
+            (monitor, options) => monitor.DfAsync(new DfRequest(), options),
+            CancellationToken.None
+        );
         return df.Osds.Single(o => o.Osd_ == osd).Pgs;
     }
 }

@@ -9,8 +9,11 @@ namespace Cairn.Cluster.Tests;
 /// <summary>Tests the metrics that daemons export to Prometheus.</summary>
 public sealed partial class MetricsTests
 {
-    private static readonly string Promtool = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')
-        .Select(static directory => Path.Combine(directory, "promtool")).FirstOrDefault(File.Exists) ?? "promtool";
+    private static readonly string Promtool = (Environment.GetEnvironmentVariable("PATH") ?? "")
+        .Split(':')
+        .Select(static directory => Path.Combine(directory, "promtool"))
+        .FirstOrDefault(File.Exists)
+        ?? "promtool";
 
     [Fact]
     public async Task Each_daemon_exports_metrics_and_each_monitor_lists_all_scrape_targets()
@@ -28,12 +31,16 @@ public sealed partial class MetricsTests
         foreach (string monitor in all.Take(3))
         {
             // A monitor guesses the address of another that responds too slowly.
-            await WaitForAsync(http, $"http://{monitor}/sd", t => ParseTargets(t).SequenceEqual(all.Order(StringComparer.Ordinal)));
+            await WaitForAsync(http, $"http://{monitor}/sd", t =>
+                ParseTargets(t).SequenceEqual(all.Order(StringComparer.Ordinal))
+            );
         }
 
         // Summing over all daemons must count everything exactly once.
         Dictionary<string, string> pages = await Hang.UntilAsync(
-            () => ScrapeAsync(http, all), static p => Sum(p, "ceph_osd_op_r_out_bytes") > 0 && Sum(p, "ceph_osd_op_w_in_bytes") > 0);
+            () => ScrapeAsync(http, all),
+            static p => Sum(p, "ceph_osd_op_r_out_bytes") > 0 && Sum(p, "ceph_osd_op_w_in_bytes") > 0
+        );
         Assert.InRange(Sum(pages, "ceph_osd_op_r_out_bytes"), 20_000, 25_000);
         Assert.InRange(Sum(pages, "ceph_osd_op_w_in_bytes"), 20_000, 25_000);
 
@@ -46,8 +53,11 @@ public sealed partial class MetricsTests
                 leader = await GetMetricsAddressAsync(cluster, await cluster.GetLeaderAsync());
                 return await ScrapeAsync(http, all);
             },
-            p => all.All(target => (FindSample(p[target], "ceph_health_status") is not null) == (target == leader))
-                && FindSample(p[leader], "ceph_pool_objects") == 1 && FindSample(p[leader], "ceph_pool_wr") > 0);
+            p =>
+                all.All(target => (FindSample(p[target], "ceph_health_status") is not null) == (target == leader))
+                && FindSample(p[leader], "ceph_pool_objects") == 1
+                && FindSample(p[leader], "ceph_pool_wr") > 0
+        );
         foreach (string page in pages.Values)
         {
             await CheckAsync(cluster, page);
@@ -55,7 +65,10 @@ public sealed partial class MetricsTests
 
         Assert.Equal(3, Regex.Count(pages[leader], @"^ceph_osd_up\{.* 1$", RegexOptions.Multiline));
         Assert.Equal(HttpStatusCode.NotFound, (await http.GetAsync($"http://{leader}/")).StatusCode);
-        Assert.Equal(HttpStatusCode.MethodNotAllowed, (await http.PostAsync($"http://{leader}/metrics", null)).StatusCode);
+        Assert.Equal(
+            HttpStatusCode.MethodNotAllowed,
+            (await http.PostAsync($"http://{leader}/metrics", null)).StatusCode
+        );
     }
 
     [Fact]
@@ -68,8 +81,14 @@ public sealed partial class MetricsTests
         other.Start();
         string address = $"{other.LocalEndpoint}";
         await cluster.CairnAsync("config", "set", "osd.1", "metrics_addr", address);
-        await WaitForHealthAsync(cluster, static h => h.Contains("DAEMON_METRICS_UNAVAILABLE", StringComparison.Ordinal));
-        Assert.Contains($"osd.1: cannot listen on {address}", await cluster.CairnAsync("health", "detail"), StringComparison.Ordinal);
+        await WaitForHealthAsync(cluster, static h =>
+            h.Contains("DAEMON_METRICS_UNAVAILABLE", StringComparison.Ordinal)
+        );
+        Assert.Contains(
+            $"osd.1: cannot listen on {address}",
+            await cluster.CairnAsync("health", "detail"),
+            StringComparison.Ordinal
+        );
         await cluster.CairnAsync("put", "-p", "data", cluster.ConfPath, "one");
         await cluster.WaitForCleanAsync();
 
@@ -77,7 +96,9 @@ public sealed partial class MetricsTests
         using HttpClient http = new();
         string page = await WaitForAsync(http, $"http://{address}/metrics", static _ => true);
         Assert.Contains("cairn_daemon_info{ceph_daemon=\"osd.1\"", page, StringComparison.Ordinal);
-        await WaitForHealthAsync(cluster, static h => !h.Contains("DAEMON_METRICS_UNAVAILABLE", StringComparison.Ordinal));
+        await WaitForHealthAsync(cluster, static h =>
+            !h.Contains("DAEMON_METRICS_UNAVAILABLE", StringComparison.Ordinal)
+        );
 
         await cluster.CairnAsync("config", "set", "osd", "metrics", "false");
         await Hang.UntilAsync(() => TryGetAsync(http, $"http://{address}/metrics"), static body => body is null);
@@ -92,9 +113,18 @@ public sealed partial class MetricsTests
             root = Path.GetDirectoryName(root)!;
         }
 
-        (await CairnExecutable.RunAsync(Promtool, ["check", "rules", Path.Combine(root, "docs/prometheus/alerts.yml")])).EnsureSuccess();
-        (await CairnExecutable.RunAsync(
-            Promtool, ["test", "rules", Path.Combine(root, "tests/Cairn.Cluster.Tests/Prometheus/alerts-test.yml")])).EnsureSuccess();
+        (
+            await CairnExecutable.RunAsync(
+                Promtool,
+                ["check", "rules", Path.Combine(root, "docs/prometheus/alerts.yml")]
+            )
+        ).EnsureSuccess();
+        (
+            await CairnExecutable.RunAsync(
+                Promtool,
+                ["test", "rules", Path.Combine(root, "tests/Cairn.Cluster.Tests/Prometheus/alerts-test.yml")]
+            )
+        ).EnsureSuccess();
     }
 
     /// <summary>Names taken from Ceph are exempt. All others must follow the Prometheus conventions.</summary>
@@ -102,11 +132,16 @@ public sealed partial class MetricsTests
     {
         string file = Path.Combine(cluster.DataDirectory, "metrics");
         await File.WriteAllTextAsync(file, page);
-        ProcessResult run = await CairnExecutable.RunAsync("/bin/sh", ["-c", "exec \"$0\" check metrics <\"$1\"", Promtool, file]);
-        Assert.True(run.ExitCode is 0 or 3, $"{run.Error}{run.Output}"); // Exit code 3 means a lint warning about a name.
-        Assert.All(
-            $"{run.Error}{run.Output}".Split('\n', StringSplitOptions.RemoveEmptyEntries),
-            static line => Assert.StartsWith("ceph_", line, StringComparison.Ordinal));
+        ProcessResult run = await CairnExecutable.RunAsync(
+            "/bin/sh",
+            ["-c", "exec \"$0\" check metrics <\"$1\"", Promtool, file]
+        );
+
+        // Exit code 3 means a lint warning about a name.
+        Assert.True(run.ExitCode is 0 or 3, $"{run.Error}{run.Output}");
+        Assert.All($"{run.Error}{run.Output}".Split('\n', StringSplitOptions.RemoveEmptyEntries), static line =>
+            Assert.StartsWith("ceph_", line, StringComparison.Ordinal)
+        );
     }
 
     private static async Task<string> GetMetricsAddressAsync(TestCluster cluster, string daemon)
@@ -119,7 +154,8 @@ public sealed partial class MetricsTests
     private static async Task<Dictionary<string, string>> ScrapeAsync(HttpClient http, string[] targets) =>
         targets.Zip(await Task.WhenAll(targets.Select(t => http.GetStringAsync($"http://{t}/metrics")))).ToDictionary();
 
-    private static double Sum(Dictionary<string, string> pages, string name) => pages.Values.Sum(p => FindSample(p, name) ?? 0);
+    private static double Sum(Dictionary<string, string> pages, string name) =>
+        pages.Values.Sum(p => FindSample(p, name) ?? 0);
 
     private static async Task<string> WaitForAsync(HttpClient http, string url, Func<string, bool> condition) =>
         (await Hang.UntilAsync(() => TryGetAsync(http, url), body => body is not null && condition(body), url))!;
@@ -144,8 +180,11 @@ public sealed partial class MetricsTests
         using JsonDocument json = JsonDocument.Parse(list);
         return
         [
-            .. json.RootElement.EnumerateArray().SelectMany(static g => g.GetProperty("targets").EnumerateArray())
-                .Select(static t => t.GetString()!).Order(StringComparer.Ordinal),
+            .. json
+                .RootElement.EnumerateArray()
+                .SelectMany(static g => g.GetProperty("targets").EnumerateArray())
+                .Select(static t => t.GetString()!)
+                .Order(StringComparer.Ordinal),
         ];
     }
 

@@ -24,9 +24,9 @@ public sealed class MonitorChangeTests
             await cluster.CairnAsync("mon", "rm", old);
         }
 
-        await client.WaitForAsync(
-            "the client to learn the new monitors",
-            _ => client.Map.Monitors.Members.Select(static m => m.Name).SequenceEqual(["d", "e", "f"]));
+        await client.WaitForAsync("the client to learn the new monitors", _ =>
+            client.Map.Monitors.Members.Select(static m => m.Name).SequenceEqual(["d", "e", "f"])
+        );
         // The OSDs must report this to the new monitors, and receive the result from them.
         await cluster.DevAsync("kill", "osd.1");
         await client.WaitForAsync("osd.1 down", static s => s.OsdsUp == 2);
@@ -51,7 +51,10 @@ public sealed class MonitorChangeTests
 
             // The next kill must be the only failure, or the monitors rightly refuse the removal below.
             string all = $"{4 + i} daemons, quorum {string.Join(',', "abcde"[..(4 + i)].ToCharArray())} ";
-            await Hang.UntilAsync(() => cluster.CairnAsync("mon", "stat"), s => s.StartsWith(all, StringComparison.Ordinal));
+            await Hang.UntilAsync(
+                () => cluster.CairnAsync("mon", "stat"),
+                s => s.StartsWith(all, StringComparison.Ordinal)
+            );
         }
 
         string last = await cluster.GetLeaderAsync();
@@ -59,12 +62,17 @@ public sealed class MonitorChangeTests
         await cluster.DevAsync("kill", last);
         Assert.Contains("mon.b", (await removed).EnsureSuccess().Output, StringComparison.Ordinal);
         // The removed monitor may respond with stale information until it learns of its removal and exits.
-        await Hang.UntilAsync(() => cluster.CairnAsync("mon", "stat"), static s => s.StartsWith("4 daemons", StringComparison.Ordinal));
+        await Hang.UntilAsync(
+            () => cluster.CairnAsync("mon", "stat"),
+            static s => s.StartsWith("4 daemons", StringComparison.Ordinal)
+        );
 
         await cluster.CairnAsync("osd", "set", "noout");
     }
 
-    /// <summary>According to the removed monitor's membership, it and one other would be a majority of two out of three.</summary>
+    /// <summary>
+    /// According to the removed monitor's membership, it and one other would be a majority of two out of three.
+    /// </summary>
     [Fact]
     public async Task A_monitor_that_was_removed_while_partitioned_cannot_form_a_second_quorum()
     {
@@ -79,7 +87,14 @@ public sealed class MonitorChangeTests
         cluster.Partition(0, 1);
         foreach (int host in new[] { 1, 2 })
         {
-            ProcessResult refused = await cluster.TryCairnOnAsync(host, "osd", "set", "noout", "-o", "rados_mon_op_timeout=5s");
+            ProcessResult refused = await cluster.TryCairnOnAsync(
+                host,
+                "osd",
+                "set",
+                "noout",
+                "-o",
+                "rados_mon_op_timeout=5s"
+            );
             Assert.True(refused.ExitCode != 0, $"host {host} committed a change without a quorum: {refused.Output}");
         }
 
@@ -87,6 +102,8 @@ public sealed class MonitorChangeTests
         await cluster.CairnAsync("osd", "set", "noout");
         // The removed monitor is reachable again, and may respond with stale information until it exits.
         await Hang.UntilAsync(
-            () => cluster.CairnAsync("mon", "stat"), static s => s.StartsWith("2 daemons, quorum b,c", StringComparison.Ordinal));
+            () => cluster.CairnAsync("mon", "stat"),
+            static s => s.StartsWith("2 daemons, quorum b,c", StringComparison.Ordinal)
+        );
     }
 }

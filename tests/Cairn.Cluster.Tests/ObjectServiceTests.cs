@@ -26,19 +26,30 @@ public sealed class ObjectServiceTests(SharedCluster shared)
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
         using var osds = new ObjectServiceClients(identity, cairn.Map.GetOsd(new OsdId(0))!.AdminAddress);
 
-        DescribePoolReply described = await osds.First.DescribePoolAsync(new DescribePoolRequest { Name = "redirects" });
+        DescribePoolReply described = await osds.First.DescribePoolAsync(
+            new DescribePoolRequest { Name = "redirects" }
+        );
         Assert.Equal((pool.PoolId, 8u), (described.Pool, described.PgNum));
-        RpcException none = await Assert.ThrowsAsync<RpcException>(
-            async () => await osds.First.DescribePoolAsync(new DescribePoolRequest { Name = "nope" }));
+        RpcException none = await Assert.ThrowsAsync<RpcException>(async () =>
+            await osds.First.DescribePoolAsync(new DescribePoolRequest { Name = "nope" })
+        );
         Assert.Equal(StatusCode.NotFound, none.StatusCode);
 
         for (uint i = 0; i < 12; i++)
         {
             // Send it twice, as after a lost reply. It must be applied once.
-            OperateRequest append = CreateRequest(described.Pool, $"o{i}", i + 1, OpStep.Types.Code.Append, "hello"u8.ToArray());
+            OperateRequest append = CreateRequest(
+                described.Pool,
+                $"o{i}",
+                i + 1,
+                OpStep.Types.Code.Append,
+                "hello"u8.ToArray()
+            );
             Assert.Equal(0u, (await osds.OperateAsync(append.Clone())).Reply.Status);
             Assert.Equal(0u, (await osds.OperateAsync(append)).Reply.Status);
-            OperateReply read = await osds.OperateAsync(CreateRequest(described.Pool, $"o{i}", 1000 + i, OpStep.Types.Code.Read, []));
+            OperateReply read = await osds.OperateAsync(
+                CreateRequest(described.Pool, $"o{i}", 1000 + i, OpStep.Types.Code.Read, [])
+            );
             Assert.Equal("hello", read.Payload.ToStringUtf8());
         }
 
@@ -54,11 +65,20 @@ public sealed class ObjectServiceTests(SharedCluster shared)
         }
 
         Assert.Equal(
-            Enumerable.Range(0, 12).Select(static i => $"o{i}").Order(StringComparer.Ordinal), names.Order(StringComparer.Ordinal));
-        Assert.Equal(1u, (await osds.OperateAsync(CreateRequest(described.Pool, "absent", 9000, OpStep.Types.Code.Stat, []))).Reply.Status);
+            Enumerable.Range(0, 12).Select(static i => $"o{i}").Order(StringComparer.Ordinal),
+            names.Order(StringComparer.Ordinal)
+        );
+        Assert.Equal(
+            1u,
+            (await osds.OperateAsync(CreateRequest(described.Pool, "absent", 9000, OpStep.Types.Code.Stat, [])))
+                .Reply
+                .Status
+        );
     }
 
-    /// <summary>The reply was lost, other writes pushed the request out of the duplicate detection window, and its primary died.</summary>
+    /// <summary>
+    /// The reply was lost, other writes pushed the request out of the duplicate detection window, and its primary died.
+    /// </summary>
     [Fact]
     [Soak]
     public async Task The_next_primary_does_not_reapply_a_request_that_is_too_old_to_be_recognized()
@@ -80,9 +100,9 @@ public sealed class ObjectServiceTests(SharedCluster shared)
         }
 
         await cluster.DevAsync("kill", mapping.ActingPrimary.ToString());
-        await cluster.WaitForAsync(
-            "the next primary serving",
-            static s => s.OsdsUp == 2 && s.PgStates.All(static p => p.State.StartsWith("active", StringComparison.Ordinal)));
+        await cluster.WaitForAsync("the next primary serving", static s =>
+            s.OsdsUp == 2 && s.PgStates.All(static p => p.State.StartsWith("active", StringComparison.Ordinal))
+        );
         append.Op.AgeMs = (uint)Stopwatch.GetElapsedTime(begun).TotalMilliseconds + 1;
         Assert.Equal((uint)OpStatus.OutcomeUnknown, (await osds.OperateAsync(append)).Reply.Status);
         Assert.Equal("x"u8.ToArray(), await pool.ReadAsync("a"));
@@ -109,15 +129,24 @@ public sealed class ObjectServiceTests(SharedCluster shared)
         // This write makes osd.0 catch up with the map. With an older one, it could redirect the calls to the dead OSD.
         await fine.WriteFullAsync("first", new byte[] { 1 }).WaitAsync(Hang.Limit);
         Task<OperateReply>[] waiting =
-            [.. Enumerable.Range(1, 64).Select(i => osds.OperateAsync(CreateRequest(stuck, "o", (ulong)i, OpStep.Types.Code.Append, [1])))];
+        [
+            .. Enumerable
+                .Range(1, 64)
+                .Select(i => osds.OperateAsync(CreateRequest(stuck, "o", (ulong)i, OpStep.Types.Code.Append, [1]))),
+        ];
         // Wait until they have arrived and occupy half of the request budget.
-        await Hang.UntilAsync(() => cluster.CairnAsync("osd", "ops", "0"), static ops => ops.Split("append").Length > 16);
+        await Hang.UntilAsync(
+            () => cluster.CairnAsync("osd", "ops", "0"),
+            static ops => ops.Split("append").Length > 16
+        );
 
         await Task.WhenAll(Enumerable.Range(0, 100).Select(i => fine.WriteFullAsync($"o{i}", new byte[] { 1 })))
             .WaitAsync(Hang.Limit);
         Assert.All(waiting, static w => Assert.False(w.IsCompleted));
 
         await cluster.DevAsync("start", "osd.1");
-        Assert.All(await Task.WhenAll(waiting).WaitAsync(Hang.Limit), static reply => Assert.Equal(0u, reply.Reply.Status));
+        Assert.All(await Task.WhenAll(waiting).WaitAsync(Hang.Limit), static reply =>
+            Assert.Equal(0u, reply.Reply.Status)
+        );
     }
 }

@@ -8,7 +8,8 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>
-/// Tests what an administrator can observe in a running cluster. The parts share one cluster, because starting it takes the most time.
+/// Tests what an administrator can observe in a running cluster. The parts share one cluster, because starting it takes
+/// the most time.
 /// </summary>
 [Soak]
 public sealed class ObservationTests
@@ -25,7 +26,8 @@ public sealed class ObservationTests
             "mon_pg_autoscale_min_pg_size=1MiB",
             "mon_pg_autoscale_interval=200ms",
             "target_max_misplaced_ratio=0.25",
-            $"osd_trace_endpoint={collector.Url}");
+            $"osd_trace_endpoint={collector.Url}"
+        );
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await client.CreatePoolAsync("data");
         byte[] data = new byte[10 << 20];
@@ -40,10 +42,15 @@ public sealed class ObservationTests
 
     private static async Task AssertPoolGrowsAsync(TestCluster cluster)
     {
-        await cluster.WaitForAsync("8 clean PGs", static s => s.Pgs == 8 && s.PgStates.All(static p => p.State == "active+clean"));
+        await cluster.WaitForAsync("8 clean PGs", static s =>
+            s.Pgs == 8 && s.PgStates.All(static p => p.State == "active+clean")
+        );
         string log = await cluster.CairnAsync("log", "autoscaler");
         Assert.Contains("pool set data pg_num 6 (autoscaler: target is 8", log, StringComparison.Ordinal);
-        Assert.Matches("data +on +10 MiB +8 +8 +the pool stores too little data", await cluster.CairnAsync("pool", "autoscale-status"));
+        Assert.Matches(
+            "data +on +10 MiB +8 +8 +the pool stores too little data",
+            await cluster.CairnAsync("pool", "autoscale-status")
+        );
     }
 
     private static async Task AssertWriteIsTracedAsync(PoolContext pool, SpanCollector collector)
@@ -55,7 +62,9 @@ public sealed class ObservationTests
             // Other tests also have clients in this process.
             listener.ShouldListenTo = static source => source.Name == "Cairn.Client";
             listener.Sample = (ref ActivityCreationOptions<ActivityContext> span) =>
-                span.Parent.TraceId == application.TraceId ? ActivitySamplingResult.AllDataAndRecorded : ActivitySamplingResult.None;
+                span.Parent.TraceId == application.TraceId
+                    ? ActivitySamplingResult.AllDataAndRecorded
+                    : ActivitySamplingResult.None;
             listener.ActivityStopped = span => write = span;
             ActivitySource.AddActivityListener(listener);
             await pool.WriteFullAsync("traced", new byte[100]);
@@ -65,8 +74,11 @@ public sealed class ObservationTests
         Assert.Equal(("write", application.SpanId), (write!.OperationName, write.ParentSpanId));
         using CancellationTokenSource limit = new(Hang.Limit);
         List<CollectedSpan> spans = [];
-        while (spans.Count(static s => s.Name == "replica write") < 2
-            || spans.Find(static s => s.Name == "replica write")!.ParentId is var parent && !spans.Exists(s => s.SpanId == parent))
+        while (
+            spans.Count(static s => s.Name == "replica write") < 2
+            || spans.Find(static s => s.Name == "replica write")!.ParentId is var parent
+                && !spans.Exists(s => s.SpanId == parent)
+        )
         {
             spans.Add(await collector.Spans.ReadAsync(limit.Token));
         }
@@ -87,25 +99,39 @@ public sealed class ObservationTests
         {
             limit.Token.ThrowIfCancellationRequested();
             using JsonDocument top = JsonDocument.Parse(await cluster.CairnAsync("top", "--format", "json"));
-            if (top.RootElement.GetProperty("clients").EnumerateArray().ToArray() is [var busiest, ..] && GetWriteRate(busiest) > 0)
+            if (
+                top.RootElement.GetProperty("clients").EnumerateArray().ToArray() is [var busiest, ..]
+                && GetWriteRate(busiest) > 0
+            )
             {
                 Assert.Equal(
                     ["client.admin", cluster.Address, "data"],
-                    ((string[])["client", "host", "pool"]).Select(name => busiest.GetProperty(name).GetString()));
+                    ((string[])["client", "host", "pool"]).Select(name => busiest.GetProperty(name).GetString())
+                );
                 Assert.Equal(GetWriteRate(busiest), GetWriteRate(top.RootElement.GetProperty("pools")[0]), 3);
-                Assert.Equal(GetWriteRate(busiest), top.RootElement.GetProperty("osds").EnumerateArray().Sum(GetWriteRate), 3);
+                Assert.Equal(
+                    GetWriteRate(busiest),
+                    top.RootElement.GetProperty("osds").EnumerateArray().Sum(GetWriteRate),
+                    3
+                );
                 break;
             }
         }
 
         await recorder.StopAsync();
 
-        static double GetWriteRate(JsonElement row) => row.GetProperty("writes").GetProperty("ops_per_second").GetDouble();
+        static double GetWriteRate(JsonElement row) =>
+            row.GetProperty("writes").GetProperty("ops_per_second").GetDouble();
     }
 
     private static async Task AssertBundleHasNoSecretsAsync(TestCluster cluster)
     {
-        string[] keys = [.. Directory.EnumerateFiles(cluster.DataDirectory, "*.key", SearchOption.AllDirectories).Select(File.ReadAllText)];
+        string[] keys =
+        [
+            .. Directory
+                .EnumerateFiles(cluster.DataDirectory, "*.key", SearchOption.AllDirectories)
+                .Select(File.ReadAllText),
+        ];
         Assert.NotEmpty(keys);
         await File.AppendAllLinesAsync(cluster.ConfPath, keys[0].Split('\n').Select(static line => $"# {line}"));
         await cluster.CairnAsync("pool", "set", "data", "backup_password", "swordfish");
@@ -116,15 +142,25 @@ public sealed class ObservationTests
         await using TarReader tar = new(new GZipStream(File.OpenRead(path), CompressionMode.Decompress));
         while (await tar.GetNextEntryAsync() is { } entry)
         {
-            files[entry.Name["cairn-support/".Length..]] = await new StreamReader(entry.DataStream ?? Stream.Null).ReadToEndAsync();
+            files[entry.Name["cairn-support/".Length..]] = await new StreamReader(
+                entry.DataStream ?? Stream.Null
+            ).ReadToEndAsync();
         }
 
         Assert.Equal("", files["missing.txt"]);
         Assert.Contains("pool set data backup_password", files["log.txt"], StringComparison.Ordinal);
         Assert.Contains("mon_host", files["host/cairn.conf"], StringComparison.Ordinal);
         Assert.Contains("host/osd.1.log", files.Keys);
-        Assert.Contains(files, static f => f.Key.StartsWith("osds/", StringComparison.Ordinal) && f.Value.Contains("large"));
-        string[] secrets = [.. keys.SelectMany(static key => key.Split('\n')).Where(static line => line.Length > 20), "swordfish"];
-        Assert.All(files, file => Assert.DoesNotContain(secrets, secret => file.Value.Contains(secret, StringComparison.Ordinal)));
+        Assert.Contains(files, static f =>
+            f.Key.StartsWith("osds/", StringComparison.Ordinal) && f.Value.Contains("large")
+        );
+        string[] secrets =
+        [
+            .. keys.SelectMany(static key => key.Split('\n')).Where(static line => line.Length > 20),
+            "swordfish",
+        ];
+        Assert.All(files, file =>
+            Assert.DoesNotContain(secrets, secret => file.Value.Contains(secret, StringComparison.Ordinal))
+        );
     }
 }

@@ -6,7 +6,8 @@ using Cairn.Maps;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>
-/// Tests hosts that are partitioned from the others. Their connections are not refused; their packets are silently dropped.
+/// Tests hosts that are partitioned from the others. Their connections are not refused; their packets are silently
+/// dropped.
 /// </summary>
 public sealed class PartitionTests
 {
@@ -18,8 +19,9 @@ public sealed class PartitionTests
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 4, Timers.FailureDetection);
         await cluster.CairnAsync("pool", "create", "data", "--pg-num", "16", "--size", "3");
         await using CairnClient client = await cluster.ConnectAsync();
-        await client.WaitForAsync(
-            "all PGs clean", static s => s.Pgs > 0 && s.PgStates.All(static p => p.State == "active+clean"));
+        await client.WaitForAsync("all PGs clean", static s =>
+            s.Pgs > 0 && s.PgStates.All(static p => p.State == "active+clean")
+        );
         PoolContext pool = await client.OpenPoolAsync("data");
         await using var recorder = new WriteRecorder(pool);
         recorder.Start();
@@ -37,8 +39,9 @@ public sealed class PartitionTests
         }
 
         await recorder.StopAsync();
-        await client.WaitForAsync("all PGs clean", static s => s.PgStates.All(
-            static p => p.State.StartsWith("active+clean", StringComparison.Ordinal)));
+        await client.WaitForAsync("all PGs clean", static s =>
+            s.PgStates.All(static p => p.State.StartsWith("active+clean", StringComparison.Ordinal))
+        );
         await recorder.VerifyAsync(pool);
     }
 
@@ -49,10 +52,13 @@ public sealed class PartitionTests
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(hosts: 3, Timers.FailureDetection);
         await cluster.CairnAsync("pool", "create", "data", "--pg-num", "8", "--size", "3");
         await using CairnClient client = await cluster.ConnectAsync();
-        await client.WaitForAsync(
-            "all PGs clean", static s => s.Pgs > 0 && s.PgStates.All(static p => p.State == "active+clean"));
+        await client.WaitForAsync("all PGs clean", static s =>
+            s.Pgs > 0 && s.PgStates.All(static p => p.State == "active+clean")
+        );
         PoolContext pool = await client.OpenPoolAsync("data");
-        string name = Enumerable.Range(0, 1000).Select(static i => $"object-{i}")
+        string name = Enumerable
+            .Range(0, 1000)
+            .Select(static i => $"object-{i}")
             .First(n => client.Map.MapPg(client.Map.ObjectToPg(pool.PoolId, "", n)).ActingPrimary == new OsdId(0));
         await pool.WriteFullAsync(name, "old"u8.ToArray());
         Assert.Equal("old", (await ReadOnHost0Async(cluster, name)).EnsureSuccess().Output);
@@ -96,7 +102,9 @@ public sealed class PartitionTests
     {
         SkipUnlessSupported();
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(
-            hosts: 3, [$"cluster_network = {NetworkCluster.ClusterNetwork}", .. Timers.FailureDetection]);
+            hosts: 3,
+            [$"cluster_network = {NetworkCluster.ClusterNetwork}", .. Timers.FailureDetection]
+        );
         await cluster.CairnAsync("pool", "create", "data", "--pg-num", "4", "--size", "3");
         // An undersized PG would send the data to only one replica.
         await cluster.CairnAsync("wait", "clean", "--timeout", $"{Hang.Limit.TotalSeconds}s");
@@ -124,14 +132,20 @@ public sealed class PartitionTests
     {
         SkipUnlessSupported();
         await using NetworkCluster cluster = await NetworkCluster.StartAsync(
-            hosts: 3, [$"cluster_network = {NetworkCluster.ClusterNetwork}", .. Timers.FailureDetection]);
+            hosts: 3,
+            [$"cluster_network = {NetworkCluster.ClusterNetwork}", .. Timers.FailureDetection]
+        );
         await using CairnClient client = await cluster.ConnectAsync();
         await cluster.CairnAsync("osd", "set", "nodown");
         cluster.PlugClusterNetwork(2, isIn: false);
 
         await cluster.CairnAsync("osd", "down", "0", "1", "--force");
         await client.WaitForAsync("osd.0 and osd.1 up", static s => s.OsdsUp == 3);
-        Assert.Contains("the daemon is still running", await cluster.CairnAsync("log", "--type", "osd"), StringComparison.Ordinal);
+        Assert.Contains(
+            "the daemon is still running",
+            await cluster.CairnAsync("log", "--type", "osd"),
+            StringComparison.Ordinal
+        );
 
         await cluster.CairnAsync("osd", "unset", "nodown");
         await cluster.WaitForLogAsync(2, "not booting", lines: 1);

@@ -61,10 +61,11 @@ public sealed class PoolQuotaTests
 
     private static bool IsFull(CairnClient client) => client.Map.FindPool("data")!.Flags.HasFlag(PoolFlags.Full);
 
-    private static Task WaitForUsageAsync(TestCluster cluster, long stored, long snapshots) => Hang.UntilAsync(async () =>
-    {
-        using JsonDocument df = JsonDocument.Parse(await cluster.CairnAsync("df", "--format", "json"));
-        long Get(string name) => df.RootElement.GetProperty("pools")[0].GetProperty(name).GetInt64();
-        return (Get("bytes"), Get("snapshot_bytes"), Get("used_bytes")) == (stored, snapshots, 2 * stored);
-    });
+    private static Task WaitForUsageAsync(TestCluster cluster, long stored, long snapshots) =>
+        Hang.UntilAsync(async () =>
+        {
+            using JsonDocument df = JsonDocument.Parse(await cluster.CairnAsync("df", "--format", "json"));
+            long Get(string name) => df.RootElement.GetProperty("pools")[0].GetProperty(name).GetInt64();
+            return (Get("bytes"), Get("snapshot_bytes"), Get("used_bytes")) == (stored, snapshots, 2 * stored);
+        });
 }

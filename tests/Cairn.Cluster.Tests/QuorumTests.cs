@@ -6,8 +6,8 @@ namespace Cairn.Cluster.Tests;
 
 /// <summary>Tests what a command reports while the monitors have no quorum.</summary>
 /// <remarks>
-/// A command learns the monitors' names from a probe that lasts one second. On a busy host, any number of probes can time out, so each step
-/// waits for the output that follows a successful one.
+/// A command learns the monitors' names from a probe that lasts one second. On a busy host, any number of probes can
+/// time out, so each step waits for the output that follows a successful one.
 /// </remarks>
 public sealed class QuorumTests
 {
@@ -26,10 +26,15 @@ public sealed class QuorumTests
         {
             Task<string> output = status.StandardOutput.ReadToEndAsync();
             string? notice = await Hang.UntilAsync(
-                () => status.StandardError.ReadLineAsync(), static line => line is null || NamesMissingMonitor(line));
+                () => status.StandardError.ReadLineAsync(),
+                static line => line is null || NamesMissingMonitor(line)
+            );
             Assert.Matches(@"^cairn: .*quorum.*mon\.a.*mon\.b \(127[.\d]+:\d+, .*\), mon\.c \(.*\)", notice);
 
-            await Hang.UntilAsync(() => cluster.CairnAsync("mon", "stat"), static table => Regex.IsMatch(table, "(?m)^a .* alive$"));
+            await Hang.UntilAsync(
+                () => cluster.CairnAsync("mon", "stat"),
+                static table => Regex.IsMatch(table, "(?m)^a .* alive$")
+            );
             await cluster.DevAsync("start", "mon.b", "--no-wait");
             await status.WaitForExitAsync().WaitAsync(Hang.Limit);
             Assert.Contains("quorum a,b", await output, StringComparison.Ordinal);

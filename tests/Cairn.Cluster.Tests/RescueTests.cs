@@ -6,7 +6,8 @@ using Cairn.Volumes;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>
-/// Monitors are lost and replaced using the commands in the README. The OSDs, and a client that keeps writing, must continue.
+/// Monitors are lost and replaced using the commands in the README. The OSDs, and a client that keeps writing, must
+/// continue.
 /// </summary>
 [Soak]
 public sealed class RescueTests
@@ -24,18 +25,17 @@ public sealed class RescueTests
         await cluster.CairnAsync("mon", "backup", backup);
         await cluster.CairnAsync("volume", "rename", "early/old-name", "new-name");
         await WaitForDirectoryRecordAsync(cluster, "early", static r => r.Name == "new-name");
-        await LoseMonitorsAndRecoverAsync(
-            cluster,
-            lost: ["mon.a", "mon.b", "mon.c"],
-            kill: "mons",
-            async () =>
-            {
-                byte[] damaged = await File.ReadAllBytesAsync(backup);
-                damaged[^1] ^= 1;
-                await File.WriteAllBytesAsync(backup + ".damaged", damaged);
-                ErrorAssert.Printed(ErrorCode.FileCorrupt, (await RescueAsync(cluster, "restore", backup + ".damaged")).Error);
-                (await RescueAsync(cluster, "restore", backup)).EnsureSuccess();
-            });
+        await LoseMonitorsAndRecoverAsync(cluster, lost: ["mon.a", "mon.b", "mon.c"], kill: "mons", async () =>
+        {
+            byte[] damaged = await File.ReadAllBytesAsync(backup);
+            damaged[^1] ^= 1;
+            await File.WriteAllBytesAsync(backup + ".damaged", damaged);
+            ErrorAssert.Printed(
+                ErrorCode.FileCorrupt,
+                (await RescueAsync(cluster, "restore", backup + ".damaged")).Error
+            );
+            (await RescueAsync(cluster, "restore", backup)).EnsureSuccess();
+        });
         Assert.Contains("osd_max_backfills", await cluster.CairnAsync("config", "dump"), StringComparison.Ordinal);
         await cluster.CairnAsync("volume", "status", "early/new-name");
     }
@@ -52,7 +52,8 @@ public sealed class RescueTests
             {
                 ErrorAssert.Printed(ErrorCode.ConfirmationRequired, (await RescueAsync(cluster, "promote")).Error);
                 (await RescueAsync(cluster, "promote", ConfirmFlag)).EnsureSuccess();
-            });
+            }
+        );
     }
 
     [Theory]
@@ -62,25 +63,22 @@ public sealed class RescueTests
     {
         await using TestCluster cluster = await StartAsync();
         string map = Path.Combine(cluster.DataDirectory, "osd.3.map");
-        await LoseMonitorsAndRecoverAsync(
-            cluster,
-            lost: ["mon.a", "mon.b", "mon.c"],
-            kill,
-            async () =>
+        await LoseMonitorsAndRecoverAsync(cluster, lost: ["mon.a", "mon.b", "mon.c"], kill, async () =>
+        {
+            if (kill == "all")
             {
-                if (kill == "all")
-                {
-                    // As if it were on another host, whose OSD stores cannot be read from here.
-                    string[] read = ["store", "get-osdmap", "--id", "3", map, "--conf", cluster.ConfPath];
-                    (await CairnExecutable.RunAsync("cairn-osd", read)).EnsureSuccess();
-                }
+                // As if it were on another host, whose OSD stores cannot be read from here.
+                string[] read = ["store", "get-osdmap", "--id", "3", map, "--conf", cluster.ConfPath];
+                (await CairnExecutable.RunAsync("cairn-osd", read)).EnsureSuccess();
+            }
 
-                (await RescueAsync(cluster, "rebuild", kill == "all" ? ["--map", map] : [])).EnsureSuccess();
-            });
+            (await RescueAsync(cluster, "rebuild", kill == "all" ? ["--map", map] : [])).EnsureSuccess();
+        });
     }
 
     /// <summary>
-    /// The monitor was restored from an old backup while no OSD could be queried. The OSDs have newer maps, and wait until it catches up.
+    /// The monitor was restored from an old backup while no OSD could be queried. The OSDs have newer maps, and wait
+    /// until it catches up.
     /// </summary>
     [Fact]
     public async Task A_monitor_that_is_behind_the_OSDs_is_fixed_by_promoting_it_again()
@@ -88,21 +86,18 @@ public sealed class RescueTests
         await using TestCluster cluster = await StartAsync();
         string backup = Path.Combine(cluster.DataDirectory, "backup");
         await cluster.CairnAsync("mon", "backup", backup);
-        await LoseMonitorsAndRecoverAsync(
-            cluster,
-            lost: ["mon.a", "mon.b", "mon.c"],
-            kill: "all",
-            async () =>
-            {
-                (await RescueAsync(cluster, "restore", backup, "--without-osds")).EnsureSuccess();
-                await cluster.DevAsync("start", "mon.a");
-                await cluster.DevAsync("start", "osds", "--no-wait");
-                await Hang.UntilAsync(
-                    () => cluster.TryCairnAsync("health", "detail"),
-                    static health => health.Output.Contains("MON_HISTORY_LOST", StringComparison.Ordinal));
-                await cluster.DevAsync("kill", "all");
-                (await RescueAsync(cluster, "promote", ConfirmFlag)).EnsureSuccess();
-            });
+        await LoseMonitorsAndRecoverAsync(cluster, lost: ["mon.a", "mon.b", "mon.c"], kill: "all", async () =>
+        {
+            (await RescueAsync(cluster, "restore", backup, "--without-osds")).EnsureSuccess();
+            await cluster.DevAsync("start", "mon.a");
+            await cluster.DevAsync("start", "osds", "--no-wait");
+            await Hang.UntilAsync(
+                () => cluster.TryCairnAsync("health", "detail"),
+                static health => health.Output.Contains("MON_HISTORY_LOST", StringComparison.Ordinal)
+            );
+            await cluster.DevAsync("kill", "all");
+            (await RescueAsync(cluster, "promote", ConfirmFlag)).EnsureSuccess();
+        });
     }
 
     /// <summary>Uses one host more than there are replicas, because osd.3 is marked out during the test.</summary>
@@ -111,7 +106,12 @@ public sealed class RescueTests
     private static Task<ProcessResult> RescueAsync(TestCluster cluster, string verb, params string[] arguments) =>
         CairnExecutable.RunAsync("cairn-mon", [verb, "--id", "a", "--conf", cluster.ConfPath, .. arguments]);
 
-    private static async Task LoseMonitorsAndRecoverAsync(TestCluster cluster, string[] lost, string kill, Func<Task> rescue)
+    private static async Task LoseMonitorsAndRecoverAsync(
+        TestCluster cluster,
+        string[] lost,
+        string kill,
+        Func<Task> rescue
+    )
     {
         await cluster.CreatePoolAsync("data", pgs: 8);
         await using CairnClient client = await cluster.ConnectAsync();
@@ -150,7 +150,9 @@ public sealed class RescueTests
         // The other monitors are recreated from scratch.
         await cluster.DevAsync("add-mon");
         await cluster.DevAsync("add-mon");
-        await cluster.WaitForAsync("three monitors in the quorum", static s => s.Monitors.Monitors.Count(static m => m.InQuorum) == 3);
+        await cluster.WaitForAsync("three monitors in the quorum", static s =>
+            s.Monitors.Monitors.Count(static m => m.InQuorum) == 3
+        );
         foreach (string log in Directory.EnumerateFiles(Path.Combine(cluster.DataDirectory, "log"), "osd.*"))
         {
             Assert.DoesNotContain("its pool was removed", await File.ReadAllTextAsync(log), StringComparison.Ordinal);
@@ -175,8 +177,14 @@ public sealed class RescueTests
         await WaitForDirectoryRecordAsync(cluster, "data", r => r.Id == removed.Id && r.Trash is not null);
     }
 
-    /// <summary>A command waits only briefly for the backup of the catalog, which may take longer on a busy machine.</summary>
-    private static async Task WaitForDirectoryRecordAsync(TestCluster cluster, string pool, Func<VolumeRecord, bool> matches)
+    /// <summary>
+    /// A command waits only briefly for the backup of the catalog, which may take longer on a busy machine.
+    /// </summary>
+    private static async Task WaitForDirectoryRecordAsync(
+        TestCluster cluster,
+        string pool,
+        Func<VolumeRecord, bool> matches
+    )
     {
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext context = await client.OpenPoolAsync(pool);
@@ -190,24 +198,36 @@ public sealed class RescueTests
 
     private static async Task VerifyVolumesAsync(TestCluster cluster, CairnClient client)
     {
-        await Hang.UntilAsync(() => cluster.TryCairnAsync("volume", "ls"), static list => list.ExitCode == 0); // All pools are loaded.
+        // All pools are loaded.
+        await Hang.UntilAsync(() => cluster.TryCairnAsync("volume", "ls"), static list => list.ExitCode == 0);
         VolumePool data = await VolumePool.OpenAsync(client, "data");
         Assert.Equal(1 << 20, (await data.GetAsync("golden")).Size);
         Assert.Equal("v1", Assert.Single(await data.Snapshots.ListAsync("golden")).Name);
         await data.Trash.RestoreAsync("removed");
-        ErrorAssert.Printed(ErrorCode.VolumeHasClones, (await cluster.TryCairnAsync("volume", "rm", "data/golden")).Error, "clones/clone");
+        ErrorAssert.Printed(
+            ErrorCode.VolumeHasClones,
+            (await cluster.TryCairnAsync("volume", "rm", "data/golden")).Error,
+            "clones/clone"
+        );
 
-        await using Volume clone = await (await VolumePool.OpenAsync(client, "clones")).OpenAsync("clone", readOnly: true);
+        await using Volume clone = await (await VolumePool.OpenAsync(client, "clones")).OpenAsync(
+            "clone",
+            readOnly: true
+        );
         byte[] read = new byte[4];
         await clone.ReadAsync(0, read);
         Assert.Equal("then"u8.ToArray(), read);
     }
 
-    private static async Task<string> DescribeAsync(TestCluster cluster) => string.Join(
-        '\n',
-        await cluster.CairnAsync("auth", "ls"),
-        await cluster.CairnAsync("osd", "getcrushmap"),
-        await cluster.CairnAsync("pool", "get", "data", "all"),
-        (await cluster.CairnAsync("osd", "dump")).Split('\n').Single(static l => l.StartsWith("osd.3 ", StringComparison.Ordinal))
-            .Contains(" out ", StringComparison.Ordinal));
+    private static async Task<string> DescribeAsync(TestCluster cluster) =>
+        string.Join(
+            '\n',
+            await cluster.CairnAsync("auth", "ls"),
+            await cluster.CairnAsync("osd", "getcrushmap"),
+            await cluster.CairnAsync("pool", "get", "data", "all"),
+            (await cluster.CairnAsync("osd", "dump"))
+                .Split('\n')
+                .Single(static l => l.StartsWith("osd.3 ", StringComparison.Ordinal))
+                .Contains(" out ", StringComparison.Ordinal)
+        );
 }

@@ -15,21 +15,27 @@ public sealed class SafetyTests
         Assert.Equal(1, (await RunCheckAsync(cluster, "osd", "ok-to-stop", "0", "host1")).Code);
         Assert.Equal(1, (await RunCheckAsync(cluster, "osd", "safe-to-destroy", "0")).Code);
         await cluster.DevAsync("stop", "osd.0");
-        await cluster.WaitForAsync(
-            "osd.0 down, and all PGs active", static s => s.OsdsUp == 3 && s.PgStates.All(static p => IsActive(p.State)));
+        await cluster.WaitForAsync("osd.0 down, and all PGs active", static s =>
+            s.OsdsUp == 3 && s.PgStates.All(static p => IsActive(p.State))
+        );
 
         (int code, string answer) = await RunCheckAsync(cluster, "osd", "ok-to-stop", "host1", "-f", "json");
         Assert.Equal(1, code);
         ErrorAssert.Mentions(answer, ErrorCode.UnsafeToStop.GetName());
         await cluster.DevAsync("stop", "osd.1");
-        await cluster.WaitForAsync("some PGs inactive", static s => s.OsdsUp == 2 && s.PgStates.Any(static p => !IsActive(p.State)));
+        await cluster.WaitForAsync("some PGs inactive", static s =>
+            s.OsdsUp == 2 && s.PgStates.Any(static p => !IsActive(p.State))
+        );
 
         Assert.Equal((0, "safe to stop mon.a\n"), await RunCheckAsync(cluster, "mon", "ok-to-stop", "a"));
         await cluster.DevAsync("stop", "mon.a");
-        await cluster.WaitForAsync(
-            "a quorum without mon.a", static s => s.Monitors.Monitors.All(static m => m.InQuorum == (m.Name != "a")));
+        await cluster.WaitForAsync("a quorum without mon.a", static s =>
+            s.Monitors.Monitors.All(static m => m.InQuorum == (m.Name != "a"))
+        );
         ErrorAssert.Mentions(
-            (await RunCheckAsync(cluster, "mon", "ok-to-stop", "mon.b", "-f", "json")).Output, ErrorCode.QuorumAtRisk.GetName());
+            (await RunCheckAsync(cluster, "mon", "ok-to-stop", "mon.b", "-f", "json")).Output,
+            ErrorCode.QuorumAtRisk.GetName()
+        );
     }
 
     private static bool IsActive(string state) => state.StartsWith("active", StringComparison.Ordinal);

@@ -23,30 +23,52 @@ public sealed class ScrubTests
         await cluster.DevAsync("start", "osd.1");
         await cluster.WaitForAsync("osd.1 up", static s => s.OsdsUp == 2);
         await cluster.WaitForCleanAsync();
-        Assert.Contains("no inconsistent objects", await cluster.CairnAsync("pg", "list-inconsistent", "1.0"), StringComparison.Ordinal);
+        Assert.Contains(
+            "no inconsistent objects",
+            await cluster.CairnAsync("pg", "list-inconsistent", "1.0"),
+            StringComparison.Ordinal
+        );
 
-        Assert.Contains("list-inconsistent 1.0", (await cluster.TryCairnAsync("scrub", "--deep", "data")).Output, StringComparison.Ordinal);
-        string[] lines = (await cluster.CairnAsync("pg", "list-inconsistent", "1.0")).Split('\n', StringSplitOptions.RemoveEmptyEntries);
+        Assert.Contains(
+            "list-inconsistent 1.0",
+            (await cluster.TryCairnAsync("scrub", "--deep", "data")).Output,
+            StringComparison.Ordinal
+        );
+        string[] lines = (await cluster.CairnAsync("pg", "list-inconsistent", "1.0")).Split(
+            '\n',
+            StringSplitOptions.RemoveEmptyEntries
+        );
         Assert.Equal(
-            ["rotten", "-", "osd.1", "read_error", "osd.0"], Assert.Single(lines[1..]).Split(' ', StringSplitOptions.RemoveEmptyEntries));
+            ["rotten", "-", "osd.1", "read_error", "osd.0"],
+            Assert.Single(lines[1..]).Split(' ', StringSplitOptions.RemoveEmptyEntries)
+        );
         Assert.Contains(
             """"name":"rotten","version":"""",
             await cluster.CairnAsync("pg", "list-inconsistent", "1.0", "--format", "json"),
-            StringComparison.Ordinal);
+            StringComparison.Ordinal
+        );
 
         // The errors count until the replica has been replaced, so the command must wait for that.
         await cluster.CairnAsync("osd", "set", "norecover");
         Task repair = cluster.CairnAsync("scrub", "--repair", "data");
-        await Hang.UntilAsync(() => cluster.CairnAsync("pg", "dump"), static pgs => pgs.Contains("degraded", StringComparison.Ordinal));
+        await Hang.UntilAsync(
+            () => cluster.CairnAsync("pg", "dump"),
+            static pgs => pgs.Contains("degraded", StringComparison.Ordinal)
+        );
         await cluster.CairnAsync("osd", "unset", "norecover");
         await repair;
         await cluster.WaitForCleanAsync();
         await cluster.CairnAsync("scrub", "--deep", "data");
-        Assert.Contains("no inconsistent objects", await cluster.CairnAsync("pg", "list-inconsistent", "1.0"), StringComparison.Ordinal);
+        Assert.Contains(
+            "no inconsistent objects",
+            await cluster.CairnAsync("pg", "list-inconsistent", "1.0"),
+            StringComparison.Ordinal
+        );
     }
 
     /// <summary>
-    /// Clients on the OSD's host receive large reads directly from the kernel's memory, so they are the first to check the data.
+    /// Clients on the OSD's host receive large reads directly from the kernel's memory, so they are the first to check
+    /// the data.
     /// </summary>
     [Fact]
     [Soak]
@@ -65,7 +87,10 @@ public sealed class ScrubTests
         int primary = map.RootElement.GetProperty("acting_primary").GetInt32();
         await CorruptAsync(Path.Combine(cluster.DataDirectory, $"osd.{primary}"), data[..4096]);
         await ReadAsync(times: 10);
-        await ClusterWaits.WaitForLogAsync(Path.Combine(cluster.DataDirectory, "log", $"osd.{primary}.log"), "checksum mismatch");
+        await ClusterWaits.WaitForLogAsync(
+            Path.Combine(cluster.DataDirectory, "log", $"osd.{primary}.log"),
+            "checksum mismatch"
+        );
 
         await cluster.WaitForCleanAsync();
         await cluster.CairnAsync("scrub", "--deep", "data");
@@ -81,7 +106,8 @@ public sealed class ScrubTests
     }
 
     /// <summary>
-    /// Flips a byte of this data on an OSD's disk. The OSD may be running, so this uses external tools that ignore .NET's file locks.
+    /// Flips a byte of this data on an OSD's disk. The OSD may be running, so this uses external tools that ignore
+    /// .NET's file locks.
     /// </summary>
     internal static async Task CorruptAsync(string directory, byte[] bytes)
     {
@@ -92,7 +118,12 @@ public sealed class ScrubTests
         Assert.True(at >= 0, $"{disk} does not contain the object's data");
 
         await File.WriteAllBytesAsync(copy, [(byte)~bytes[0]]);
-        (await CairnExecutable.RunAsync("/bin/dd", [$"if={copy}", $"of={disk}", "bs=1", $"seek={at}", "conv=notrunc"])).EnsureSuccess();
+        (
+            await CairnExecutable.RunAsync(
+                "/bin/dd",
+                [$"if={copy}", $"of={disk}", "bs=1", $"seek={at}", "conv=notrunc"]
+            )
+        ).EnsureSuccess();
         File.Delete(copy);
     }
 }

@@ -15,7 +15,13 @@ public sealed class SecretTests
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
         string PathOf(string name) => Path.Combine(cluster.DataDirectory, name);
         await cluster.CairnAsync("encryption", "recovery-key", "create", PathOf("recovery.key"));
-        foreach ((string name, string caps) in new[] { ("owner", "allow rw"), ("gateway", "profile gateway user=client.owner") })
+        foreach (
+            (string name, string caps) in new[]
+            {
+                ("owner", "allow rw"),
+                ("gateway", "profile gateway user=client.owner"),
+            }
+        )
         {
             await cluster.CairnAsync("auth", "add", $"client.{name}", "mon", caps);
             await cluster.CairnAsync("auth", "issue", $"client.{name}");
@@ -26,24 +32,36 @@ public sealed class SecretTests
         ErrorAssert.Printed(ErrorCode.NotFound, (await cluster.TryCairnAsync("secret", "get", "s3/key")).Error);
         ErrorAssert.Printed(
             ErrorCode.PermissionDenied,
-            (await cluster.TryCairnAsync("--id", "gateway", "--as", "client.owner", "secret", "get", "s3/key")).Error);
+            (await cluster.TryCairnAsync("--id", "gateway", "--as", "client.owner", "secret", "get", "s3/key")).Error
+        );
 
         await cluster.CairnAsync("mon", "backup", PathOf("backup"));
         (await CairnExecutable.RunAsync("/usr/bin/mkfifo", [PathOf("pipe")])).EnsureSuccess();
-        ErrorAssert.Printed(ErrorCode.InvalidArgument, (await cluster.TryCairnAsync("mon", "backup", PathOf("pipe"))).Error);
+        ErrorAssert.Printed(
+            ErrorCode.InvalidArgument,
+            (await cluster.TryCairnAsync("mon", "backup", PathOf("pipe"))).Error
+        );
         await cluster.CairnAsync("support-bundle", PathOf("bundle.tar.gz"));
         await CairnExecutable.RunAsync("/bin/gunzip", [PathOf("bundle.tar.gz")]);
-        Assert.All(
-            [PathOf("backup"), PathOf("bundle.tar"), .. Directory.GetFiles(PathOf("log"))],
-            static file => Assert.Equal(-1, File.ReadAllBytes(file).AsSpan().IndexOf(Value)));
+        Assert.All([PathOf("backup"), PathOf("bundle.tar"), .. Directory.GetFiles(PathOf("log"))], static file =>
+            Assert.Equal(-1, File.ReadAllBytes(file).AsSpan().IndexOf(Value))
+        );
 
         await cluster.DevAsync("kill", "mon.a");
         Directory.Delete(PathOf("mon.a"), recursive: true);
-        ProcessResult rebuilt = await CairnExecutable.RunAsync("cairn-mon", ["rebuild", "--id", "a", "--conf", cluster.ConfPath]);
+        ProcessResult rebuilt = await CairnExecutable.RunAsync(
+            "cairn-mon",
+            ["rebuild", "--id", "a", "--conf", cluster.ConfPath]
+        );
         Assert.Contains("client.owner", rebuilt.Error, StringComparison.Ordinal);
         string[] restore = ["restore", PathOf("backup"), "--id", "a", "--conf", cluster.ConfPath];
-        ErrorAssert.Printed(ErrorCode.RecoveryKeyRequired, (await CairnExecutable.RunAsync("cairn-mon", restore)).Error);
-        (await CairnExecutable.RunAsync("cairn-mon", [.. restore, "--recovery-key", PathOf("recovery.key")])).EnsureSuccess();
+        ErrorAssert.Printed(
+            ErrorCode.RecoveryKeyRequired,
+            (await CairnExecutable.RunAsync("cairn-mon", restore)).Error
+        );
+        (
+            await CairnExecutable.RunAsync("cairn-mon", [.. restore, "--recovery-key", PathOf("recovery.key")])
+        ).EnsureSuccess();
         await cluster.DevAsync("start", "mon.a");
         Assert.Equal(Value, await owner.Secrets.GetAsync("s3/key"));
     }
@@ -58,7 +76,10 @@ public sealed class SecretTests
         await cluster.CairnAsync([.. create, exposed]);
         await cluster.CairnAsync([.. create, "--replace", exposed + ".new"]);
 
-        ErrorAssert.Printed(ErrorCode.AlreadyExists, (await cluster.TryCairnAsync([.. create, "--replace", exposed])).Error);
+        ErrorAssert.Printed(
+            ErrorCode.AlreadyExists,
+            (await cluster.TryCairnAsync([.. create, "--replace", exposed])).Error
+        );
         ErrorAssert.Printed(ErrorCode.InvalidArgument, (await cluster.TryCairnAsync([.. create, "/dev/null"])).Error);
     }
 

@@ -3,7 +3,10 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>Hosts that lose power fail silently: no connection is refused, and each lost host is also one fewer failure reporter.</summary>
+/// <summary>
+/// Hosts that lose power fail silently: no connection is refused, and each lost host is also one fewer failure
+/// reporter.
+/// </summary>
 [Soak]
 public sealed class SilenceTests
 {
@@ -14,11 +17,12 @@ public sealed class SilenceTests
         await cluster.CreatePoolAsync("data", size: 2);
         await cluster.CairnAsync("pool", "set", "data", "min_size", "1");
         await cluster.DevAsync("freeze", "osd.1", "osd.2");
-        await cluster.WaitForAsync(
-            "two of three down", static s => s.OsdsUp == 1 && s.Health.Status != HealthSeverity.HealthOk);
-        await cluster.WaitForAsync(
-            "the PGs with a replica on osd.0 to serve",
-            static s => s.PgStates.Any(static p => p.State.StartsWith("active", StringComparison.Ordinal)));
+        await cluster.WaitForAsync("two of three down", static s =>
+            s.OsdsUp == 1 && s.Health.Status != HealthSeverity.HealthOk
+        );
+        await cluster.WaitForAsync("the PGs with a replica on osd.0 to serve", static s =>
+            s.PgStates.Any(static p => p.State.StartsWith("active", StringComparison.Ordinal))
+        );
 
         await cluster.DevAsync("freeze", "osd.0");
         await cluster.WaitForAsync("all down", static s => s.OsdsUp == 0);
@@ -41,7 +45,10 @@ public sealed class SilenceTests
         await cluster.DevAsync("freeze", "mon.a");
         for (int osd = 0; osd < 3; osd++)
         {
-            await ClusterWaits.WaitForLogAsync(Path.Combine(cluster.DataDirectory, "log", $"osd.{osd}.log"), "cannot send a report");
+            await ClusterWaits.WaitForLogAsync(
+                Path.Combine(cluster.DataDirectory, "log", $"osd.{osd}.log"),
+                "cannot send a report"
+            );
         }
 
         await cluster.DevAsync("thaw", "mon.a");

@@ -31,7 +31,9 @@ public sealed class SlowOpsTests
 
     private static async Task<int> CountSlowOpsAsync(TestCluster cluster, int osd)
     {
-        using JsonDocument reply = JsonDocument.Parse(await cluster.CairnAsync("osd", "ops", $"{osd}", "--slow", "--format", "json"));
+        using JsonDocument reply = JsonDocument.Parse(
+            await cluster.CairnAsync("osd", "ops", $"{osd}", "--slow", "--format", "json")
+        );
         return reply.RootElement.GetProperty("ops").GetArrayLength();
     }
 }

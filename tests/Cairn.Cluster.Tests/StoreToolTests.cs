@@ -27,14 +27,25 @@ public sealed class StoreToolTests
 
         await cluster.DevAsync("kill", "osd.0");
         await recorder.StopAsync();
-        Assert.Contains("0 error(s)", (await StoreAsync(cluster, "fsck")).EnsureSuccess().Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "0 error(s)",
+            (await StoreAsync(cluster, "fsck")).EnsureSuccess().Output,
+            StringComparison.Ordinal
+        );
         string pg = (await StoreAsync(cluster, "list-pgs")).EnsureSuccess().Output.Trim();
-        using JsonDocument dump = JsonDocument.Parse((await StoreAsync(cluster, "dump", "--pg", pg)).EnsureSuccess().Output);
+        using JsonDocument dump = JsonDocument.Parse(
+            (await StoreAsync(cluster, "dump", "--pg", pg)).EnsureSuccess().Output
+        );
         Assert.NotEqual(0, dump.RootElement.GetProperty("log").GetArrayLength());
         Assert.Equal(pg, dump.RootElement.GetProperty("pg").GetString());
-        using JsonDocument wal = JsonDocument.Parse((await StoreAsync(cluster, "dump", "--wal")).EnsureSuccess().Output);
+        using JsonDocument wal = JsonDocument.Parse(
+            (await StoreAsync(cluster, "dump", "--wal")).EnsureSuccess().Output
+        );
         Assert.Contains(
-            "is intact", (await StoreAsync(cluster, "repair", "--truncate-wal")).EnsureSuccess().Output, StringComparison.Ordinal);
+            "is intact",
+            (await StoreAsync(cluster, "repair", "--truncate-wal")).EnsureSuccess().Output,
+            StringComparison.Ordinal
+        );
 
         // The tools changed nothing: the OSD starts and still has its data.
         await cluster.DevAsync("start", "osd.0");
@@ -42,18 +53,25 @@ public sealed class StoreToolTests
         await cluster.WaitForCleanAsync();
         await recorder.VerifyAsync(pool);
 
-        // If a stale replica started before the current one, it would peer with the emptied OSD and discard the newer writes.
+        // If a stale replica started before the current one, it would peer with the emptied OSD and discard the newer
+        // writes.
         await cluster.DevAsync("stop", "osd.0", "osd.1", "osd.2");
-        ErrorAssert.Printed(ErrorCode.PgUnavailable, (await StoreAsync(cluster, "remove-pg", pg, "--yes-i-really-mean-it")).Error);
+        ErrorAssert.Printed(
+            ErrorCode.PgUnavailable,
+            (await StoreAsync(cluster, "remove-pg", pg, "--yes-i-really-mean-it")).Error
+        );
 
         await cluster.DevAsync("start", "osd.1", "osd.2");
-        await cluster.WaitForAsync(
-            "the PG active without osd.0",
-            static s => s.OsdsUp == 2 && s.PgStates.All(static p => p.State.StartsWith("active", StringComparison.Ordinal)));
+        await cluster.WaitForAsync("the PG active without osd.0", static s =>
+            s.OsdsUp == 2 && s.PgStates.All(static p => p.State.StartsWith("active", StringComparison.Ordinal))
+        );
 
         // The other PGs count too, because the replica may contain their objects after a split.
         await cluster.CairnAsync("pool", "create", "inactive", "--pg-num", "1", "--min-size", "3");
-        ErrorAssert.Printed(ErrorCode.PgUnavailable, (await StoreAsync(cluster, "remove-pg", pg, "--yes-i-really-mean-it")).Error);
+        ErrorAssert.Printed(
+            ErrorCode.PgUnavailable,
+            (await StoreAsync(cluster, "remove-pg", pg, "--yes-i-really-mean-it")).Error
+        );
         await cluster.CairnAsync("pool", "rm", "inactive", "inactive", "--yes-i-really-mean-it");
 
         // A removed replica is rebuilt.
@@ -66,7 +84,12 @@ public sealed class StoreToolTests
         await cluster.CairnAsync("scrub", "--deep", "osd.0");
         using JsonDocument query = JsonDocument.Parse(await cluster.CairnAsync("pg", "query", pg));
         Assert.Equal(
-            [0, 0], query.RootElement.GetProperty("peers").EnumerateArray().Select(static p => p.GetProperty("missing").GetInt32()));
+            [0, 0],
+            query
+                .RootElement.GetProperty("peers")
+                .EnumerateArray()
+                .Select(static p => p.GetProperty("missing").GetInt32())
+        );
     }
 
     [Fact]
@@ -75,11 +98,16 @@ public sealed class StoreToolTests
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
         await cluster.CreatePoolAsync("data", size: 1, pgs: 1);
         await cluster.DevAsync("stop", "osd.0");
-        (string parent, string child) = (Path.Combine(cluster.DataDirectory, "parent"), Path.Combine(cluster.DataDirectory, "child"));
+        (string parent, string child) = (
+            Path.Combine(cluster.DataDirectory, "parent"),
+            Path.Combine(cluster.DataDirectory, "child")
+        );
         (await StoreAsync(cluster, "export", "1.0", parent)).EnsureSuccess();
         await cluster.DevAsync("start", "osd.0");
         await cluster.CairnAsync("pool", "set", "data", "pg_num", "2");
-        await cluster.WaitForAsync("the split", static s => s.PgStates.Any(static p => p is { State: "active+clean", Pgs: 2 }));
+        await cluster.WaitForAsync("the split", static s =>
+            s.PgStates.Any(static p => p is { State: "active+clean", Pgs: 2 })
+        );
         await cluster.DevAsync("stop", "osd.0");
         (await StoreAsync(cluster, "export", "1.1", child)).EnsureSuccess();
 

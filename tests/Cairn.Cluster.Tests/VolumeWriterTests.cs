@@ -13,8 +13,10 @@ public sealed class VolumeWriterTests(SharedCluster shared)
 {
     private const int ObjectBytes = 64 << 10;
 
-    private static readonly int TakeoverCount =
-        int.Parse(Environment.GetEnvironmentVariable("CAIRN_TAKE_OVERS") ?? "20", CultureInfo.InvariantCulture);
+    private static readonly int TakeoverCount = int.Parse(
+        Environment.GetEnvironmentVariable("CAIRN_TAKE_OVERS") ?? "20",
+        CultureInfo.InvariantCulture
+    );
 
     private static readonly string[] Names = [.. Enumerable.Range(0, 8).Select(static i => $"{i:x16}")];
 
@@ -39,7 +41,11 @@ public sealed class VolumeWriterTests(SharedCluster shared)
         Assert.Equal(Names.Length, Count(await objects.FindObjectsAsync(Names, TestCancellation)));
         await hosts[1].RemoveAsync("db");
         string[] purge = ["volume", "trash", "purge", "vms/db"];
-        ErrorAssert.Printed(ErrorCode.PermissionDenied, (await cluster.TryCairnAsync(["--id", "h2", .. purge])).Error, "volumes-admin");
+        ErrorAssert.Printed(
+            ErrorCode.PermissionDenied,
+            (await cluster.TryCairnAsync(["--id", "h2", .. purge])).Error,
+            "volumes-admin"
+        );
         await cluster.CairnAsync(purge);
         await Hang.UntilAsync(async () => (await hosts[1].Trash.ListAsync()).Count == 0);
 
@@ -48,7 +54,8 @@ public sealed class VolumeWriterTests(SharedCluster shared)
     }
 
     /// <summary>
-    /// At each takeover, the previous owner has writes in flight. None of them may be applied once the new owner has the lock.
+    /// At each takeover, the previous owner has writes in flight. None of them may be applied once the new owner has
+    /// the lock.
     /// </summary>
     private static async Task AlternateTakeoversAsync(VolumePool[] hosts)
     {
@@ -77,7 +84,12 @@ public sealed class VolumeWriterTests(SharedCluster shared)
 
             await (previous?.DisposeAsync() ?? ValueTask.CompletedTask);
             previous = volume;
-            late = [.. Enumerable.Range(0, 64).Select(n => volume.WriteAsync(offsets[n % offsets.Length], "late"u8.ToArray()).AsTask())];
+            late =
+            [
+                .. Enumerable
+                    .Range(0, 64)
+                    .Select(n => volume.WriteAsync(offsets[n % offsets.Length], "late"u8.ToArray()).AsTask()),
+            ];
         }
 
         await Task.WhenAll(late);
@@ -89,7 +101,9 @@ public sealed class VolumeWriterTests(SharedCluster shared)
         PoolContext pool = await host.OpenPoolAsync("vms");
         foreach (string name in new[] { "volumes", "others" })
         {
-            CairnException refused = await Assert.ThrowsAsync<CairnException>(() => pool.WriteFullAsync(name, "data"u8.ToArray()));
+            CairnException refused = await Assert.ThrowsAsync<CairnException>(() =>
+                pool.WriteFullAsync(name, "data"u8.ToArray())
+            );
             Assert.Equal(CairnStatus.PermissionDenied, refused.Status);
         }
 
@@ -103,7 +117,10 @@ public sealed class VolumeWriterTests(SharedCluster shared)
         await cluster.CairnAsync("auth", "issue", $"client.{name}");
         const string Profile = "profile volumes pool=vms";
         await cluster.CairnAsync("auth", "add", $"client.{name}", "mon", Profile, "osd", Profile);
-        return await CairnClient.ConnectAsync(CairnClientOptions.FromFile(cluster.ConfPath, $"client.{name}"), TestCancellation);
+        return await CairnClient.ConnectAsync(
+            CairnClientOptions.FromFile(cluster.ConfPath, $"client.{name}"),
+            TestCancellation
+        );
     }
 
     private static int Count(System.Collections.BitArray bits) => bits.Cast<bool>().Count(static b => b);

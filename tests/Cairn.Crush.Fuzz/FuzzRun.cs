@@ -15,10 +15,15 @@ public sealed class FuzzRun(int seed)
         var random = new Random(HashCode32((uint)seed, number));
         MapFormat form = Forms[random.Next(Forms.Length)];
         IReadOnlyList<byte[]> seeds = SeedCorpus.Get(form);
-        return (form, new Mutator(random).Mutate(form, seeds[random.Next(seeds.Count)], seeds[random.Next(seeds.Count)]));
+        return (
+            form,
+            new Mutator(random).Mutate(form, seeds[random.Next(seeds.Count)], seeds[random.Next(seeds.Count)])
+        );
     }
 
-    /// <exception cref="FuzzFailureException">The case failed. The message starts with its number and format.</exception>
+    /// <exception cref="FuzzFailureException">
+    /// The case failed. The message starts with its number and format.
+    /// </exception>
     public void Run(long number)
     {
         (MapFormat form, byte[] bytes) = CreateCase(number);
@@ -28,10 +33,13 @@ public sealed class FuzzRun(int seed)
         }
         catch (Exception e)
         {
-            throw new FuzzFailureException($"seed {seed} case {number} ({form}): {e.GetType().Name}: {e.Message}\n{e.StackTrace}");
+            throw new FuzzFailureException(
+                $"seed {seed} case {number} ({form}): {e.GetType().Name}: {e.Message}\n{e.StackTrace}"
+            );
         }
     }
 
     // HashCode is randomized per process.
-    private static int HashCode32(uint seed, long number) => (int)CrushHash.Hash(seed, (uint)number, (uint)(number >> 32));
+    private static int HashCode32(uint seed, long number) =>
+        (int)CrushHash.Hash(seed, (uint)number, (uint)(number >> 32));
 }

@@ -8,7 +8,8 @@ using Google.Protobuf;
 namespace Cairn.Crush.Fuzz;
 
 /// <summary>
-/// Checks that any input is either rejected with a message, or is a map that can be written, read back, mapped and edited.
+/// Checks that any input is either rejected with a message, or is a map that can be written, read back, mapped and
+/// edited.
 /// </summary>
 public static class MapPropertyChecker
 {
@@ -64,8 +65,10 @@ public static class MapPropertyChecker
             CheckTextRoundTrip(map, text);
         }
 
-        Require(CrushCodec.Decode(ByteString.CopyFrom(CrushCodec.Encode(map).Span)).Equals(map),
-            "the map does not round-trip through the wire format");
+        Require(
+            CrushCodec.Decode(ByteString.CopyFrom(CrushCodec.Encode(map).Span)).Equals(map),
+            "the map does not round-trip through the wire format"
+        );
         CheckBinaryRoundTrip(form, map);
         foreach (CrushRule rule in map.Rules.Values.Take(RulesMax))
         {
@@ -75,7 +78,8 @@ public static class MapPropertyChecker
         CheckEdits(map);
     }
 
-    // If a text omits type 0, it is "osd", as in Ceph, even if another type has that name. The written map is then rejected.
+    // If a text omits type 0, it is "osd", as in Ceph, even if another type has that name. The written map is then
+    // rejected.
     private static bool HasDuplicateTypeNames(CrushMap map) => map.Types.Values.Distinct().Count() < map.Types.Count;
 
     private static void CheckTextRoundTrip(CrushMap map, string text)
@@ -83,8 +87,8 @@ public static class MapPropertyChecker
         CrushMap again = CrushText.Read(text);
         if (!again.Classes.SequenceEqual(map.Classes))
         {
-            // Classes are numbered in the order in which devices use them, and devices are written in id order, as in Ceph. After one more
-            // round trip the numbering is stable.
+            // Classes are numbered in the order in which devices use them, and devices are written in id order, as in
+            // Ceph. After one more round trip the numbering is stable.
             text = CrushText.Write(again);
             map = again;
             again = CrushText.Read(text);
@@ -102,12 +106,18 @@ public static class MapPropertyChecker
             byte[] compiled = CrushBinary.Write(map);
             if (form == MapFormat.Compiled)
             {
-                Require(CrushBinary.Read(compiled).Equals(map), "the map does not round-trip through the compiled format");
+                Require(
+                    CrushBinary.Read(compiled).Equals(map),
+                    "the map does not round-trip through the compiled format"
+                );
             }
         }
         catch (CrushException refusal)
         {
-            Require(form != MapFormat.Compiled, $"a map read from the compiled format cannot be compiled again: {refusal.Message}");
+            Require(
+                form != MapFormat.Compiled,
+                $"a map read from the compiled format cannot be compiled again: {refusal.Message}"
+            );
         }
     }
 
@@ -124,10 +134,14 @@ public static class MapPropertyChecker
         {
             int count = map.Mapper.Map(rule, inputs[i], one, weights);
             Require(count is >= 0 and <= NumRep, $"rule {rule} filled {count} of {NumRep} positions");
-            Require(count == counts[i], $"rule {rule} fills {count} positions individually, but {counts[i]} in a batch");
+            Require(
+                count == counts[i],
+                $"rule {rule} fills {count} positions individually, but {counts[i]} in a batch"
+            );
             Require(
                 one.AsSpan(0, count).SequenceEqual(many.AsSpan(i * NumRep, count)),
-                $"rule {rule} maps differently in a batch than individually");
+                $"rule {rule} maps differently in a batch than individually"
+            );
         }
     }
 

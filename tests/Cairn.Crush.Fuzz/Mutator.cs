@@ -3,43 +3,90 @@ using System.Text;
 
 namespace Cairn.Crush.Fuzz;
 
-/// <summary>Mutates maps with a few changes each: some random, and some typical of human error or disk corruption.</summary>
+/// <summary>
+/// Mutates maps with a few changes each: some random, and some typical of human error or disk corruption.
+/// </summary>
 public sealed class Mutator(Random random)
 {
     private static readonly int[] Numbers =
-        [
-            0,
-            1,
-            -1,
-            2,
-            7,
-            8,
-            127,
-            128,
-            255,
-            256,
-            1000,
-            32767,
-            65535,
-            65536,
-            1 << 20,
-            0x7ffffffd,
-            int.MaxValue - 1,
-            int.MaxValue,
-            int.MinValue,
-            int.MinValue + 1,
-            -2,
-            -(1 << 30),
-        ];
+    [
+        0,
+        1,
+        -1,
+        2,
+        7,
+        8,
+        127,
+        128,
+        255,
+        256,
+        1000,
+        32767,
+        65535,
+        65536,
+        1 << 20,
+        0x7ffffffd,
+        int.MaxValue - 1,
+        int.MaxValue,
+        int.MinValue,
+        int.MinValue + 1,
+        -2,
+        -(1 << 30),
+    ];
 
     private static readonly string[] Words =
     [
-        "{", "}", "[", "]", "#", "id", "item", "weight", "pos", "alg", "hash",
-        "class", "step", "take", "emit", "choose", "chooseleaf", "firstn", "indep",
-        "type", "rule", "device", "tunable", "choose_args", "bucket_id", "weight_set",
-        "ids", "straw2", "uniform", "tree", "list", "straw", "osd", "host", "root",
-        "default", "set_choose_tries", "choose_total_tries", "min_size", "max_size", "replicated",
-        "erasure", "1.0", "0", "-0.5", "99999999999", "1e300", "nan", "~", "é", "\0",
+        "{",
+        "}",
+        "[",
+        "]",
+        "#",
+        "id",
+        "item",
+        "weight",
+        "pos",
+        "alg",
+        "hash",
+        "class",
+        "step",
+        "take",
+        "emit",
+        "choose",
+        "chooseleaf",
+        "firstn",
+        "indep",
+        "type",
+        "rule",
+        "device",
+        "tunable",
+        "choose_args",
+        "bucket_id",
+        "weight_set",
+        "ids",
+        "straw2",
+        "uniform",
+        "tree",
+        "list",
+        "straw",
+        "osd",
+        "host",
+        "root",
+        "default",
+        "set_choose_tries",
+        "choose_total_tries",
+        "min_size",
+        "max_size",
+        "replicated",
+        "erasure",
+        "1.0",
+        "0",
+        "-0.5",
+        "99999999999",
+        "1e300",
+        "nan",
+        "~",
+        "é",
+        "\0",
     ];
 
     /// <summary>Returns a mutated copy.</summary>
@@ -50,7 +97,8 @@ public sealed class Mutator(Random random)
         byte[] bytes = [.. seed];
         for (int changes = random.Next(1, 6); changes > 0; changes--)
         {
-            bytes = form == MapFormat.Text && random.Next(4) > 0 ? MutateLines(bytes, other) : MutateBytes(bytes, other);
+            bytes =
+                form == MapFormat.Text && random.Next(4) > 0 ? MutateLines(bytes, other) : MutateBytes(bytes, other);
         }
 
         return bytes;

@@ -2,8 +2,8 @@ using System.Diagnostics;
 using System.Globalization;
 using Cairn.Crush.Fuzz;
 
-// Usage: --cases N --minutes M --seed S --first N. A failing case prints its number and is saved to a file. A case that takes too long
-// stops the run.
+// Usage: --cases N --minutes M --seed S --first N. A failing case prints its number and is saved to a file. A case that
+// takes too long stops the run.
 long cases = 10_000_000;
 double minutes = double.PositiveInfinity;
 int seed = 1;
@@ -47,11 +47,16 @@ using var watchdog = new Timer(
     },
     null,
     TimeSpan.FromSeconds(5),
-    TimeSpan.FromSeconds(5));
+    TimeSpan.FromSeconds(5)
+);
 
 int failures = 0;
 TimeSpan slowest = TimeSpan.Zero;
-for (long number = first; number < first + cases && Stopwatch.GetElapsedTime(start).TotalMinutes < minutes && failures < 10; number++)
+for (
+    long number = first;
+    number < first + cases && Stopwatch.GetElapsedTime(start).TotalMinutes < minutes && failures < 10;
+    number++
+)
 {
     Volatile.Write(ref running, number);
     Volatile.Write(ref began, Environment.CpuUsage.TotalTime.Ticks);
@@ -71,13 +76,19 @@ for (long number = first; number < first + cases && Stopwatch.GetElapsedTime(sta
     slowest = took > slowest ? took : slowest;
     if ((number + 1 - first) % 100_000 == 0)
     {
-        Console.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"{number + 1 - first} cases, {run.Accepted} accepted, {failures} failed, slowest {slowest.TotalMilliseconds:F0} ms, "
-            + $"{Environment.WorkingSet >> 20} MiB, {Stopwatch.GetElapsedTime(start):hh\\:mm\\:ss}"));
+        Console.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{number + 1 - first} cases, {run.Accepted} accepted, {failures} failed, slowest {slowest.TotalMilliseconds:F0} ms, "
+                    + $"{Environment.WorkingSet >> 20} MiB, {Stopwatch.GetElapsedTime(start):hh\\:mm\\:ss}"
+            )
+        );
     }
 }
 
-Console.WriteLine(FormattableString.Invariant(
-    $"{running + 1 - first} cases, {run.Accepted} accepted as maps, {failures} failed, slowest {slowest.TotalMilliseconds:F0} ms"));
+Console.WriteLine(
+    FormattableString.Invariant(
+        $"{running + 1 - first} cases, {run.Accepted} accepted as maps, {failures} failed, slowest {slowest.TotalMilliseconds:F0} ms"
+    )
+);
 return failures == 0 ? 0 : 1;

@@ -7,7 +7,9 @@ using Google.Protobuf;
 
 namespace Cairn.Crush.Fuzz;
 
-/// <summary>The valid maps that mutation starts from: the smaller maps of the golden data, in all three formats.</summary>
+/// <summary>
+/// The valid maps that mutation starts from: the smaller maps of the golden data, in all three formats.
+/// </summary>
 public static class SeedCorpus
 {
     private const int TextCharsMax = 8192;
@@ -21,8 +23,11 @@ public static class SeedCorpus
         List<string> texts = [];
         using Stream stream = typeof(SeedCorpus).Assembly.GetManifestResourceStream("crush-vectors.zip")!;
         using var zip = new ZipArchive(stream, ZipArchiveMode.Read);
-        foreach (ZipArchiveEntry entry in zip.Entries.Where(e => e.FullName.StartsWith("maps/", StringComparison.Ordinal))
-            .OrderBy(e => e.FullName, StringComparer.Ordinal))
+        foreach (
+            ZipArchiveEntry entry in zip
+                .Entries.Where(e => e.FullName.StartsWith("maps/", StringComparison.Ordinal))
+                .OrderBy(e => e.FullName, StringComparer.Ordinal)
+        )
         {
             using var reader = new StreamReader(entry.Open(), Encoding.UTF8);
             string text = reader.ReadToEnd();

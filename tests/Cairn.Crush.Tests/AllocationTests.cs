@@ -13,8 +13,15 @@ public sealed class AllocationTests
     public void Mapping_allocates_nothing(CrushOp choose)
     {
         CrushMap map = CrushLayer.Build(
-            40, [new CrushLayer("host", BucketAlgorithm.Straw2, 4), new CrushLayer("root", BucketAlgorithm.Straw2, 0)]);
-        ImmutableArray<CrushStep> steps = [new(CrushOp.Take, map.Tree.FindItem("root")!.Value), new(choose, 0, 1), new(CrushOp.Emit)];
+            40,
+            [new CrushLayer("host", BucketAlgorithm.Straw2, 4), new CrushLayer("root", BucketAlgorithm.Straw2, 0)]
+        );
+        ImmutableArray<CrushStep> steps =
+        [
+            new(CrushOp.Take, map.Tree.FindItem("root")!.Value),
+            new(choose, 0, 1),
+            new(CrushOp.Emit),
+        ];
         map = map with { Rules = map.Rules.SetItem(0, map.Rules[0] with { Steps = steps }) };
         uint[] weights = [.. Enumerable.Repeat(0x10000u, 40)];
         uint[] inputs = [.. Enumerable.Range(0, 500).Select(x => (uint)x)];

@@ -26,30 +26,44 @@ public sealed class ChooseArgsTextTests
 
     [Fact]
     public void An_empty_weight_set_overrides_an_earlier_one_for_the_bucket() =>
-        Assert.Empty(ParseWithArgs("{ bucket_id -1 weight_set [ [ 1.0 2.0 ] ] } { bucket_id -1 weight_set [ ] }").ChooseArgs[0].Buckets);
+        Assert.Empty(
+            ParseWithArgs("{ bucket_id -1 weight_set [ [ 1.0 2.0 ] ] } { bucket_id -1 weight_set [ ] }")
+                .ChooseArgs[0]
+                .Buckets
+        );
 
     [Fact]
     public void An_id_list_that_is_too_short_or_empty_is_rejected()
     {
         ErrorAssert.Is(
-            ErrorCode.CrushMapInvalid, Assert.Throws<CrushTextException>(() => ParseWithArgs("{ bucket_id -1 ids [ 5 ] }")), "2", "1");
+            ErrorCode.CrushMapInvalid,
+            Assert.Throws<CrushTextException>(() => ParseWithArgs("{ bucket_id -1 ids [ 5 ] }")),
+            "2",
+            "1"
+        );
         ErrorAssert.Is(
-            ErrorCode.CrushMapInvalid, Assert.Throws<CrushTextException>(() => ParseWithArgs("{ bucket_id -1 ids [ ] }")), "2", "0");
+            ErrorCode.CrushMapInvalid,
+            Assert.Throws<CrushTextException>(() => ParseWithArgs("{ bucket_id -1 ids [ ] }")),
+            "2",
+            "0"
+        );
     }
 
-    private static CrushMap ParseWithArgs(string entries) => CrushText.Read(
-        $$"""
-        device 0 osd.0
-        device 1 osd.1
-        type 0 osd
-        type 1 root
-        root default {
-            id -1
-            alg straw2
-            hash 0
-            item osd.0 weight 1.0
-            item osd.1 weight 1.0
-        }
-        choose_args 0 { {{entries}} }
-        """);
+    private static CrushMap ParseWithArgs(string entries) =>
+        CrushText.Read(
+            $$"""
+            device 0 osd.0
+            device 1 osd.1
+            type 0 osd
+            type 1 root
+            root default {
+                id -1
+                alg straw2
+                hash 0
+                item osd.0 weight 1.0
+                item osd.1 weight 1.0
+            }
+            choose_args 0 { {{entries}} }
+            """
+        );
 }

@@ -5,7 +5,9 @@ using Cairn.Crush.Text;
 
 namespace Cairn.Crush.Tests;
 
-/// <summary>Compares the compiled format with the output of <c>crushtool -c</c> from Ceph 16.2.15 for the same texts.</summary>
+/// <summary>
+/// Compares the compiled format with the output of <c>crushtool -c</c> from Ceph 16.2.15 for the same texts.
+/// </summary>
 public sealed class CompiledMapTests
 {
     private const string Prefix = "compiled/";
@@ -17,12 +19,18 @@ public sealed class CompiledMapTests
     [Theory]
     [MemberData(nameof(Golden))]
     public void Writes_the_same_bytes_as_Ceph_16(string name) =>
-        Assert.Equal(ReadCompiled(name), CrushBinary.Write(CrushText.Read(GoldenVectors.ReadText($"maps/{name}.crush"))));
+        Assert.Equal(
+            ReadCompiled(name),
+            CrushBinary.Write(CrushText.Read(GoldenVectors.ReadText($"maps/{name}.crush")))
+        );
 
     [Theory]
     [MemberData(nameof(Golden))]
     public void Reads_the_same_map_as_from_the_text(string name) =>
-        Assert.Equal(CrushText.Read(GoldenVectors.ReadText($"maps/{name}.crush")), CrushBinary.Read(ReadCompiled(name)));
+        Assert.Equal(
+            CrushText.Read(GoldenVectors.ReadText($"maps/{name}.crush")),
+            CrushBinary.Read(ReadCompiled(name))
+        );
 
     [Theory]
     [MemberData(nameof(Maps))]
@@ -64,7 +72,11 @@ public sealed class CompiledMapTests
             editor.SetDevice(osd, 0x10000, CrushLocation.ParseAll("host=tree"));
         }
 
-        Assert.Contains("'tree'", Assert.Throws<CrushException>(() => CrushBinary.Write(editor.ToMap())).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "'tree'",
+            Assert.Throws<CrushException>(() => CrushBinary.Write(editor.ToMap())).Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -78,15 +90,23 @@ public sealed class CompiledMapTests
     // Labels the straw lengths of one version with the other version's number.
     private static byte[] WithOtherStrawVersion(CrushMap map)
     {
-        byte[] marked = CrushBinary.Write(map with { Tunables = map.Tunables with { AllowedBucketAlgorithms = 0x01020304 } });
+        byte[] marked = CrushBinary.Write(
+            map with
+            {
+                Tunables = map.Tunables with { AllowedBucketAlgorithms = 0x01020304 },
+            }
+        );
         int at = marked.AsSpan().LastIndexOf(new byte[] { 4, 3, 2, 1 });
         marked[at - 1] ^= 1;
         return marked;
     }
 
-    private static IEnumerable<string> ListGoldenNames() => typeof(CompiledMapTests).Assembly.GetManifestResourceNames()
-        .Where(n => n.StartsWith(Prefix, StringComparison.Ordinal)).Order(StringComparer.Ordinal).Select(
-            n => Path.GetFileNameWithoutExtension(n[Prefix.Length..]));
+    private static IEnumerable<string> ListGoldenNames() =>
+        typeof(CompiledMapTests)
+            .Assembly.GetManifestResourceNames()
+            .Where(n => n.StartsWith(Prefix, StringComparison.Ordinal))
+            .Order(StringComparer.Ordinal)
+            .Select(n => Path.GetFileNameWithoutExtension(n[Prefix.Length..]));
 
     private static byte[] ReadCompiled(string name)
     {

@@ -40,7 +40,11 @@ public sealed class CrushEditorTests
         editor.Remove("osd.0");
         editor.Remove("a");
         editor.Remove("r1");
-        Assert.Contains("replicated_rule", Assert.Throws<CrushException>(() => editor.Remove("default")).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "replicated_rule",
+            Assert.Throws<CrushException>(() => editor.Remove("default")).Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -75,34 +79,42 @@ public sealed class CrushEditorTests
 
     [Fact]
     public void After_any_edits_the_map_is_valid_and_round_trips_through_text() =>
-        Gen.Select(Gen.Int[0, 8], Gen.Int[0, 7], Gen.Int[0, 3]).Array[0, 25].Sample(edits =>
-        {
-            var editor = new CrushEditor(CrushMap.CreateDefault());
-            foreach ((int kind, int osd, int place) in edits)
-            {
-                try
+        Gen.Select(Gen.Int[0, 8], Gen.Int[0, 7], Gen.Int[0, 3])
+            .Array[0, 25]
+            .Sample(
+                edits =>
                 {
-                    Edit(editor, kind, osd, place);
-                }
-                catch (CrushException)
-                {
-                    // A rejected edit is an acceptable outcome.
-                }
+                    var editor = new CrushEditor(CrushMap.CreateDefault());
+                    foreach ((int kind, int osd, int place) in edits)
+                    {
+                        try
+                        {
+                            Edit(editor, kind, osd, place);
+                        }
+                        catch (CrushException)
+                        {
+                            // A rejected edit is an acceptable outcome.
+                        }
 
-                editor.ToMap().Validate();
-            }
+                        editor.ToMap().Validate();
+                    }
 
-            CrushMap map = editor.ToMap();
-            foreach (CrushBucket bucket in map.Tree.RegularBuckets)
-            {
-                Assert.All(bucket.Items.Where(i => i.Id < 0), i => Assert.Equal(map.Buckets[i.Id].Weight, i.Weight));
-            }
+                    CrushMap map = editor.ToMap();
+                    foreach (CrushBucket bucket in map.Tree.RegularBuckets)
+                    {
+                        Assert.All(bucket.Items.Where(i => i.Id < 0), i =>
+                            Assert.Equal(map.Buckets[i.Id].Weight, i.Weight)
+                        );
+                    }
 
-            // Classes are renumbered in order of appearance, as in Ceph's compiler, but the ids of their shadow trees are kept.
-            CrushMap again = CrushText.Read(CrushText.Write(map));
-            Assert.Equal(map.Buckets, again.Buckets);
-            Assert.Equal(CrushText.Write(again), CrushText.Write(CrushText.Read(CrushText.Write(again))));
-        }, iter: 300);
+                    // Classes are renumbered in order of appearance, as in Ceph's compiler, but the ids of their shadow
+                    // trees are kept.
+                    CrushMap again = CrushText.Read(CrushText.Write(map));
+                    Assert.Equal(map.Buckets, again.Buckets);
+                    Assert.Equal(CrushText.Write(again), CrushText.Write(CrushText.Read(CrushText.Write(again))));
+                },
+                iter: 300
+            );
 
     private static void Edit(CrushEditor editor, int kind, int osd, int place)
     {

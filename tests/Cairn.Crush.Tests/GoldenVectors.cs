@@ -14,8 +14,10 @@ internal static class GoldenVectors
         [.. Files[path].Split('\n').Where(l => l.Length > 0 && !l.StartsWith('#'))];
 
     public static IEnumerable<string> ListNames(string directory) =>
-        Files.Keys.Where(f => f.StartsWith(directory + "/", StringComparison.Ordinal)).Order(StringComparer.Ordinal).Select(
-            f => Path.GetFileNameWithoutExtension(f));
+        Files
+            .Keys.Where(f => f.StartsWith(directory + "/", StringComparison.Ordinal))
+            .Order(StringComparer.Ordinal)
+            .Select(f => Path.GetFileNameWithoutExtension(f));
 
     private static Dictionary<string, string> Load()
     {

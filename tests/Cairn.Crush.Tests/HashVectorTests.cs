@@ -13,7 +13,10 @@ public sealed class HashVectorTests
             uint[] v = [.. line.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(ParseHex)];
             uint[] hashes =
             [
-                CrushHash.Hash(v[0]), CrushHash.Hash(v[0], v[1]), CrushHash.Hash(v[0], v[1], v[2]), CrushHash.Hash(v[0], v[1], v[2], v[3]),
+                CrushHash.Hash(v[0]),
+                CrushHash.Hash(v[0], v[1]),
+                CrushHash.Hash(v[0], v[1], v[2]),
+                CrushHash.Hash(v[0], v[1], v[2], v[3]),
                 CrushHash.Hash(v[0], v[1], v[2], v[3], v[4]),
             ];
             Assert.Equal(v[5..], hashes);
@@ -27,7 +30,10 @@ public sealed class HashVectorTests
         Assert.Equal(0x10000, lines.Length);
         for (uint u = 0; u < lines.Length; u++)
         {
-            Assert.Equal(long.Parse(lines[u], NumberStyles.HexNumber, CultureInfo.InvariantCulture), CrushLn.Compute(u));
+            Assert.Equal(
+                long.Parse(lines[u], NumberStyles.HexNumber, CultureInfo.InvariantCulture),
+                CrushLn.Compute(u)
+            );
         }
     }
 
@@ -45,5 +51,8 @@ public sealed class HashVectorTests
     private static uint ParseHex(string text) => uint.Parse(text, NumberStyles.HexNumber, CultureInfo.InvariantCulture);
 
     private static uint[] ParseNumbers(string text) =>
-        [.. text.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(t => uint.Parse(t, CultureInfo.InvariantCulture))];
+        [
+            .. text.Split(' ', StringSplitOptions.RemoveEmptyEntries)
+                .Select(t => uint.Parse(t, CultureInfo.InvariantCulture)),
+        ];
 }

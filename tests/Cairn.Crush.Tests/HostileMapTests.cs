@@ -11,23 +11,28 @@ public sealed class HostileMapTests
     public void Forty_levels_that_each_contain_the_next_twice_are_rejected()
     {
         var text = new StringBuilder(
-            "device 0 osd.0 class ssd\ntype 0 osd\ntype 1 box\nbox b0 {\n alg straw2\n hash 0\n item osd.0 weight 1.0\n}\n");
+            "device 0 osd.0 class ssd\ntype 0 osd\ntype 1 box\nbox b0 {\n alg straw2\n hash 0\n item osd.0 weight 1.0\n}\n"
+        );
         for (int i = 1; i <= 40; i++)
         {
-            text.Append($"box b{i} {{\n alg straw2\n hash 0\n item b{i - 1} weight 1.0\n item b{i - 1} weight 1.0\n}}\n");
+            text.Append(
+                $"box b{i} {{\n alg straw2\n hash 0\n item b{i - 1} weight 1.0\n item b{i - 1} weight 1.0\n}}\n"
+            );
         }
 
         ErrorAssert.Is(
             ErrorCode.CrushMapTooComplex,
             Assert.Throws<CrushTextException>(() => CrushText.Read(text.ToString())),
-            $"{CrushMap.PathLimit}");
+            $"{CrushMap.PathLimit}"
+        );
     }
 
     [Fact]
     public void A_hundred_thousand_levels_are_rejected()
     {
         var text = new StringBuilder(
-            "device 0 osd.0 class ssd\ntype 0 osd\ntype 1 box\nbox b0 {\n alg straw2\n hash 0\n item osd.0 weight 1.0\n}\n");
+            "device 0 osd.0 class ssd\ntype 0 osd\ntype 1 box\nbox b0 {\n alg straw2\n hash 0\n item osd.0 weight 1.0\n}\n"
+        );
         for (int i = 1; i <= 100_000; i++)
         {
             text.Append($"box b{i} {{\n alg straw2\n hash 0\n item b{i - 1} weight 1.0\n}}\n");
@@ -36,7 +41,8 @@ public sealed class HostileMapTests
         ErrorAssert.Is(
             ErrorCode.CrushMapTooComplex,
             Assert.Throws<CrushTextException>(() => CrushText.Read(text.ToString())),
-            $"{CrushMap.LevelLimit}");
+            $"{CrushMap.LevelLimit}"
+        );
     }
 
     [Theory]
@@ -47,7 +53,8 @@ public sealed class HostileMapTests
     [Soak]
     public void A_rule_with_billions_of_tries_terminates(string count, string tries)
     {
-        CrushMap map = CrushText.Read($$"""
+        CrushMap map = CrushText.Read(
+            $$"""
             tunable choose_local_tries 0
             tunable choose_local_fallback_tries 0
             tunable choose_total_tries 2000000000
@@ -75,7 +82,8 @@ public sealed class HostileMapTests
               step chooseleaf {{count}} type host
               step emit
             }
-            """);
+            """
+        );
         int[] results = new int[6];
         int[] counts = new int[2];
         map.Mapper.MapMany(0, [1, 2], 3, results, counts, [0x10000]);
@@ -102,7 +110,8 @@ public sealed class HostileMapTests
 
         text.Append(
             "}\nrule r {\n id 0\n type replicated\n min_size 1\n max_size 10\n step take default\n step choose firstn 0 type osd\n step "
-            + "emit\n}\n");
+                + "emit\n}\n"
+        );
         CrushMap map = CrushText.Read(text.ToString());
         int[] result = new int[1];
         for (uint x = 0; x < 50; x++)
@@ -127,7 +136,10 @@ public sealed class HostileMapTests
             text.Append($"host h{i} {{\n alg straw2\n hash 0\n}}\n");
         }
 
-        ErrorAssert.Is(ErrorCode.CrushMapTooComplex, Assert.ThrowsAny<CrushException>(() => CrushText.Read(text.ToString())));
+        ErrorAssert.Is(
+            ErrorCode.CrushMapTooComplex,
+            Assert.ThrowsAny<CrushException>(() => CrushText.Read(text.ToString()))
+        );
     }
 
     [Fact]
@@ -141,7 +153,13 @@ public sealed class HostileMapTests
         CrushBucket other = map.Tree.FindBucket("other")!;
         map = map with
         {
-            Buckets = map.Buckets.SetItem(other.Id, other with { Items = [new CrushItem(map.Tree.FindItem("a~ssd")!.Value, 0x10000)] }),
+            Buckets = map.Buckets.SetItem(
+                other.Id,
+                other with
+                {
+                    Items = [new CrushItem(map.Tree.FindItem("a~ssd")!.Value, 0x10000)],
+                }
+            ),
         };
         ErrorAssert.Is(ErrorCode.CrushMapInvalid, Assert.Throws<CrushException>(map.Validate), "'other'");
     }

@@ -3,19 +3,21 @@ using Cairn.Crush.Editing;
 namespace Cairn.Crush.Tests;
 
 /// <summary>
-/// An edit reuses the index of the previous edit. A monitor that has just loaded the map from disk has no such index, and must produce the
-/// same map.
+/// An edit reuses the index of the previous edit. A monitor that has just loaded the map from disk has no such index,
+/// and must produce the same map.
 /// </summary>
 public sealed class IncrementalIndexTests
 {
     private static readonly string[] Classes = ["hdd", "ssd", "nvme"];
 
     [Fact]
-    public void Edits_produce_the_same_map_with_and_without_the_incremental_index() => AssertEditsProduceSameMap(seeds: 4);
+    public void Edits_produce_the_same_map_with_and_without_the_incremental_index() =>
+        AssertEditsProduceSameMap(seeds: 4);
 
     [Fact]
     [Soak]
-    public void Many_edits_produce_the_same_map_with_and_without_the_incremental_index() => AssertEditsProduceSameMap(seeds: 15);
+    public void Many_edits_produce_the_same_map_with_and_without_the_incremental_index() =>
+        AssertEditsProduceSameMap(seeds: 15);
 
     private static void AssertEditsProduceSameMap(int seeds)
     {
@@ -30,7 +32,9 @@ public sealed class IncrementalIndexTests
                 Assert.True(Equals(TryEdit(map with { }, edit), carried), $"seed {seed}, step {step}");
                 map = carried ?? map;
                 CrushTree fresh = (map with { }).Tree;
-                Assert.All(Enumerable.Range(0, 40), osd => Assert.Equal(fresh.FindItem($"osd.{osd}"), map.Tree.FindItem($"osd.{osd}")));
+                Assert.All(Enumerable.Range(0, 40), osd =>
+                    Assert.Equal(fresh.FindItem($"osd.{osd}"), map.Tree.FindItem($"osd.{osd}"))
+                );
                 foreach (int item in map.Devices.Keys.Concat(map.Buckets.Keys))
                 {
                     Assert.Equal(fresh.FindItem(fresh.GetName(item)), map.Tree.FindItem(fresh.GetName(item)));
@@ -126,7 +130,8 @@ public sealed class IncrementalIndexTests
             7 => e => e.ReweightSubtree($"host{host}~hdd", weight),
             8 or 9 => e => e.Reweight($"osd.{osd}", weight),
             10 or 11 => e => e.SetDevice(osd, weight, location),
-            _ => (Action<CrushEditor>)(e => e.CreateOrMoveDevice(osd, weight, location)) + (e => e.Classes.Set(osd, deviceClass)),
+            _ => (Action<CrushEditor>)(e => e.CreateOrMoveDevice(osd, weight, location))
+                + (e => e.Classes.Set(osd, deviceClass)),
         };
     }
 }

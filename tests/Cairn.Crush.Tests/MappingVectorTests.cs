@@ -23,7 +23,8 @@ public sealed class MappingVectorTests
                 string expected = vector.Expected[x - vector.First];
                 Assert.True(
                     expected == VectorCase.Format(result.AsSpan(0, count)),
-                    $"{name} case {vector.Number} x {x}: expected {expected}, got {VectorCase.Format(result.AsSpan(0, count))}");
+                    $"{name} case {vector.Number} x {x}: expected {expected}, got {VectorCase.Format(result.AsSpan(0, count))}"
+                );
             }
         }
     }
@@ -39,13 +40,22 @@ public sealed class MappingVectorTests
             uint[] inputs = [.. Enumerable.Range(vector.First, vector.Expected.Count).Select(vector.GetInput)];
             var results = new int[inputs.Length * vector.NumRep];
             var counts = new int[inputs.Length];
-            prepared.Mapper.MapMany(vector.Rule, inputs, vector.NumRep, results, counts, vector.BuildReweights(prepared), chooseArgs: 0);
+            prepared.Mapper.MapMany(
+                vector.Rule,
+                inputs,
+                vector.NumRep,
+                results,
+                counts,
+                vector.BuildReweights(prepared),
+                chooseArgs: 0
+            );
             for (int i = 0; i < inputs.Length; i++)
             {
                 string result = VectorCase.Format(results.AsSpan(i * vector.NumRep, counts[i]));
                 Assert.True(
                     vector.Expected[i] == result,
-                    $"{name} case {vector.Number} x {vector.First + i}: expected {vector.Expected[i]}, got {result}");
+                    $"{name} case {vector.Number} x {vector.First + i}: expected {vector.Expected[i]}, got {result}"
+                );
             }
         }
     }

@@ -5,7 +5,8 @@ using Cairn.Crush.Tools;
 namespace Cairn.Crush.Tests;
 
 /// <summary>
-/// For every row of <c>movement.tsv</c>, changing a map of 2,000 equal devices as described moves the same data as in Ceph.
+/// For every row of <c>movement.tsv</c>, changing a map of 2,000 equal devices as described moves the same data as in
+/// Ceph.
 /// </summary>
 public sealed class MovementTests
 {
@@ -15,8 +16,8 @@ public sealed class MovementTests
     private const string Out = "override weight (reweight) of one device to 0: marked out";
     private const string HalfIn = "override weight of one device to 0.5";
 
-    // The shape of each row's map: racks, hosts, and devices per host. With no racks, the hosts are under the root; with no hosts, there is
-    // one bucket.
+    // The shape of each row's map: racks, hosts, and devices per host. With no racks, the hosts are under the root;
+    // with no hosts, there is one bucket.
     private static readonly Dictionary<string, (int Racks, int Hosts, int Devices)> Shapes = new()
     {
         ["50 hosts of 40"] = (10, 50, 40),
@@ -27,7 +28,8 @@ public sealed class MovementTests
 
     public static TheoryData<string> Rows => [.. ReadRows()];
 
-    public static TheoryData<string> SampledRows => [.. ReadRows().Where(static (_, index) => index % SampleInterval == 0)];
+    public static TheoryData<string> SampledRows =>
+        [.. ReadRows().Where(static (_, index) => index % SampleInterval == 0)];
 
     [Theory]
     [MemberData(nameof(SampledRows))]
@@ -56,8 +58,14 @@ public sealed class MovementTests
 
         uint[] inputs = [.. Enumerable.Range(0, hosts == 0 ? 16_384 : 32_768).Select(x => (uint)x)];
         DataMovementEstimate movement = DataMovementEstimate.Compare(
-            before, CrushTester.BuildWeights(before, new Dictionary<int, uint>()), after,
-            CrushTester.BuildWeights(after, reweight), 0, erasure ? 6 : 3, inputs);
+            before,
+            CrushTester.BuildWeights(before, new Dictionary<int, uint>()),
+            after,
+            CrushTester.BuildWeights(after, reweight),
+            0,
+            erasure ? 6 : 3,
+            inputs
+        );
         string[] moved =
         [
             FormatPercent(movement.Ideal),
@@ -70,8 +78,14 @@ public sealed class MovementTests
 
     private static CrushMap Build(int racks, int hosts, int devices, bool erasure, string domain, string change)
     {
-        List<List<int>> byHost = [.. Enumerable.Range(0, Math.Max(1, hosts)).Select(h => Enumerable.Range(h * devices, devices).ToList())];
-        List<List<int>> byRack = [.. Enumerable.Range(0, racks).Select(r => Enumerable.Range(r * (hosts / racks), hosts / racks).ToList())];
+        List<List<int>> byHost =
+        [
+            .. Enumerable.Range(0, Math.Max(1, hosts)).Select(h => Enumerable.Range(h * devices, devices).ToList()),
+        ];
+        List<List<int>> byRack =
+        [
+            .. Enumerable.Range(0, racks).Select(r => Enumerable.Range(r * (hosts / racks), hosts / racks).ToList()),
+        ];
         List<int> newcomers = [.. Enumerable.Range(2000, Added)];
         switch (change)
         {
@@ -102,14 +116,26 @@ public sealed class MovementTests
                 break;
         }
 
-        uint deviceWeight = change.StartsWith("crush weight", StringComparison.Ordinal) ? change.EndsWith('0') ? 0u : 0x8000u : 0x10000u;
+        uint deviceWeight = change.StartsWith("crush weight", StringComparison.Ordinal)
+            ? change.EndsWith('0')
+                ? 0u
+                : 0x8000u
+            : 0x10000u;
         CrushItem Item(int device) => new(device, device == Device ? deviceWeight : 0x10000);
 
         // The same ids as in the original maps: the root is -1, then the racks, then the hosts, then a new rack.
         var buckets = new List<CrushBucket>();
         CrushItem Add(int id, int type, IEnumerable<CrushItem> items)
         {
-            buckets.Add(new CrushBucket { Id = id, Name = $"b{-id}", Type = type, Items = [.. items] });
+            buckets.Add(
+                new CrushBucket
+                {
+                    Id = id,
+                    Name = $"b{-id}",
+                    Type = type,
+                    Items = [.. items],
+                }
+            );
             return new CrushItem(id, buckets[^1].Weight);
         }
 
@@ -121,16 +147,29 @@ public sealed class MovementTests
         {
             List<CrushItem> hostItems = [.. byHost.Select((host, i) => Add(-2 - racks - i, 1, host.Select(Item)))];
             List<CrushItem> rackItems =
-                [.. byRack.Select((rack, i) => Add(i < racks ? -2 - i : -2 - racks - byHost.Count, 2, rack.Select(h => hostItems[h])))];
+            [
+                .. byRack.Select(
+                    (rack, i) => Add(i < racks ? -2 - i : -2 - racks - byHost.Count, 2, rack.Select(h => hostItems[h]))
+                ),
+            ];
             Add(-1, 3, racks == 0 ? hostItems : rackItems);
         }
 
         return new CrushMap
         {
-            Types = new[] { "osd", "host", "rack", "root" }.Select((name, i) => KeyValuePair.Create(i, name)).ToImmutableSortedDictionary(),
+            Types = new[] { "osd", "host", "rack", "root" }
+                .Select((name, i) => KeyValuePair.Create(i, name))
+                .ToImmutableSortedDictionary(),
             Buckets = buckets.ToImmutableSortedDictionary(b => b.Id, b => b),
             Rules = ImmutableSortedDictionary<int, CrushRule>.Empty.Add(
-                0, new CrushRule { Id = 0, Name = "rule", Steps = CreateSteps(erasure, domain) }),
+                0,
+                new CrushRule
+                {
+                    Id = 0,
+                    Name = "rule",
+                    Steps = CreateSteps(erasure, domain),
+                }
+            ),
         };
     }
 

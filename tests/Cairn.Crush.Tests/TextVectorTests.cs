@@ -28,7 +28,8 @@ public sealed class TextVectorTests
     public void Writes_the_same_text_as_Ceph_16(string name) =>
         Assert.Equal(
             GoldenVectors.ReadText($"decompiled/{name}.crush"),
-            CrushText.Write(CrushText.Read(GoldenVectors.ReadText($"maps/{name}.crush")), CrushTextDialect.Pacific));
+            CrushText.Write(CrushText.Read(GoldenVectors.ReadText($"maps/{name}.crush")), CrushTextDialect.Pacific)
+        );
 
     [Theory]
     [MemberData(nameof(Maps))]

@@ -55,15 +55,22 @@ public sealed class WeightSetTests
 
         Assert.Equal(
             [0x4000u],
-            _editor.ToMap().ChooseArgs[ChooseArgs.DefaultSet].Buckets[_editor.ToMap().Tree.FindItem("h3")!.Value].WeightSet[0]
-                .AsEnumerable());
+            _editor
+                .ToMap()
+                .ChooseArgs[ChooseArgs.DefaultSet]
+                .Buckets[_editor.ToMap().Tree.FindItem("h3")!.Value]
+                .WeightSet[0]
+                .AsEnumerable()
+        );
         Assert.Equal(0x4000u, GetLastWeight(_editor.ToMap()));
 
         static uint GetLastWeight(CrushMap map) =>
             map.ChooseArgs[ChooseArgs.DefaultSet].Buckets[map.Tree.FindItem("default")!.Value].WeightSet[0][^1];
     }
 
-    /// <summary>Shadow trees take their weights from the sets. Otherwise pools of a class would never use a new host.</summary>
+    /// <summary>
+    /// Shadow trees take their weights from the sets. Otherwise pools of a class would never use a new host.
+    /// </summary>
     [Fact]
     public void A_bucket_created_after_the_set_has_its_weight_in_the_shadow_trees()
     {
@@ -82,13 +89,25 @@ public sealed class WeightSetTests
         _editor.WeightSets.Create(7, positions: 2);
 
         ErrorAssert.Is(
-            ErrorCode.InvalidArgument, Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "osd.2", [1])), "2", "1");
+            ErrorCode.InvalidArgument,
+            Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "osd.2", [1])),
+            "2",
+            "1"
+        );
         Assert.Contains(
-            "osd.9", Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "osd.9", [1, 1])).Message,
-            StringComparison.Ordinal);
-        ErrorAssert.Is(ErrorCode.WeightSetNotFound, Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(8, "osd.2", [1])));
+            "osd.9",
+            Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "osd.9", [1, 1])).Message,
+            StringComparison.Ordinal
+        );
         ErrorAssert.Is(
-            ErrorCode.InvalidArgument, Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "default", [1, 1])), "'default'");
+            ErrorCode.WeightSetNotFound,
+            Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(8, "osd.2", [1]))
+        );
+        ErrorAssert.Is(
+            ErrorCode.InvalidArgument,
+            Assert.Throws<CrushException>(() => _editor.WeightSets.Reweight(7, "default", [1, 1])),
+            "'default'"
+        );
     }
 
     [Fact]

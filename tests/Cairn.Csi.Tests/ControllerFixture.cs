@@ -8,7 +8,9 @@ using Mode = Cairn.Csi.Wire.VolumeCapability.Types.AccessMode.Types.Mode;
 
 namespace Cairn.Csi.Tests;
 
-/// <summary>A cluster with the pool "k8s", and a controller that has only the capabilities that the guide gives it.</summary>
+/// <summary>
+/// A cluster with the pool "k8s", and a controller that has only the capabilities that the guide gives it.
+/// </summary>
 public sealed class ControllerFixture : IAsyncLifetime
 {
     public const long MiB = 1 << 20;
@@ -26,13 +28,27 @@ public sealed class ControllerFixture : IAsyncLifetime
 
     public Wire.Controller.ControllerClient Controller => new(Channel);
 
-    public static VolumeCapability Block(Mode mode = Mode.SingleNodeWriter) => new() { Block = new(), AccessMode = new() { Mode = mode } };
+    public static VolumeCapability Block(Mode mode = Mode.SingleNodeWriter) =>
+        new()
+        {
+            Block = new(),
+            AccessMode = new() { Mode = mode },
+        };
 
     public static VolumeCapability Mount(string type = "ext4", Mode mode = Mode.SingleNodeWriter) =>
-        new() { Mount = new() { FsType = type }, AccessMode = new() { Mode = mode } };
+        new()
+        {
+            Mount = new() { FsType = type },
+            AccessMode = new() { Mode = mode },
+        };
 
     /// <param name="source">The ID of a volume or of a snapshot.</param>
-    public static CreateVolumeRequest Request(string name, long size = 32 * MiB, VolumeCapability? capability = null, string? source = null)
+    public static CreateVolumeRequest Request(
+        string name,
+        long size = 32 * MiB,
+        VolumeCapability? capability = null,
+        string? source = null
+    )
     {
         CreateVolumeRequest request = new()
         {
@@ -56,8 +72,10 @@ public sealed class ControllerFixture : IAsyncLifetime
         Cluster = await InProcessCluster.StartAsync();
         await Cluster.CreatePoolAsync("k8s");
         await AddClientAsync(
-            "kubernetes", "allow r, profile volumes-admin pool=k8s, profile volume-host-issuer user=client.k8s-*",
-            "profile volumes-admin pool=k8s");
+            "kubernetes",
+            "allow r, profile volumes-admin pool=k8s, profile volume-host-issuer user=client.k8s-*",
+            "profile volumes-admin pool=k8s"
+        );
         _client = await Cluster.ConnectAsync();
         Pool = await VolumePool.OpenAsync(_client, "k8s");
         await RestartAsync();
@@ -69,7 +87,19 @@ public sealed class ControllerFixture : IAsyncLifetime
         string socket = Path.Combine(Cluster.DataDirectory, "controller");
         _controller = InProcessService.Start(
             CsiCommandLine.Build(),
-            ["controller", "--conf", Cluster.ConfPath, "--id", "kubernetes", "--pool", "k8s", "--socket", socket, .. options]);
+            [
+                "controller",
+                "--conf",
+                Cluster.ConfPath,
+                "--id",
+                "kubernetes",
+                "--pool",
+                "k8s",
+                "--socket",
+                socket,
+                .. options,
+            ]
+        );
         await _controller.WaitUntilListeningAsync(new UnixDomainSocketEndPoint(socket));
         Channel = GrpcChannelFactory.CreateLocal(socket);
     }
@@ -78,15 +108,29 @@ public sealed class ControllerFixture : IAsyncLifetime
     public Task<string> AddHostAsync() =>
         AddClientAsync($"k8s-{Interlocked.Increment(ref _hosts)}", "profile volume-host", "profile volume-host");
 
-    public async Task<string> CreateAsync(string name, long size = 32 * MiB, VolumeCapability? capability = null, string? source = null) =>
-        (await Controller.CreateVolumeAsync(Request(name, size, capability, source))).Volume.VolumeId;
+    public async Task<string> CreateAsync(
+        string name,
+        long size = 32 * MiB,
+        VolumeCapability? capability = null,
+        string? source = null
+    ) => (await Controller.CreateVolumeAsync(Request(name, size, capability, source))).Volume.VolumeId;
 
     public async Task<string> SnapshotAsync(string volume, string name) =>
         (await Controller.CreateSnapshotAsync(new() { Name = name, SourceVolumeId = volume })).Snapshot.SnapshotId;
 
     public Grpc.Core.AsyncUnaryCall<ControllerPublishVolumeResponse> PublishAsync(
-        string volume, string node, VolumeCapability? capability = null) =>
-        Controller.ControllerPublishVolumeAsync(new() { VolumeId = volume, NodeId = node, VolumeCapability = capability ?? Mount() });
+        string volume,
+        string node,
+        VolumeCapability? capability = null
+    ) =>
+        Controller.ControllerPublishVolumeAsync(
+            new()
+            {
+                VolumeId = volume,
+                NodeId = node,
+                VolumeCapability = capability ?? Mount(),
+            }
+        );
 
     public Task UnpublishAsync(string volume, string node) =>
         Controller.ControllerUnpublishVolumeAsync(new() { VolumeId = volume, NodeId = node }).ResponseAsync;

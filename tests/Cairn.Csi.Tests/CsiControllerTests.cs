@@ -14,7 +14,10 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
     [Fact]
     public async Task A_repeated_request_returns_the_same_volume_and_a_different_one_is_a_conflict()
     {
-        CreateVolumeRequest request = new(Request("any name: ü")) { Parameters = { ["iops"] = "500", ["bps"] = "10Mi" } };
+        CreateVolumeRequest request = new(Request("any name: ü"))
+        {
+            Parameters = { ["iops"] = "500", ["bps"] = "10Mi" },
+        };
         CreateVolumeResponse created = await csi.Controller.CreateVolumeAsync(request);
         Assert.Equal(created, await csi.Controller.CreateVolumeAsync(request));
         await AssertFailsAsync(StatusCode.AlreadyExists, csi.Controller.CreateVolumeAsync(Request(request.Name)));
@@ -22,8 +25,13 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
         await AssertFailsAsync(StatusCode.AlreadyExists, csi.Controller.CreateVolumeAsync(request));
 
         string id = created.Volume.VolumeId;
-        await csi.Controller.ControllerModifyVolumeAsync(new() { VolumeId = id, MutableParameters = { ["iops"] = "0" } });
-        Assert.Equal(new VolumeLimits(0, 10 * MiB), (await csi.Pool.GetAsync(VolumeReference.FromId(id[^32..]))).Limits);
+        await csi.Controller.ControllerModifyVolumeAsync(
+            new() { VolumeId = id, MutableParameters = { ["iops"] = "0" } }
+        );
+        Assert.Equal(
+            new VolumeLimits(0, 10 * MiB),
+            (await csi.Pool.GetAsync(VolumeReference.FromId(id[^32..]))).Limits
+        );
         await csi.Pool.CreateAsync("not-from-csi", 32 * MiB);
         await AssertFailsAsync(StatusCode.AlreadyExists, csi.Controller.CreateVolumeAsync(Request("not-from-csi")));
     }
@@ -31,13 +39,19 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
     [Fact]
     public async Task The_header_of_an_encrypted_volume_comes_on_top_of_its_capacity_and_its_clones_must_be_encrypted()
     {
-        static CreateVolumeRequest Encrypted(CreateVolumeRequest request) => new(request) { Parameters = { ["encrypted"] = "true" } };
+        static CreateVolumeRequest Encrypted(CreateVolumeRequest request) =>
+            new(request) { Parameters = { ["encrypted"] = "true" } };
         Cairn.Csi.Wire.Volume volume = (await csi.Controller.CreateVolumeAsync(Encrypted(Request("luks")))).Volume;
         Assert.Equal((32 * MiB, 48 * MiB), (volume.CapacityBytes, (await csi.Pool.GetAsync("luks")).Size));
 
         string snapshot = await csi.SnapshotAsync(volume.VolumeId, "of-luks");
-        await AssertFailsAsync(StatusCode.InvalidArgument, csi.Controller.CreateVolumeAsync(Request("plain-clone", source: snapshot)));
-        CreateVolumeResponse clone = await csi.Controller.CreateVolumeAsync(Encrypted(Request("luks-clone", source: snapshot)));
+        await AssertFailsAsync(
+            StatusCode.InvalidArgument,
+            csi.Controller.CreateVolumeAsync(Request("plain-clone", source: snapshot))
+        );
+        CreateVolumeResponse clone = await csi.Controller.CreateVolumeAsync(
+            Encrypted(Request("luks-clone", source: snapshot))
+        );
         Assert.Equal(32 * MiB, clone.Volume.CapacityBytes);
     }
 
@@ -48,9 +62,14 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
         string id = await csi.CreateAsync("codes");
         CreateVolumeRequest[] invalid =
         [
-            Request(""), Request("a", -1), Request("a", capability: Mount("btrfs")), new() { Name = "a" },
-            Request("a", capability: Mount(mode: Mode.MultiNodeMultiWriter)), new(Request("a")) { Parameters = { ["replicas"] = "2" } },
-            new(Request("a")) { Parameters = { ["pool"] = "other" } }, new(Request("a")) { MutableParameters = { ["iops"] = "-1" } },
+            Request(""),
+            Request("a", -1),
+            Request("a", capability: Mount("btrfs")),
+            new() { Name = "a" },
+            Request("a", capability: Mount(mode: Mode.MultiNodeMultiWriter)),
+            new(Request("a")) { Parameters = { ["replicas"] = "2" } },
+            new(Request("a")) { Parameters = { ["pool"] = "other" } },
+            new(Request("a")) { MutableParameters = { ["iops"] = "-1" } },
         ];
         foreach (CreateVolumeRequest request in invalid)
         {
@@ -59,12 +78,17 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
 
         await AssertFailsAsync(StatusCode.OutOfRange, client.CreateVolumeAsync(Request("a", long.MaxValue)));
         await AssertFailsAsync(
-            StatusCode.OutOfRange, client.CreateVolumeAsync(new(Request("a", source: id)) { CapacityRange = new() { LimitBytes = MiB } }));
+            StatusCode.OutOfRange,
+            client.CreateVolumeAsync(new(Request("a", source: id)) { CapacityRange = new() { LimitBytes = MiB } })
+        );
         await AssertFailsAsync(StatusCode.NotFound, client.CreateVolumeAsync(Request("a", source: id + "/999999")));
         await AssertFailsAsync(StatusCode.NotFound, csi.PublishAsync(id, "client.k8s-unknown"));
         await AssertFailsAsync(StatusCode.NotFound, csi.PublishAsync("nonsense", await csi.AddHostAsync()));
         await AssertFailsAsync(StatusCode.Aborted, client.ListVolumesAsync(new() { StartingToken = "nonsense" }));
-        await AssertFailsAsync(StatusCode.FailedPrecondition, client.DeleteVolumeAsync(new() { VolumeId = Guid.NewGuid() + id[36..] }));
+        await AssertFailsAsync(
+            StatusCode.FailedPrecondition,
+            client.DeleteVolumeAsync(new() { VolumeId = Guid.NewGuid() + id[36..] })
+        );
         await client.DeleteVolumeAsync(new() { VolumeId = "nonsense" });
         await Assert.ThrowsAsync<VolumeNotFoundException>(() => csi.Pool.GetAsync("a"));
     }
@@ -72,13 +96,26 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
     [Fact]
     public async Task A_volume_is_published_to_one_node_unless_it_is_shared()
     {
-        (string id, string a, string b) = (await csi.CreateAsync("one-node"), await csi.AddHostAsync(), await csi.AddHostAsync());
+        (string id, string a, string b) = (
+            await csi.CreateAsync("one-node"),
+            await csi.AddHostAsync(),
+            await csi.AddHostAsync()
+        );
         await csi.PublishAsync(id, a);
         await csi.PublishAsync(id, a);
-        await AssertFailsAsync(StatusCode.AlreadyExists, csi.PublishAsync(id, a, Mount(mode: Mode.SingleNodeReaderOnly)));
+        await AssertFailsAsync(
+            StatusCode.AlreadyExists,
+            csi.PublishAsync(id, a, Mount(mode: Mode.SingleNodeReaderOnly))
+        );
         await AssertFailsAsync(StatusCode.FailedPrecondition, csi.PublishAsync(id, b));
-        await AssertFailsAsync(StatusCode.FailedPrecondition, csi.PublishAsync(id, b, Block(Mode.MultiNodeMultiWriter)));
-        await AssertFailsAsync(StatusCode.FailedPrecondition, csi.Controller.DeleteVolumeAsync(new() { VolumeId = id }));
+        await AssertFailsAsync(
+            StatusCode.FailedPrecondition,
+            csi.PublishAsync(id, b, Block(Mode.MultiNodeMultiWriter))
+        );
+        await AssertFailsAsync(
+            StatusCode.FailedPrecondition,
+            csi.Controller.DeleteVolumeAsync(new() { VolumeId = id })
+        );
         await using (Volume other = await csi.Pool.OpenAsync("one-node"))
         {
             await Assert.ThrowsAsync<VolumeLockException>(() => other.WriteAsync(0, new byte[1]).AsTask());
@@ -87,7 +124,10 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
         await csi.UnpublishAsync(id, a);
         await csi.PublishAsync(id, a, Block(Mode.MultiNodeMultiWriter));
         await csi.PublishAsync(id, b, Block(Mode.MultiNodeMultiWriter));
-        Assert.Equal([a, b], (await csi.Controller.ControllerGetVolumeAsync(new() { VolumeId = id })).Status.PublishedNodeIds);
+        Assert.Equal(
+            [a, b],
+            (await csi.Controller.ControllerGetVolumeAsync(new() { VolumeId = id })).Status.PublishedNodeIds
+        );
         await csi.UnpublishAsync(id, "");
         await csi.Controller.DeleteVolumeAsync(new() { VolumeId = id });
     }
@@ -142,12 +182,22 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
         await WriteAsync(name, 7);
         string snapshot = await csi.SnapshotAsync(volume, name);
         string[] clones =
-            [await csi.CreateAsync($"{name}-1", source: snapshot), await csi.CreateAsync($"{name}-2", 40 * MiB, null, volume)];
+        [
+            await csi.CreateAsync($"{name}-1", source: snapshot),
+            await csi.CreateAsync($"{name}-2", 40 * MiB, null, volume),
+        ];
         HashSet<string> deleted = [];
         foreach (string step in order.Split(' '))
         {
             deleted.Add(step);
-            foreach (string id in step switch { "volume" => [volume], "clone" => clones, _ => [] })
+            foreach (
+                string id in step switch
+                {
+                    "volume" => [volume],
+                    "clone" => clones,
+                    _ => [],
+                }
+            )
             {
                 await csi.Controller.DeleteVolumeAsync(new() { VolumeId = id });
             }
@@ -162,8 +212,10 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
                 await csi.Controller.DeleteVolumeAsync(new() { VolumeId = restored });
             }
 
-            Assert.True(deleted.Contains("clone")
-                || (await ReadAsync(csi.Pool, $"{name}-1"), await ReadAsync(csi.Pool, $"{name}-2")) == (7, 7));
+            Assert.True(
+                deleted.Contains("clone")
+                    || (await ReadAsync(csi.Pool, $"{name}-1"), await ReadAsync(csi.Pool, $"{name}-2")) == (7, 7)
+            );
         }
 
         await WaitUntilPurgedAsync(name);
@@ -173,17 +225,28 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
     public async Task A_group_snapshot_is_created_once_and_deleted_as_a_whole()
     {
         GroupController.GroupControllerClient groups = new(csi.Channel);
-        CreateVolumeGroupSnapshotRequest request =
-            new() { Name = "both", SourceVolumeIds = { await csi.CreateAsync("data"), await csi.CreateAsync("log") } };
+        CreateVolumeGroupSnapshotRequest request = new()
+        {
+            Name = "both",
+            SourceVolumeIds = { await csi.CreateAsync("data"), await csi.CreateAsync("log") },
+        };
         VolumeGroupSnapshot group = (await groups.CreateVolumeGroupSnapshotAsync(request)).GroupSnapshot;
         string[] members = [.. group.Snapshots.Select(static s => s.SnapshotId)];
         VolumeGroupSnapshot again = (await groups.CreateVolumeGroupSnapshotAsync(request)).GroupSnapshot;
         Assert.Equivalent(members, again.Snapshots.Select(static s => s.SnapshotId));
         request.SourceVolumeIds.RemoveAt(0);
         await AssertFailsAsync(StatusCode.AlreadyExists, groups.CreateVolumeGroupSnapshotAsync(request));
-        await AssertFailsAsync(StatusCode.InvalidArgument, csi.Controller.DeleteSnapshotAsync(new() { SnapshotId = members[0] }));
-        await groups.DeleteVolumeGroupSnapshotAsync(new() { GroupSnapshotId = group.GroupSnapshotId, SnapshotIds = { members } });
-        await AssertFailsAsync(StatusCode.NotFound, groups.GetVolumeGroupSnapshotAsync(new() { GroupSnapshotId = group.GroupSnapshotId }));
+        await AssertFailsAsync(
+            StatusCode.InvalidArgument,
+            csi.Controller.DeleteSnapshotAsync(new() { SnapshotId = members[0] })
+        );
+        await groups.DeleteVolumeGroupSnapshotAsync(
+            new() { GroupSnapshotId = group.GroupSnapshotId, SnapshotIds = { members } }
+        );
+        await AssertFailsAsync(
+            StatusCode.NotFound,
+            groups.GetVolumeGroupSnapshotAsync(new() { GroupSnapshotId = group.GroupSnapshotId })
+        );
     }
 
     [Fact]
@@ -220,6 +283,8 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
         await volume.WriteAsync(0, new[] { value });
     }
 
-    private Task WaitUntilPurgedAsync(string prefix) => Hang.UntilAsync(
-        async () => !(await csi.Pool.Trash.ListAsync()).Any(t => t.Volume.Name.StartsWith(prefix, StringComparison.Ordinal)));
+    private Task WaitUntilPurgedAsync(string prefix) =>
+        Hang.UntilAsync(async () =>
+            !(await csi.Pool.Trash.ListAsync()).Any(t => t.Volume.Name.StartsWith(prefix, StringComparison.Ordinal))
+        );
 }

@@ -11,10 +11,16 @@ internal static unsafe class IsaL
     {
         (int k, int length) = (data.Length, data[0].Length);
         byte[] shards = [.. data.SelectMany(static shard => shard), .. new byte[parityShards * length]];
-        byte* matrix = stackalloc byte[(k + parityShards) * k], tables = stackalloc byte[32 * k * parityShards];
+        byte* matrix = stackalloc byte[(k + parityShards) * k],
+            tables = stackalloc byte[32 * k * parityShards];
         byte** pointers = stackalloc byte*[k + parityShards];
         ((delegate* unmanaged<byte*, int, int, void>)Find("gf_gen_cauchy1_matrix"))(matrix, k + parityShards, k);
-        ((delegate* unmanaged<int, int, byte*, byte*, void>)Find("ec_init_tables"))(k, parityShards, matrix + (k * k), tables);
+        ((delegate* unmanaged<int, int, byte*, byte*, void>)Find("ec_init_tables"))(
+            k,
+            parityShards,
+            matrix + (k * k),
+            tables
+        );
         fixed (byte* first = shards)
         {
             for (int i = 0; i < k + parityShards; i++)
@@ -23,7 +29,13 @@ internal static unsafe class IsaL
             }
 
             ((delegate* unmanaged<int, int, int, byte*, byte**, byte**, void>)Find("ec_encode_data"))(
-                length, k, parityShards, tables, pointers, pointers + k);
+                length,
+                k,
+                parityShards,
+                tables,
+                pointers,
+                pointers + k
+            );
         }
 
         return [.. shards.Chunk(length).Skip(k)];

@@ -10,7 +10,9 @@ public sealed class ReedSolomonTests
     private delegate void Apply(ReadOnlySpan<ReadOnlyMemory<byte>> inputs, ReadOnlySpan<Memory<byte>> outputs);
 
     private static IEnumerable<ReedSolomon> AllCodes =>
-        from k in Enumerable.Range(2, 15) from m in Enumerable.Range(1, 8) select new ReedSolomon(k, m);
+        from k in Enumerable.Range(2, 15)
+        from m in Enumerable.Range(1, 8)
+        select new ReedSolomon(k, m);
 
     [Theory]
     [InlineData("bytes")]
@@ -20,7 +22,15 @@ public sealed class ReedSolomonTests
     [InlineData("GFNI as specified")]
     public void Every_instruction_set_computes_the_same_parity_as_ISA_L(string name)
     {
-        Assert.SkipUnless(name switch { "AVX2" => Avx2.IsSupported, "GFNI" => Gfni.V256.IsSupported, _ => true }, $"requires {name}");
+        Assert.SkipUnless(
+            name switch
+            {
+                "AVX2" => Avx2.IsSupported,
+                "GFNI" => Gfni.V256.IsSupported,
+                _ => true,
+            },
+            $"requires {name}"
+        );
         foreach (ReedSolomon code in AllCodes)
         {
             Apply apply = name switch
@@ -47,7 +57,9 @@ public sealed class ReedSolomonTests
     public void Every_choice_of_k_shards_determines_all_shards(int k, int m)
     {
         ReedSolomon code = new(k, m);
-        foreach (int choice in Enumerable.Range(0, 1 << code.Shards).Where(bits => BitOperations.PopCount((uint)bits) == k))
+        foreach (
+            int choice in Enumerable.Range(0, 1 << code.Shards).Where(bits => BitOperations.PopCount((uint)bits) == k)
+        )
         {
             AssertDecodes(code, [.. Enumerable.Range(0, code.Shards).Where(shard => ((choice >> shard) & 1) == 1)]);
         }
@@ -59,21 +71,36 @@ public sealed class ReedSolomonTests
 
     [Fact]
     public void Updated_parity_equals_newly_encoded_parity() => Assert.All(AllCodes, code =>
-    {
-        int[] changed = Shuffle(code.DataShards)[.._random.Next(1, code.DataShards + 1)];
-        byte[][] old = CreateShards(code.DataShards, 50), written = CreateShards(changed.Length, 50);
-        byte[][] data = [.. old.Select((shard, i) => changed.Contains(i) ? written[Array.IndexOf(changed, i)] : shard)];
-        byte[][] inputs = [.. changed.Select(i => old[i]), .. written, .. IsaL.Encode(old, code.ParityShards)];
-        Assert.Equal(IsaL.Encode(data, code.ParityShards), Run(code.GetParityUpdater(changed).Apply, inputs, code.ParityShards));
-    });
+        {
+            int[] changed = Shuffle(code.DataShards)[.._random.Next(1, code.DataShards + 1)];
+            byte[][] old = CreateShards(code.DataShards, 50),
+                written = CreateShards(changed.Length, 50);
+            byte[][] data =
+            [
+                .. old.Select((shard, i) => changed.Contains(i) ? written[Array.IndexOf(changed, i)] : shard),
+            ];
+            byte[][] inputs = [.. changed.Select(i => old[i]), .. written, .. IsaL.Encode(old, code.ParityShards)];
+            Assert.Equal(
+                IsaL.Encode(data, code.ParityShards),
+                Run(code.GetParityUpdater(changed).Apply, inputs, code.ParityShards)
+            );
+        });
 
     [Fact]
     public void Bad_arguments_are_rejected()
     {
         ReedSolomon code = new(2, 1);
         Assert.Throws<ArgumentOutOfRangeException>(() => new ReedSolomon(17, 1));
-        Assert.All<int[]>([[0], [0, 0], [0, 3], [-1, 0], [0, 1, 2]],
-            bad => Assert.Throws<ArgumentException>(() => code.GetDecoder(bad, [1])));
+        Assert.All<int[]>(
+            [
+                [0],
+                [0, 0],
+                [0, 3],
+                [-1, 0],
+                [0, 1, 2],
+            ],
+            bad => Assert.Throws<ArgumentException>(() => code.GetDecoder(bad, [1]))
+        );
         Assert.Throws<ArgumentException>(() => code.GetDecoder([0, 1], []));
         Assert.Throws<ArgumentException>(() => code.GetParityUpdater([2]));
         Assert.Throws<ArgumentException>(() => code.Encoder.Apply([new byte[2]], [new byte[2]]));
@@ -83,7 +110,10 @@ public sealed class ReedSolomonTests
     /// <summary>The outputs start at odd addresses, hold garbage, and have a guard byte at each end.</summary>
     private static byte[][] Run(Apply apply, byte[][] inputs, int outputs)
     {
-        byte[][] guarded = [.. Enumerable.Range(0, outputs).Select(_ => Enumerable.Repeat((byte)0xA5, inputs[0].Length + 2).ToArray())];
+        byte[][] guarded =
+        [
+            .. Enumerable.Range(0, outputs).Select(_ => Enumerable.Repeat((byte)0xA5, inputs[0].Length + 2).ToArray()),
+        ];
         apply([.. inputs], [.. guarded.Select(static buffer => buffer.AsMemory(1..^1))]);
         Assert.All(guarded, static buffer => Assert.True(buffer is [0xA5, .., 0xA5]));
         return [.. guarded.Select(static buffer => buffer[1..^1])];

@@ -16,15 +16,23 @@ public sealed class WritePlanTests
             int oldSize = random.Next(content.Length + 1);
             random.NextBytes(content.AsSpan(0, oldSize));
             byte[][] shards = Encode(code, layout, content);
-            RangeWrite[] writes = [.. Enumerable.Range(0, random.Next(1, 5)).Select(_ => CreateWrite(random, content.Length))];
+            RangeWrite[] writes =
+            [
+                .. Enumerable.Range(0, random.Next(1, 5)).Select(_ => CreateWrite(random, content.Length)),
+            ];
             int absent = random.Next(2 * code.Shards);
 
             WritePlan plan = new(code, layout, (ulong)oldSize, writes, shard => shard != absent);
-            List<RangeWrite>[] changes = plan.Encode([.. plan.Reads.Select(r => shards[r.Shard][(int)r.Range.From..(int)r.Range.To])]);
+            List<RangeWrite>[] changes = plan.Encode([
+                .. plan.Reads.Select(r => shards[r.Shard][(int)r.Range.From..(int)r.Range.To]),
+            ]);
 
             Array.ForEach(writes, write => Apply(write, content));
             changes.Zip(shards).ToList().ForEach(shard => shard.First.ForEach(write => Apply(write, shard.Second)));
-            Assert.True(Encode(code, layout, content).Zip(shards).All(static s => s.First.SequenceEqual(s.Second)), $"seed {seed}");
+            Assert.True(
+                Encode(code, layout, content).Zip(shards).All(static s => s.First.SequenceEqual(s.Second)),
+                $"seed {seed}"
+            );
         }
     }
 
@@ -45,8 +53,13 @@ public sealed class WritePlanTests
     [Fact]
     public void Zeroing_whole_stripes_stores_nothing()
     {
-        WritePlan plan =
-            new(new ReedSolomon(4, 2), new ShardLayout(4, 16), 1000, [new(new ByteRange(64, 1000), default)], static _ => true);
+        WritePlan plan = new(
+            new ReedSolomon(4, 2),
+            new ShardLayout(4, 16),
+            1000,
+            [new(new ByteRange(64, 1000), default)],
+            static _ => true
+        );
         Assert.All(plan.Encode([]), static shard => Assert.True(Assert.Single(shard).Bytes.IsEmpty));
     }
 
@@ -56,14 +69,23 @@ public sealed class WritePlanTests
         (Random random, ReedSolomon code) = (new(1), new(4, 2));
         byte[] content = new byte[4 * 10_000];
         random.NextBytes(content);
-        byte[][] data = [.. content.Chunk(10_000)], shards = [.. data, .. IsaL.Encode(data, 2)];
-        bool AreConsistent(ulong seed) => ShardSignature.AreConsistent(code, [.. shards.Select((shard, i) =>
-        {
-            (byte[] signature, int split) = (new byte[ShardSignature.Bytes], random.Next(shard.Length));
-            ShardSignature.Add(signature, seed, 0, shard.AsMemory(..split));
-            ShardSignature.Add(signature, seed, (ulong)split, shard.AsMemory(split..));
-            return (i, (ReadOnlyMemory<byte>)signature);
-        })]);
+        byte[][] data = [.. content.Chunk(10_000)],
+            shards = [.. data, .. IsaL.Encode(data, 2)];
+        bool AreConsistent(ulong seed) =>
+            ShardSignature.AreConsistent(
+                code,
+                [
+                    .. shards.Select(
+                        (shard, i) =>
+                        {
+                            (byte[] signature, int split) = (new byte[ShardSignature.Bytes], random.Next(shard.Length));
+                            ShardSignature.Add(signature, seed, 0, shard.AsMemory(..split));
+                            ShardSignature.Add(signature, seed, (ulong)split, shard.AsMemory(split..));
+                            return (i, (ReadOnlyMemory<byte>)signature);
+                        }
+                    ),
+                ]
+            );
 
         Assert.True(AreConsistent(1));
         shards[5][9000] ^= 1;
@@ -74,20 +96,32 @@ public sealed class WritePlanTests
 
     private static RangeWrite CreateWrite(Random random, int limit)
     {
-        int from = random.Next(limit), to = from + 1 + random.Next(Math.Min(limit - from, random.Next(2) == 0 ? 8 : limit));
+        int from = random.Next(limit),
+            to = from + 1 + random.Next(Math.Min(limit - from, random.Next(2) == 0 ? 8 : limit));
         byte[] bytes = new byte[random.Next(3) == 0 ? 0 : to - from];
         random.NextBytes(bytes);
         return new RangeWrite(new ByteRange((ulong)from, (ulong)to), bytes);
     }
 
     private static void Apply(RangeWrite write, byte[] target) =>
-        (write.Bytes.IsEmpty ? new byte[write.Range.Length] : write.Bytes).CopyTo(target.AsMemory((int)write.Range.From));
+        (write.Bytes.IsEmpty ? new byte[write.Range.Length] : write.Bytes).CopyTo(
+            target.AsMemory((int)write.Range.From)
+        );
 
     private static byte[][] Encode(ReedSolomon code, ShardLayout layout, byte[] content)
     {
-        byte[][] data = [.. Enumerable.Range(0, code.DataShards).Select(
-            shard =>
-                content.Chunk(layout.UnitBytes).Where((_, unit) => unit % code.DataShards == shard).SelectMany(static u => u).ToArray())];
+        byte[][] data =
+        [
+            .. Enumerable
+                .Range(0, code.DataShards)
+                .Select(shard =>
+                    content
+                        .Chunk(layout.UnitBytes)
+                        .Where((_, unit) => unit % code.DataShards == shard)
+                        .SelectMany(static u => u)
+                        .ToArray()
+                ),
+        ];
         return [.. data, .. IsaL.Encode(data, code.ParityShards)];
     }
 }

@@ -10,8 +10,8 @@ using Cairn.Monitor.Hosting;
 namespace Cairn.InProcess;
 
 /// <summary>
-/// A cluster in the test's process, which consists of the product's monitor and the simulator's OSDs. Clients and services find it through
-/// <see cref="ConfPath"/>, like any other cluster, and may use any thread.
+/// A cluster in the test's process, which consists of the product's monitor and the simulator's OSDs. Clients and
+/// services find it through <see cref="ConfPath"/>, like any other cluster, and may use any thread.
 /// </summary>
 public sealed class InProcessCluster : IAsyncDisposable
 {
@@ -23,19 +23,21 @@ public sealed class InProcessCluster : IAsyncDisposable
 
     static InProcessCluster() => SystemTrustStore.Disable();
 
-    private InProcessCluster()
-    {
-    }
+    private InProcessCluster() { }
 
     /// <summary>The cluster's directory, which is deleted on disposal.</summary>
     public string DataDirectory { get; } = Directory.CreateTempSubdirectory("cairn-test-").FullName;
 
     public string ConfPath => Path.Combine(DataDirectory, "cairn.conf");
 
-    /// <summary>The cluster's loopback address. No other cluster uses it, so a test can bind fixed ports on it.</summary>
+    /// <summary>
+    /// The cluster's loopback address. No other cluster uses it, so a test can bind fixed ports on it.
+    /// </summary>
     public string Address { get; } = LoopbackAddress.Reserve();
 
-    /// <param name="osds">The number of OSDs. OSD N is on the host "hostN". With more than one, a pool has two replicas.</param>
+    /// <param name="osds">
+    /// The number of OSDs. OSD N is on the host "hostN". With more than one, a pool has two replicas.
+    /// </param>
     public static async Task<InProcessCluster> StartAsync(int osds = 1)
     {
         InProcessCluster cluster = new();
@@ -58,7 +60,8 @@ public sealed class InProcessCluster : IAsyncDisposable
         if (result.ExitCode != 0)
         {
             throw new InvalidOperationException(
-                $"cairn {string.Join(' ', arguments)}: exit code {result.ExitCode}\n{result.Output}\n{result.Error}");
+                $"cairn {string.Join(' ', arguments)}: exit code {result.ExitCode}\n{result.Output}\n{result.Error}"
+            );
         }
 
         return result.Output;
@@ -68,7 +71,9 @@ public sealed class InProcessCluster : IAsyncDisposable
     {
         StringWriter output = new();
         StringWriter error = new();
-        int exitCode = await CommandLine.RunAsync([.. arguments, "--conf", ConfPath], output, error).WaitAsync(Hang.Limit);
+        int exitCode = await CommandLine
+            .RunAsync([.. arguments, "--conf", ConfPath], output, error)
+            .WaitAsync(Hang.Limit);
         return new CliResult(exitCode, output.ToString(), error.ToString());
     }
 
@@ -113,7 +118,12 @@ public sealed class InProcessCluster : IAsyncDisposable
     private static void IssueCertificates(CairnConfig config, int osds)
     {
         using ClusterCa ca = ClusterCa.Create(config.TlsDirectory, config.Fsid, TimeProvider.System);
-        EntityName[] entities = [config.Entity, EntityName.Monitor("a"), .. Enumerable.Range(0, osds).Select(EntityName.Osd)];
+        EntityName[] entities =
+        [
+            config.Entity,
+            EntityName.Monitor("a"),
+            .. Enumerable.Range(0, osds).Select(EntityName.Osd),
+        ];
         foreach (EntityName entity in entities)
         {
             ca.Issue(config.TlsDirectory, entity, TimeProvider.System);
@@ -134,30 +144,31 @@ public sealed class InProcessCluster : IAsyncDisposable
     private InProcessService RunMonitorCommand(params string[] arguments) =>
         InProcessService.Start(MonitorCommandLine.Build(), [.. arguments, "--id", "a", "--conf", ConfPath]);
 
-    private string FormatConfig(int osds) => $"""
-        [global]
-        fsid = {Guid.NewGuid()}
-        mon_host = {Address}:{MonitorPort}
-        log_level = error
-        ms_mode = crc
+    private string FormatConfig(int osds) =>
+        $"""
+            [global]
+            fsid = {Guid.NewGuid()}
+            mon_host = {Address}:{MonitorPort}
+            log_level = error
+            ms_mode = crc
 
-        # Each replica of a PG costs CPU time in every epoch.
-        osd_pool_default_size = {Math.Min(osds, 2)}
-        osd_pool_default_pg_num = 1
+            # Each replica of a PG costs CPU time in every epoch.
+            osd_pool_default_size = {Math.Min(osds, 2)}
+            osd_pool_default_pg_num = 1
 
-        # A slow machine reaches none of these timeouts and intervals.
-        ms_connect_timeout = 4m
-        client_mount_timeout = 4m
-        rados_mon_op_timeout = 4m
-        mon_client_timeout = 4m
-        mon_disk_timeout = 1h
-        mon_pg_stale_after = 1h
-        mon_pg_autoscale_interval = 1h
-        balancer_interval = 1h
+            # A slow machine reaches none of these timeouts and intervals.
+            ms_connect_timeout = 4m
+            client_mount_timeout = 4m
+            rados_mon_op_timeout = 4m
+            mon_client_timeout = 4m
+            mon_disk_timeout = 1h
+            mon_pg_stale_after = 1h
+            mon_pg_autoscale_interval = 1h
+            balancer_interval = 1h
 
-        [mon.a]
-        mon_addr = {Address}:{MonitorPort}
-        mon_raft_addr = {Address}:{MonitorPort + 1}
+            [mon.a]
+            mon_addr = {Address}:{MonitorPort}
+            mon_raft_addr = {Address}:{MonitorPort + 1}
 
-        """;
+            """;
 }

@@ -22,10 +22,12 @@ public sealed class InProcessService : IAsyncDisposable
         _exitCode = Task.Run(() => parsed.InvokeAsync(configuration, _stop.Token));
     }
 
-    public static InProcessService Start(RootCommand command, params string[] arguments) => new(command.Parse(arguments));
+    public static InProcessService Start(RootCommand command, params string[] arguments) =>
+        new(command.Parse(arguments));
 
     /// <summary>Waits until the daemon accepts connections. Fails if it exits first.</summary>
-    public Task WaitUntilListeningAsync(EndPoint address) => Hang.UntilAsync(() => IsListeningAsync(address), $"a listener at {address}");
+    public Task WaitUntilListeningAsync(EndPoint address) =>
+        Hang.UntilAsync(() => IsListeningAsync(address), $"a listener at {address}");
 
     /// <summary>Waits until the daemon has exited, and fails unless its exit code is 0.</summary>
     public async Task WaitForExitAsync()
@@ -48,7 +50,9 @@ public sealed class InProcessService : IAsyncDisposable
         if (_exitCode.IsCompleted)
         {
             int exitCode = await _exitCode;
-            throw new InvalidOperationException($"the daemon exited with code {exitCode} before it listened at {address}: {_error}");
+            throw new InvalidOperationException(
+                $"the daemon exited with code {exitCode} before it listened at {address}: {_error}"
+            );
         }
 
         using Socket socket = new(address.AddressFamily, SocketType.Stream, ProtocolType.Unspecified);

@@ -11,7 +11,9 @@ internal sealed class OsdEpochService(SimulatorThread simulator) : OsdAdmin.OsdA
 {
     public override async Task<OsdStatusReply> OsdStatus(OsdStatusRequest request, ServerCallContext context)
     {
-        uint epoch = await simulator.QueryAsync(static cluster => cluster.Osds.Min(static osd => osd.Process!.Map.Epoch.Value));
+        uint epoch = await simulator.QueryAsync(static cluster =>
+            cluster.Osds.Min(static osd => osd.Process!.Map.Epoch.Value)
+        );
         return new OsdStatusReply { Epoch = epoch };
     }
 }

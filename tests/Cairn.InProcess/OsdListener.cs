@@ -24,7 +24,13 @@ internal sealed class OsdListener : IFrameHandler, IAsyncDisposable
     {
         _osd = osd;
         _simulator = simulator;
-        _listener = new DataListener(options, new IPEndPoint(host, 0), _ => this, static _ => null, NullLogger.Instance);
+        _listener = new DataListener(
+            options,
+            new IPEndPoint(host, 0),
+            _ => this,
+            static _ => null,
+            NullLogger.Instance
+        );
     }
 
     public string Address => _listener.Address.ToString();

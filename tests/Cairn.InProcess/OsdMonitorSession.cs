@@ -10,7 +10,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.InProcess;
 
-/// <summary>Sends the requests of one simulated OSD to the real monitor, in order and without blocking the simulator.</summary>
+/// <summary>
+/// Sends the requests of one simulated OSD to the real monitor, in order and without blocking the simulator.
+/// </summary>
 internal sealed class OsdMonitorSession : IAsyncDisposable
 {
     private readonly MonitorSession _session;
@@ -46,11 +48,21 @@ internal sealed class OsdMonitorSession : IAsyncDisposable
         }
 
         report.LeaderTerm = _leaderTerm;
-        ReportStatsReply reply = await _session.CallAsync((monitor, call) => monitor.ReportStatsAsync(report, call), _stop.Token);
+        ReportStatsReply reply = await _session.CallAsync(
+            (monitor, call) => monitor.ReportStatsAsync(report, call),
+            _stop.Token
+        );
         _leaderTerm = reply.LeaderTerm;
         if (reply.ResendAll)
         {
-            await ReportAsync(new ReportStatsRequest { Osd = report.Osd, Newest = report.Newest, Pgs = { _pgStats.Values } });
+            await ReportAsync(
+                new ReportStatsRequest
+                {
+                    Osd = report.Osd,
+                    Newest = report.Newest,
+                    Pgs = { _pgStats.Values },
+                }
+            );
         }
     }
 

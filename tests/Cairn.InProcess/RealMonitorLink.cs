@@ -37,9 +37,7 @@ internal sealed class RealMonitorLink : IMonitorLink, INetworkNode
 
     public int ProcessNumber => 0;
 
-    public void OnConnectionLost(Address other)
-    {
-    }
+    public void OnConnectionLost(Address other) { }
 
     /// <summary>Passes the monitor's next map to the OSDs.</summary>
     public void Publish(OsdMap map)
@@ -88,14 +86,29 @@ internal sealed class RealMonitorLink : IMonitorLink, INetworkNode
 
     public void OnUpThruRequest(OsdId osd, Epoch upFrom, Epoch epoch)
     {
-        OsdAliveRequest request = new() { Osd = osd.Value, UpFrom = upFrom.Value, WantUpThru = epoch.Value };
+        OsdAliveRequest request = new()
+        {
+            Osd = osd.Value,
+            UpFrom = upFrom.Value,
+            WantUpThru = epoch.Value,
+        };
         _sessions[osd.Value].Send((monitor, call) => monitor.OsdAliveAsync(request, call));
     }
 
     public void OnPgTempRequest(OsdId by, Epoch upFrom, PgId pg, ImmutableArray<OsdId> acting)
     {
-        OsdPgTempRequest.Types.Entry entry = new() { Pool = pg.Pool, Seed = pg.Seed, Acting = { acting.Select(static osd => osd.Value) } };
-        OsdPgTempRequest request = new() { Osd = by.Value, UpFrom = upFrom.Value, Entries = { entry } };
+        OsdPgTempRequest.Types.Entry entry = new()
+        {
+            Pool = pg.Pool,
+            Seed = pg.Seed,
+            Acting = { acting.Select(static osd => osd.Value) },
+        };
+        OsdPgTempRequest request = new()
+        {
+            Osd = by.Value,
+            UpFrom = upFrom.Value,
+            Entries = { entry },
+        };
         _sessions[by.Value].Send((monitor, call) => monitor.OsdPgTempAsync(request, call));
     }
 
@@ -116,7 +129,15 @@ internal sealed class RealMonitorLink : IMonitorLink, INetworkNode
             Version = ReleaseVersion.Text,
             FeatureLevel = FeatureLevel.Latest,
         };
-        _sessions[stat.Osd].Report(new ReportStatsRequest { Osd = osd, Newest = _maps[^1].ToWire(), Pgs = { pgs } });
+        _sessions[stat.Osd]
+            .Report(
+                new ReportStatsRequest
+                {
+                    Osd = osd,
+                    Newest = _maps[^1].ToWire(),
+                    Pgs = { pgs },
+                }
+            );
     }
 
     private void SendMaps(SimOsd osd, List<OsdMap> maps) =>

@@ -17,7 +17,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.InProcess;
 
-/// <summary>The simulator's OSDs, with their disks and the network between them, as members of a real monitor's cluster.</summary>
+/// <summary>
+/// The simulator's OSDs, with their disks and the network between them, as members of a real monitor's cluster.
+/// </summary>
 internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
 {
     /// <summary>Below the ephemeral range, so that no other socket at the cluster's address takes it.</summary>
@@ -28,8 +30,19 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
         ShardCount = 1,
         ReportsPgStats = true,
         ReportIntervalUs = 250_000,
-        Network = new() { DelayMinUs = 1, DelayMaxUs = 10, SlowShare = 0 },
-        Disk = new() { FlushMinUs = 1, FlushMaxUs = 10, SlowShare = 0, ReadMaxUs = 20 },
+        Network = new()
+        {
+            DelayMinUs = 1,
+            DelayMaxUs = 10,
+            SlowShare = 0,
+        },
+        Disk = new()
+        {
+            FlushMinUs = 1,
+            FlushMaxUs = 10,
+            SlowShare = 0,
+            ReadMaxUs = 20,
+        },
     };
 
     private readonly SimulatorThread _simulator = new();
@@ -49,8 +62,11 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
         for (int id = 0; id < count; id++)
         {
             EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Osd(id));
-            DataPlaneOptions dataPlane =
-                DataPlaneOptions.From(config, identity) with { GetMap = () => _map, RefusalReason = GetRefusalReason };
+            DataPlaneOptions dataPlane = DataPlaneOptions.From(config, identity) with
+            {
+                GetMap = () => _map,
+                RefusalReason = GetRefusalReason,
+            };
             _identities.Add(identity);
             _listeners.Add(new OsdListener(new OsdId(id), IPAddress.Parse(host), dataPlane, _simulator));
             _sessions.Add(new OsdMonitorSession(config, identity));
@@ -67,12 +83,17 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
         await _adminServer.StartAsync();
         for (int id = 0; id < _identities.Count; id++)
         {
-            CommandResult result = await _monitor.SubmitCommandAsync(SimCommands.CreateOsd(id, disk: 0), CancellationToken.None);
+            CommandResult result = await _monitor.SubmitCommandAsync(
+                SimCommands.CreateOsd(id, disk: 0),
+                CancellationToken.None
+            );
             Invariant.Require(result.Status == CommandStatus.Ok, result.Message);
         }
 
         _monitor.Subscribe(null, this);
-        await Hang.UntilAsync(() => _simulator.QueryAsync(static cluster => cluster.Osds.All(static osd => osd.Process!.IsActive)));
+        await Hang.UntilAsync(() =>
+            _simulator.QueryAsync(static cluster => cluster.Osds.All(static osd => osd.Process!.IsActive))
+        );
     }
 
     public void OnMap(OsdMap map)
@@ -94,12 +115,15 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
         _administrator.Dispose();
     }
 
-    private string? GetRefusalReason(Credential peer) => _map is { } map ? CertificateValidator.GetRefusalReason(peer, map) : null;
+    private string? GetRefusalReason(Credential peer) =>
+        _map is { } map ? CertificateValidator.GetRefusalReason(peer, map) : null;
 
     private WebApplication CreateAdminServer(CairnConfig config, HostPort address)
     {
         GrpcClientLimiter limiter = new(config, TimeProvider.System);
-        WebApplicationBuilder builder = DaemonHost.CreateBuilder(address, _identities[0], limiter, _ => new(GetRefusalReason));
+        WebApplicationBuilder builder = DaemonHost.CreateBuilder(address, _identities[0], limiter, _ =>
+            new(GetRefusalReason)
+        );
         builder.Services.AddSingleton(new OsdEpochService(_simulator));
         WebApplication server = builder.Build();
         server.MapGrpcService<OsdEpochService>();
@@ -109,7 +133,11 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
     private SimCluster CreateSimulation(HostPort adminAddress)
     {
         ClusterOptions options = Options with { OsdCount = _listeners.Count };
-        SimCluster cluster = new(seed: 1, options, new EventTrace(0), owner => new RealMonitorLink(owner, _sessions, $"{adminAddress}"));
+        SimCluster cluster = new(seed: 1, options, new EventTrace(0), owner => new RealMonitorLink(
+            owner,
+            _sessions,
+            $"{adminAddress}"
+        ));
         long wallClockOffsetMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - EventQueue.UnixStartMs;
         foreach (SimOsd osd in cluster.Osds)
         {

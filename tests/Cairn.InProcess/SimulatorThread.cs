@@ -5,13 +5,18 @@ using Cairn.Simulation.Cluster;
 namespace Cairn.InProcess;
 
 /// <summary>
-/// Owns a <see cref="SimCluster"/>, and advances its clock with real time. Other threads reach it only through <see cref="Post"/>.
-/// After a stall, the events that are due run in their order, so a slow machine causes no timeout between OSDs.
+/// Owns a <see cref="SimCluster"/>, and advances its clock with real time. Other threads reach it only through
+/// <see cref="Post"/>. After a stall, the events that are due run in their order, so a slow machine causes no timeout
+/// between OSDs.
 /// </summary>
-/// <remarks>An exception, such as a violated invariant, ends the test process with its stack trace, as it would end an OSD.</remarks>
+/// <remarks>
+/// An exception, such as a violated invariant, ends the test process with its stack trace, as it would end an OSD.
+/// </remarks>
 internal sealed class SimulatorThread : IAsyncDisposable
 {
-    /// <summary>Events run up to this much early, so that a request does not sleep for each simulated message and flush.</summary>
+    /// <summary>
+    /// Events run up to this much early, so that a request does not sleep for each simulated message and flush.
+    /// </summary>
     private const int LookaheadMs = 20;
 
     private readonly BlockingCollection<Action<SimCluster>> _inbox = [];
@@ -50,10 +55,9 @@ internal sealed class SimulatorThread : IAsyncDisposable
             cluster.Events.RunUntil(nowUs);
             action?.Invoke(cluster);
 
-            // Unlike RunUntil, this leaves the clock at the last event, so the rest of the lookahead remains for the next request.
-            while (cluster.Events.RunNext(nowUs + (LookaheadMs * 1000)))
-            {
-            }
+            // Unlike RunUntil, this leaves the clock at the last event, so the rest of the lookahead remains for the
+            // next request.
+            while (cluster.Events.RunNext(nowUs + (LookaheadMs * 1000))) { }
         }
 
         _exited.SetResult();

@@ -9,8 +9,9 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.LoopNbd;
 
 /// <summary>
-/// Stands in for the kernel's nbd driver: /dev/nbdN is the loop device N, on a file that nbdfuse serves from the socket. The file is larger
-/// than any volume, and the loop device's size limit sets the size. Unlike the kernel's, the devices do not outlive this process.
+/// Stands in for the kernel's nbd driver: /dev/nbdN is the loop device N, on a file that nbdfuse serves from the
+/// socket. The file is larger than any volume, and the loop device's size limit sets the size. Unlike the kernel's, the
+/// devices do not outlive this process.
 /// </summary>
 internal sealed partial class LoopNbdDriver : INbdDriver
 {
@@ -22,7 +23,8 @@ internal sealed partial class LoopNbdDriver : INbdDriver
 
     private readonly ConcurrentDictionary<int, Device> _devices = [];
 
-    public IReadOnlyDictionary<int, string> ListDevices() => _devices.ToDictionary(static d => d.Key, static d => d.Value.Backend);
+    public IReadOnlyDictionary<int, string> ListDevices() =>
+        _devices.ToDictionary(static d => d.Key, static d => d.Value.Backend);
 
     public int Connect(NbdDeviceConfig setup, Socket socket)
     {
@@ -31,25 +33,47 @@ internal sealed partial class LoopNbdDriver : INbdDriver
         using Socket listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         listener.Bind(new UnixDomainSocketEndPoint($"{directory}/socket"));
         listener.Listen();
-        Process fuse = Process.Start("nbdfuse", ["-C", "1", "-P", $"{directory}/pid", file, "--unix", $"{directory}/socket"]);
-        Socket server = new(new SafeSocketHandle(fcntl((int)socket.Handle, DuplicateAndCloseOnExec, 0), ownsHandle: true));
+        Process fuse = Process.Start(
+            "nbdfuse",
+            ["-C", "1", "-P", $"{directory}/pid", file, "--unix", $"{directory}/socket"]
+        );
+        Socket server = new(
+            new SafeSocketHandle(fcntl((int)socket.Handle, DuplicateAndCloseOnExec, 0), ownsHandle: true)
+        );
         _ = RelayAsync(listener.Accept(), server, setup);
         SpinWait.SpinUntil(() => File.Exists($"{directory}/pid") || fuse.HasExited);
         string[] mode = setup.IsReadOnly ? ["--read-only"] : [];
-        string loop = Run(["losetup", "--find", "--show", "--direct-io=on", $"--sizelimit={setup.Size}", .. mode, file]);
+        string loop = Run([
+            "losetup",
+            "--find",
+            "--show",
+            "--direct-io=on",
+            $"--sizelimit={setup.Size}",
+            .. mode,
+            file,
+        ]);
         int number = int.Parse(loop["/dev/loop".Length..]);
-        _devices[number] = new Device(setup.Backend, File.OpenHandle(loop, share: FileShare.ReadWrite), fuse, $"{directory}/mount");
-        Run(["losetup", "--detach", loop]); // It is open, so this only frees it after the last close, even if this process is killed.
+        _devices[number] = new Device(
+            setup.Backend,
+            File.OpenHandle(loop, share: FileShare.ReadWrite),
+            fuse,
+            $"{directory}/mount"
+        );
+
+        // It is open, so this only frees it after the last close, even if this process is killed.
+        Run(["losetup", "--detach", loop]);
         File.Delete($"/dev/nbd{number}");
         Run(["mknod", $"/dev/nbd{number}", "b", "7", $"{number}"]);
         return number;
     }
 
-    public void Reconnect(int device, string backend, Socket socket) => throw new IOException("a loop device cannot be reconnected");
+    public void Reconnect(int device, string backend, Socket socket) =>
+        throw new IOException("a loop device cannot be reconnected");
 
     public unsafe void Resize(int device, string backend, long size)
     {
-        const uint SetStatus = 0x4C04, GetStatus = 0x4C05;
+        const uint SetStatus = 0x4C04,
+            GetStatus = 0x4C05;
         long* status = stackalloc long[29]; // struct loop_info64
         _ = ioctl(_devices[device].Loop, GetStatus, status);
         status[4] = size;
@@ -71,38 +95,46 @@ internal sealed partial class LoopNbdDriver : INbdDriver
 
     public IDisposable? OpenExclusive(int device, bool flush) => new KernelNbdDriver().OpenExclusive(device, flush);
 
-    public void TriggerUevent(int device)
-    {
-    }
+    public void TriggerUevent(int device) { }
 
     private static string Run(string[] command)
     {
-        using Process process = Process.Start(new ProcessStartInfo(command[0], command[1..]) { RedirectStandardOutput = true })!;
+        using Process process = Process.Start(
+            new ProcessStartInfo(command[0], command[1..]) { RedirectStandardOutput = true }
+        )!;
         string output = process.StandardOutput.ReadToEnd();
         process.WaitForExit();
         return process.ExitCode == 0 ? output.Trim() : throw new IOException($"{command[0]} failed");
     }
 
-    /// <summary>The server starts in the transmission phase, so this sends the oldstyle greeting in its place.</summary>
+    /// <summary>
+    /// The server starts in the transmission phase, so this sends the oldstyle greeting in its place.
+    /// </summary>
     private static async Task RelayAsync(Socket clientSocket, Socket serverSocket, NbdDeviceConfig setup)
     {
-        await using NetworkStream client = new(clientSocket, ownsSocket: true), server = new(serverSocket, ownsSocket: true);
+        await using NetworkStream client = new(clientSocket, ownsSocket: true),
+            server = new(serverSocket, ownsSocket: true);
         byte[] greeting = [.. "NBDMAGIC"u8, 0, 0, 0x42, 0x02, 0x81, 0x86, 0x12, 0x53, .. new byte[136]];
         BinaryPrimitives.WriteInt64BigEndian(greeting.AsSpan(16), FileBytes);
         const int FlushAndWriteZeroes = 0x44; // nbdfuse needs the first, and mkfs.xfs is slow without the second.
-        BinaryPrimitives.WriteInt32BigEndian(greeting.AsSpan(24), (int)setup.Flags | (setup.IsReadOnly ? 0 : FlushAndWriteZeroes));
+        BinaryPrimitives.WriteInt32BigEndian(
+            greeting.AsSpan(24),
+            (int)setup.Flags | (setup.IsReadOnly ? 0 : FlushAndWriteZeroes)
+        );
         client.Write(greeting);
         await Task.WhenAny(server.CopyToAsync(client), RelayRequestsAsync(client, server));
     }
 
     private static async Task RelayRequestsAsync(Stream client, Stream server)
     {
-        for (byte[] header = new byte[28]; ;)
+        for (byte[] header = new byte[28]; ; )
         {
             await client.ReadExactlyAsync(header);
             byte[] payload = new byte[header[7] == 1 ? BinaryPrimitives.ReadInt32BigEndian(header.AsSpan(24)) : 0];
             await client.ReadExactlyAsync(payload);
-            header[16] = header[7] == 0 && File.Exists(FailReadsPath) ? (byte)1 : header[16]; // An offset beyond the end.
+
+            // An offset beyond the end.
+            header[16] = header[7] == 0 && File.Exists(FailReadsPath) ? (byte)1 : header[16];
             await server.WriteAsync((byte[])[.. header, .. payload]);
         }
     }

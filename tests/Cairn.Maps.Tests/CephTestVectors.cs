@@ -10,7 +10,16 @@ namespace Cairn.Maps.Tests;
 internal static class CephTestVectors
 {
     public static readonly string[] States =
-        ["plain", "affinity", "degraded", "missing-ids", "upmap", "upmap-degraded", "temp", "all-together"];
+    [
+        "plain",
+        "affinity",
+        "degraded",
+        "missing-ids",
+        "upmap",
+        "upmap-degraded",
+        "temp",
+        "all-together",
+    ];
 
     public static readonly Guid Fsid = new("6c1a2a0e-7d0f-4a8e-9b59-0d4b2f6f3a11");
 
@@ -22,7 +31,8 @@ internal static class CephTestVectors
         return reader.ReadToEnd();
     }
 
-    public static IEnumerable<string> ReadLines(string path) => ReadText(path).Split('\n').Where(l => l.Length > 0 && !l.StartsWith('#'));
+    public static IEnumerable<string> ReadLines(string path) =>
+        ReadText(path).Split('\n').Where(l => l.Length > 0 && !l.StartsWith('#'));
 
     public static OsdMap LoadMap(string state)
     {
@@ -31,7 +41,9 @@ internal static class CephTestVectors
         var states = new OsdState?[root.GetProperty("max_osd").GetInt32()];
         foreach (JsonElement element in root.GetProperty("osds").EnumerateArray())
         {
-            states[element.GetProperty("osd").GetInt32()] = element.GetProperty("exists").GetBoolean() ? ReadOsd(element) : null;
+            states[element.GetProperty("osd").GetInt32()] = element.GetProperty("exists").GetBoolean()
+                ? ReadOsd(element)
+                : null;
         }
 
         return new OsdMap
@@ -40,41 +52,55 @@ internal static class CephTestVectors
             Epoch = new Epoch(7),
             Crush = CrushText.Read(ReadText("osdmap/map.crush")),
             Osds = [.. states],
-            Pools = root.GetProperty("pools").EnumerateArray().Select(ReadPool).ToImmutableSortedDictionary(p => p.Id, p => p),
+            Pools = root.GetProperty("pools")
+                .EnumerateArray()
+                .Select(ReadPool)
+                .ToImmutableSortedDictionary(p => p.Id, p => p),
             PgUpmap = ReadByPg(root, "pg_upmap", ReadOsds),
-            PgUpmapItems = ReadByPg(
-                root, "pg_upmap_items", v => v.EnumerateArray().Select(p => (ReadOsds(p)[0], ReadOsds(p)[1])).ToImmutableArray()),
+            PgUpmapItems = ReadByPg(root, "pg_upmap_items", v =>
+                v.EnumerateArray().Select(p => (ReadOsds(p)[0], ReadOsds(p)[1])).ToImmutableArray()
+            ),
             PgTemp = ReadByPg(root, "pg_temp", ReadOsds),
             PrimaryTemp = ReadByPg(root, "primary_temp", v => new OsdId(v.GetInt32())),
         };
     }
 
-    private static OsdState ReadOsd(JsonElement element) => new()
-    {
-        Uuid = Guid.Empty,
-        New = false,
-        Up = element.GetProperty("up").GetBoolean(),
-        Weight = element.GetProperty("weight").GetUInt32(),
-        PrimaryAffinity = element.GetProperty("primary_affinity").GetUInt32(),
-    };
+    private static OsdState ReadOsd(JsonElement element) =>
+        new()
+        {
+            Uuid = Guid.Empty,
+            New = false,
+            Up = element.GetProperty("up").GetBoolean(),
+            Weight = element.GetProperty("weight").GetUInt32(),
+            PrimaryAffinity = element.GetProperty("primary_affinity").GetUInt32(),
+        };
 
-    private static Pool ReadPool(JsonElement pool) => new()
-    {
-        Id = pool.GetProperty("pool").GetInt64(),
-        Name = pool.GetProperty("pool_name").GetString()!,
-        Type = (PoolType)pool.GetProperty("type").GetInt32(),
-        Size = pool.GetProperty("size").GetInt32(),
-        MinSize = pool.GetProperty("min_size").GetInt32(),
-        PgNum = pool.GetProperty("pg_num").GetUInt32(),
-        PgpNum = pool.GetProperty("pgp_num").GetUInt32(),
-        CrushRule = pool.GetProperty("crush_rule").GetInt32(),
-        Flags = pool.GetProperty("hashpspool").GetBoolean() ? PoolFlags.HashPsPool : PoolFlags.None,
-    };
+    private static Pool ReadPool(JsonElement pool) =>
+        new()
+        {
+            Id = pool.GetProperty("pool").GetInt64(),
+            Name = pool.GetProperty("pool_name").GetString()!,
+            Type = (PoolType)pool.GetProperty("type").GetInt32(),
+            Size = pool.GetProperty("size").GetInt32(),
+            MinSize = pool.GetProperty("min_size").GetInt32(),
+            PgNum = pool.GetProperty("pg_num").GetUInt32(),
+            PgpNum = pool.GetProperty("pgp_num").GetUInt32(),
+            CrushRule = pool.GetProperty("crush_rule").GetInt32(),
+            Flags = pool.GetProperty("hashpspool").GetBoolean() ? PoolFlags.HashPsPool : PoolFlags.None,
+        };
 
-    private static ImmutableSortedDictionary<PgId, T> ReadByPg<T>(JsonElement root, string name, Func<JsonElement, T> read) =>
-        root.GetProperty(name).EnumerateArray().ToImmutableSortedDictionary(e => ParsePg(e[0].GetString()!), e => read(e[1]));
+    private static ImmutableSortedDictionary<PgId, T> ReadByPg<T>(
+        JsonElement root,
+        string name,
+        Func<JsonElement, T> read
+    ) =>
+        root.GetProperty(name)
+            .EnumerateArray()
+            .ToImmutableSortedDictionary(e => ParsePg(e[0].GetString()!), e => read(e[1]));
 
-    public static PgId ParsePg(string value) => PgId.TryParse(value, out PgId id) ? id : throw new FormatException(value);
+    public static PgId ParsePg(string value) =>
+        PgId.TryParse(value, out PgId id) ? id : throw new FormatException(value);
 
-    private static ImmutableArray<OsdId> ReadOsds(JsonElement value) => [.. value.EnumerateArray().Select(v => new OsdId(v.GetInt32()))];
+    private static ImmutableArray<OsdId> ReadOsds(JsonElement value) =>
+        [.. value.EnumerateArray().Select(v => new OsdId(v.GetInt32()))];
 }

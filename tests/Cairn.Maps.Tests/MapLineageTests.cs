@@ -5,7 +5,9 @@ using CsCheck;
 
 namespace Cairn.Maps.Tests;
 
-/// <summary>Tests that maps record their ancestry, so that a map from a divergent history is never mistaken for a newer one.</summary>
+/// <summary>
+/// Tests that maps record their ancestry, so that a map from a divergent history is never mistaken for a newer one.
+/// </summary>
 public sealed class MapLineageTests
 {
     private static readonly OsdMap Origin = TestMapBuilder.Build(1, 3, 1).WithPool(1, 8);
@@ -23,23 +25,30 @@ public sealed class MapLineageTests
 
     [Fact]
     public void A_divergent_full_map_is_detected_from_the_ancestor_that_its_sender_provides() =>
-        Gen.Select(Gen.Int[1, 6], Gen.Int[1, 6], Gen.Int[1, 6]).Sample((common, local, theirs) =>
-        {
-            OsdMap ancestor = Advance(Origin, common, 1);
-            OsdMap here = Advance(ancestor, local, 2);
-            List<OsdMap> there = [ancestor];
-            for (int i = 0; i < local + theirs; i++)
-            {
-                there.Add(CreateSuccessor(there[^1], 3));
-            }
+        Gen.Select(Gen.Int[1, 6], Gen.Int[1, 6], Gen.Int[1, 6])
+            .Sample(
+                (common, local, theirs) =>
+                {
+                    OsdMap ancestor = Advance(Origin, common, 1);
+                    OsdMap here = Advance(ancestor, local, 2);
+                    List<OsdMap> there = [ancestor];
+                    for (int i = 0; i < local + theirs; i++)
+                    {
+                        there.Add(CreateSuccessor(there[^1], 3));
+                    }
 
-            OsdMap offered = there[^1];
-            Assert.False(MapLineage.IsDescendant(here, offered, there.First(m => m.Epoch == here.Epoch).Version));
-            Assert.Throws<DivergentMapException>(
-                () => MapLineage.RequireDescendant(here, offered, there.First(m => m.Epoch == here.Epoch).Version));
-            Assert.True(MapLineage.IsDescendant(there[1], offered, there[1].Version));
-            Assert.True(MapLineage.IsDescendant(there[1], offered, ancestor: null));
-        }, iter: 100);
+                    OsdMap offered = there[^1];
+                    Assert.False(
+                        MapLineage.IsDescendant(here, offered, there.First(m => m.Epoch == here.Epoch).Version)
+                    );
+                    Assert.Throws<DivergentMapException>(() =>
+                        MapLineage.RequireDescendant(here, offered, there.First(m => m.Epoch == here.Epoch).Version)
+                    );
+                    Assert.True(MapLineage.IsDescendant(there[1], offered, there[1].Version));
+                    Assert.True(MapLineage.IsDescendant(there[1], offered, ancestor: null));
+                },
+                iter: 100
+            );
 
     [Fact]
     public void A_milestone_distinguishes_histories_that_diverged_long_ago()
@@ -60,12 +69,25 @@ public sealed class MapLineageTests
         OsdMap local = CreateSuccessor(Origin, 1);
         OsdMap old = Origin with { Epoch = new Epoch(9) };
         Assert.False(MapLineage.IsDescendant(local, old, ancestor: null));
-        Assert.Throws<DivergentMapException>(
-            () => local.Apply(OsdMapIncremental.FromDiff(Origin with { Epoch = local.Epoch }, Origin with { Epoch = local.Epoch.Next })));
+        Assert.Throws<DivergentMapException>(() =>
+            local.Apply(
+                OsdMapIncremental.FromDiff(
+                    Origin with
+                    {
+                        Epoch = local.Epoch,
+                    },
+                    Origin with
+                    {
+                        Epoch = local.Epoch.Next,
+                    }
+                )
+            )
+        );
     }
 
     /// <summary>
-    /// Releases that know neither the parent nor the digest encode the map as before, and compare the CRC of that encoding.
+    /// Releases that know neither the parent nor the digest encode the map as before, and compare the CRC of that
+    /// encoding.
     /// </summary>
     [Fact]
     public void The_CRC_covers_only_the_fields_that_older_releases_know()
@@ -73,10 +95,18 @@ public sealed class MapLineageTests
         OsdMap map = CreateSuccessor(Origin, 1);
         var id = new NamespaceId(1, "n");
         OsdMap next = CreateSuccessor(
-            map with { Namespaces = map.Namespaces.Add(id, new NamespaceState(id) { Generation = map.Epoch.Next }) }, 2);
+            map with
+            {
+                Namespaces = map.Namespaces.Add(id, new NamespaceState(id) { Generation = map.Epoch.Next }),
+            },
+            2
+        );
         OsdMap asSeenByOldReleases = next with
         {
-            Parent = 0, Milestone = 0, RemovedPools = IdRangeSet.None, Namespaces = map.Namespaces,
+            Parent = 0,
+            Milestone = 0,
+            RemovedPools = IdRangeSet.None,
+            Namespaces = map.Namespaces,
         };
         Assert.Equal(Crc32C.Compute(asSeenByOldReleases.Encode()), OsdMapIncremental.FromDiff(map, next).FullCrc);
         Assert.True(next.Encode().AsSpan().StartsWith(asSeenByOldReleases.Encode()));
@@ -97,13 +127,21 @@ public sealed class MapLineageTests
     }
 
     [Fact]
-    public void ID_ranges_behave_like_a_set() => Gen.Long[1, 30].Array[0, 40].Sample(ids =>
-    {
-        IdRangeSet ranges = ids.Aggregate(IdRangeSet.None, static (all, id) => all.Add(id));
-        Assert.Equal(ids.ToHashSet(), Enumerable.Range(0, 33).Select(static i => (long)i).Where(ranges.Contains).ToHashSet());
-        Assert.All(ranges.All.Skip(1).Zip(ranges.All), static pair => Assert.True(pair.First.First > pair.Second.Last + 1));
-        Assert.Equal(ranges.All, IdRangeSet.FromWire([.. ranges.ToWire()]).All);
-    });
+    public void ID_ranges_behave_like_a_set() =>
+        Gen.Long[1, 30]
+            .Array[0, 40]
+            .Sample(ids =>
+            {
+                IdRangeSet ranges = ids.Aggregate(IdRangeSet.None, static (all, id) => all.Add(id));
+                Assert.Equal(
+                    ids.ToHashSet(),
+                    Enumerable.Range(0, 33).Select(static i => (long)i).Where(ranges.Contains).ToHashSet()
+                );
+                Assert.All(ranges.All.Skip(1).Zip(ranges.All), static pair =>
+                    Assert.True(pair.First.First > pair.Second.Last + 1)
+                );
+                Assert.Equal(ranges.All, IdRangeSet.FromWire([.. ranges.ToWire()]).All);
+            });
 
     private static OsdMap CreateSuccessor(OsdMap map, long variant) =>
         (map with { ModifiedUnixMs = map.ModifiedUnixMs + variant }).AsSuccessorOf(map);

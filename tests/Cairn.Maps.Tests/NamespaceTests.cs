@@ -17,10 +17,18 @@ public sealed class NamespaceTests
     [InlineData("client.a", 7, 11, true)] // Sent before it locked the volume.
     [InlineData("client.a", 8, 12, true)] // Another process of the same client.
     [InlineData("client.b", 7, 12, true)]
-    public void Only_the_process_that_holds_the_lock_can_write_a_volume(string entity, ulong incarnation, uint sentIn, bool isFenced) =>
+    public void Only_the_process_that_holds_the_lock_can_write_a_volume(
+        string entity,
+        ulong incarnation,
+        uint sentIn,
+        bool isFenced
+    ) =>
         Assert.Equal(
             isFenced,
-            CreateMap(Volume, CreateWriter("client.a", 7)).GetFenceReason(1, Volume, entity, incarnation, new Epoch(sentIn)) is not null);
+            CreateMap(Volume, CreateWriter("client.a", 7))
+                .GetFenceReason(1, Volume, entity, incarnation, new Epoch(sentIn))
+                is not null
+        );
 
     [Fact]
     public void An_unlocked_volume_rejects_all_writers_and_other_namespaces_accept_all()
@@ -38,7 +46,10 @@ public sealed class NamespaceTests
         Assert.Null(map.GetFenceReason(1, "n", "client.b", 8, LockedIn));
         Assert.Null(map.GetFenceReason(1, StripeNamespace.GetName("n"), "client.b", 8, LockedIn));
         Assert.Contains(
-            "client.a:7", map.GetFenceReason(1, StripeNamespace.GetName("n"), "client.c", 9, LockedIn), StringComparison.Ordinal);
+            "client.a:7",
+            map.GetFenceReason(1, StripeNamespace.GetName("n"), "client.c", 9, LockedIn),
+            StringComparison.Ordinal
+        );
         Assert.Null(map.GetFenceReason(2, "n", "client.c", 9, LockedIn));
     }
 
@@ -63,8 +74,12 @@ public sealed class NamespaceTests
     private OsdMap CreateMap(string ns, params ImmutableArray<NamespaceWriter> writers)
     {
         var id = new NamespaceId(1, ns);
-        return _map with { Namespaces = _map.Namespaces.Add(id, new NamespaceState(id) { Generation = LockedIn, Writers = writers }) };
+        return _map with
+        {
+            Namespaces = _map.Namespaces.Add(id, new NamespaceState(id) { Generation = LockedIn, Writers = writers }),
+        };
     }
 
-    private static NamespaceWriter CreateWriter(string entity, ulong incarnation) => new(entity, incarnation, "host1", 0, LockedIn);
+    private static NamespaceWriter CreateWriter(string entity, ulong incarnation) =>
+        new(entity, incarnation, "host1", 0, LockedIn);
 }

@@ -29,14 +29,20 @@ public sealed class PgMappingVectorTests
     public void Cached_CRUSH_results_give_the_same_mapping_when_OSDs_go_down(string state)
     {
         OsdMap map = CephTestVectors.LoadMap(state);
-        OsdMap later = map with { Osds = [.. map.Osds.Select(static (o, id) => o is null || id % 3 > 0 ? o : o with { Up = false })] };
+        OsdMap later = map with
+        {
+            Osds = [.. map.Osds.Select(static (o, id) => o is null || id % 3 > 0 ? o : o with { Up = false })],
+        };
         Assert.True(later.HasSameCrushInputs(map));
         foreach (Pool pool in map.Pools.Values)
         {
             PoolMapping poolMapping = PoolMapping.Compute(map, pool.Id);
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
-                (PgMapping expected, PgMapping mapped) = (later.MapPg(new PgId(pool.Id, seed)), poolMapping.RecomputeMapping(later, seed));
+                (PgMapping expected, PgMapping mapped) = (
+                    later.MapPg(new PgId(pool.Id, seed)),
+                    poolMapping.RecomputeMapping(later, seed)
+                );
                 Assert.Equal((expected.UpPrimary, expected.ActingPrimary), (mapped.UpPrimary, mapped.ActingPrimary));
                 Assert.True(expected.Up.SequenceEqual(mapped.Up) && expected.Acting.SequenceEqual(mapped.Acting));
             }
@@ -72,7 +78,10 @@ public sealed class PgMappingVectorTests
             using JsonDocument json = JsonDocument.Parse(line);
             JsonElement row = json.RootElement;
             (string nspace, string name) = (row[1].GetString()!, row[2].GetString()!);
-            Assert.Equal(row[3].GetString(), ObjectHash.Compute(nspace, name).ToString("x", CultureInfo.InvariantCulture));
+            Assert.Equal(
+                row[3].GetString(),
+                ObjectHash.Compute(nspace, name).ToString("x", CultureInfo.InvariantCulture)
+            );
             PgId pg = map.ObjectToPg(row[0].GetInt64(), nspace, name);
             Assert.Equal(row[4].GetString(), pg.Seed.ToString("x", CultureInfo.InvariantCulture));
         }
@@ -97,12 +106,22 @@ public sealed class PgMappingVectorTests
         PgMapping mapping = map.MapPg(pg);
         var text = new StringBuilder();
         text.Append(
-            CultureInfo.InvariantCulture, $"{pg} {FormatSet(raw.ToArray())} {raw.ToArray().FirstOrDefault(o => o != int.MaxValue, -1)} ");
-        text.Append(CultureInfo.InvariantCulture, $"{FormatSet(mapping.Up.Select(o => o.Value))} {mapping.UpPrimary.Value} ");
-        text.Append(CultureInfo.InvariantCulture, $"{FormatSet(mapping.Acting.Select(o => o.Value))} {mapping.ActingPrimary.Value}");
+            CultureInfo.InvariantCulture,
+            $"{pg} {FormatSet(raw.ToArray())} {raw.ToArray().FirstOrDefault(o => o != int.MaxValue, -1)} "
+        );
+        text.Append(
+            CultureInfo.InvariantCulture,
+            $"{FormatSet(mapping.Up.Select(o => o.Value))} {mapping.UpPrimary.Value} "
+        );
+        text.Append(
+            CultureInfo.InvariantCulture,
+            $"{FormatSet(mapping.Acting.Select(o => o.Value))} {mapping.ActingPrimary.Value}"
+        );
         return text.ToString();
     }
 
     private static string FormatSet(IEnumerable<int> osds) =>
-        osds.Any() ? string.Join(',', osds.Select(o => o == int.MaxValue ? "-" : o.ToString(CultureInfo.InvariantCulture))) : ".";
+        osds.Any()
+            ? string.Join(',', osds.Select(o => o == int.MaxValue ? "-" : o.ToString(CultureInfo.InvariantCulture)))
+            : ".";
 }

@@ -11,7 +11,9 @@ public sealed class UpmapBalancerTests
         from osds in Gen.Int[1, 4]
         from pgNum in Gen.UInt[16, 200]
         from seed in Gen.UInt
-        select TestMapBuilder.Build(racks, hosts, osds, osd => 0x10000 + (0x8000 * (((uint)osd * seed) >> 31))).WithPool(1, pgNum);
+        select TestMapBuilder
+            .Build(racks, hosts, osds, osd => 0x10000 + (0x8000 * (((uint)osd * seed) >> 31)))
+            .WithPool(1, pgNum);
 
     [Fact]
     public void On_equal_hosts_every_OSD_ends_up_within_one_PG_of_its_share()
@@ -24,24 +26,35 @@ public sealed class UpmapBalancerTests
     }
 
     [Fact]
-    public void Balancing_preserves_failure_domains_in_any_cluster() => AnyCluster.Sample(map =>
-    {
-        OsdMap balanced = UpmapBalancer.ComputePlan(map, [1], int.MaxValue).ApplyTo(map);
-        for (uint seed = 0; seed < map.Pools[1].PgNum; seed++)
-        {
-            PgMapping mapping = balanced.MapPg(new PgId(1, seed));
-            Assert.Equal(3, mapping.Up.Length);
-            Assert.Equal(3, mapping.Up.Select(o => map.Crush.Tree.FindAncestorOfType(o.Value, 1)).Distinct().Count());
-        }
-    }, iter: 200);
+    public void Balancing_preserves_failure_domains_in_any_cluster() =>
+        AnyCluster.Sample(
+            map =>
+            {
+                OsdMap balanced = UpmapBalancer.ComputePlan(map, [1], int.MaxValue).ApplyTo(map);
+                for (uint seed = 0; seed < map.Pools[1].PgNum; seed++)
+                {
+                    PgMapping mapping = balanced.MapPg(new PgId(1, seed));
+                    Assert.Equal(3, mapping.Up.Length);
+                    Assert.Equal(
+                        3,
+                        mapping.Up.Select(o => map.Crush.Tree.FindAncestorOfType(o.Value, 1)).Distinct().Count()
+                    );
+                }
+            },
+            iter: 200
+        );
 
     [Fact]
-    public void Balancing_never_increases_the_deviation_and_converges() => AnyCluster.Sample(map =>
-    {
-        BalancerPlan plan = UpmapBalancer.ComputePlan(map, [1], int.MaxValue);
-        Assert.True(plan.DeviationAfter <= plan.DeviationBefore + 1e-9);
-        Assert.True(UpmapBalancer.ComputePlan(plan.ApplyTo(map), [1], int.MaxValue).IsEmpty);
-    }, iter: 200);
+    public void Balancing_never_increases_the_deviation_and_converges() =>
+        AnyCluster.Sample(
+            map =>
+            {
+                BalancerPlan plan = UpmapBalancer.ComputePlan(map, [1], int.MaxValue);
+                Assert.True(plan.DeviationAfter <= plan.DeviationBefore + 1e-9);
+                Assert.True(UpmapBalancer.ComputePlan(plan.ApplyTo(map), [1], int.MaxValue).IsEmpty);
+            },
+            iter: 200
+        );
 
     [Fact]
     public void A_plan_does_not_exceed_the_maximum_number_of_moves()
@@ -50,8 +63,11 @@ public sealed class UpmapBalancerTests
         BalancerPlan plan = UpmapBalancer.ComputePlan(map, [1], maxMoves: 5);
         Assert.Equal(5, plan.Moves);
         OsdMap balanced = plan.ApplyTo(map);
-        int moved = Enumerable.Range(0, 256).Sum(seed =>
-            balanced.MapPg(new PgId(1, (uint)seed)).Up.Except(map.MapPg(new PgId(1, (uint)seed)).Up).Count());
+        int moved = Enumerable
+            .Range(0, 256)
+            .Sum(seed =>
+                balanced.MapPg(new PgId(1, (uint)seed)).Up.Except(map.MapPg(new PgId(1, (uint)seed)).Up).Count()
+            );
         Assert.True(moved <= 5);
     }
 

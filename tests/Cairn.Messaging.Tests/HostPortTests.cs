@@ -8,7 +8,8 @@ public sealed class HostPortTests
     [InlineData("10.0.0.1:3300")]
     [InlineData("store-1.example:0")]
     [InlineData("[::1]:6800")]
-    public void An_address_round_trips_through_parsing_and_formatting(string text) => Assert.Equal(text, HostPort.Parse(text).ToString());
+    public void An_address_round_trips_through_parsing_and_formatting(string text) =>
+        Assert.Equal(text, HostPort.Parse(text).ToString());
 
     /// <summary>An accepted address is later contacted by every process that learns of it.</summary>
     [Theory]

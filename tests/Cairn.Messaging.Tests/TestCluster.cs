@@ -10,7 +10,9 @@ internal sealed class TestCluster : IDisposable
 {
     private readonly bool _localSockets;
 
-    /// <param name="localSockets">Whether its processes, which are all on this host, may use Unix sockets instead of TCP.</param>
+    /// <param name="localSockets">
+    /// Whether its processes, which are all on this host, may use Unix sockets instead of TCP.
+    /// </param>
     public TestCluster(bool localSockets = false)
     {
         _localSockets = localSockets;
@@ -29,15 +31,16 @@ internal sealed class TestCluster : IDisposable
         return EntityIdentity.Load(Directory, name);
     }
 
-    public DataPlaneOptions CreateOptions(EntityName name, DataPlaneMode mode = DataPlaneMode.Crc) => new()
-    {
-        Fsid = Fsid,
-        Identity = IssueIdentity(name),
-        Mode = mode,
-        LocalSockets = _localSockets,
-        ConnectTimeout = Hang.Limit,
-        UserTimeout = Hang.Limit,
-    };
+    public DataPlaneOptions CreateOptions(EntityName name, DataPlaneMode mode = DataPlaneMode.Crc) =>
+        new()
+        {
+            Fsid = Fsid,
+            Identity = IssueIdentity(name),
+            Mode = mode,
+            LocalSockets = _localSockets,
+            ConnectTimeout = Hang.Limit,
+            UserTimeout = Hang.Limit,
+        };
 
     public void Dispose() => System.IO.Directory.Delete(Directory, recursive: true);
 }

@@ -23,7 +23,8 @@ public sealed class PrometheusTextTests
             reads_total{instance="x"} 12345678901
 
             """,
-            PrometheusText.Format(page));
+            PrometheusText.Format(page)
+        );
     }
 
     [Fact]
@@ -41,14 +42,17 @@ public sealed class PrometheusTextTests
         MetricPage page = new();
         page.AddGauge("pools", "A \"pool\"\\\nor two").Add(1, ("name", "a\"b\\c\nd"));
         Assert.Equal(
-            "# HELP pools A \"pool\"\\\\\\nor two\n# TYPE pools gauge\npools{name=\"a\\\"b\\\\c\\nd\"} 1\n", PrometheusText.Format(page));
+            "# HELP pools A \"pool\"\\\\\\nor two\n# TYPE pools gauge\npools{name=\"a\\\"b\\\\c\\nd\"} 1\n",
+            PrometheusText.Format(page)
+        );
     }
 
     [Fact]
     public void Histogram_buckets_are_cumulative()
     {
         MetricPage page = new();
-        page.AddHistogram("seconds", "Time.").AddHistogram([(0.000128, 2), (0.5, 3)], sum: 9.5, count: 6, ("type", "read"));
+        page.AddHistogram("seconds", "Time.")
+            .AddHistogram([(0.000128, 2), (0.5, 3)], sum: 9.5, count: 6, ("type", "read"));
         Assert.Equal(
             """
             # HELP seconds Time.
@@ -60,6 +64,7 @@ public sealed class PrometheusTextTests
             seconds_count{type="read"} 6
 
             """,
-            PrometheusText.Format(page));
+            PrometheusText.Format(page)
+        );
     }
 }

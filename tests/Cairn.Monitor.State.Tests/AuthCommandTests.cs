@@ -14,13 +14,33 @@ public sealed class AuthCommandTests
     [Theory]
     [InlineData("allow r", "allow rw")]
     [InlineData("", "allow r")]
-    public void A_conditional_change_does_not_overwrite_capabilities_that_its_sender_has_not_seen(string expected, string result)
+    public void A_conditional_change_does_not_overwrite_capabilities_that_its_sender_has_not_seen(
+        string expected,
+        string result
+    )
     {
         World world = World.WithOsds(3);
-        world.Command(new Command { AuthAdd = new() { Entity = "client.a", Caps = new() { Mon = "allow r" } } });
-        AuthCaps change = new() { Entity = "client.a", Caps = new() { Mon = "allow rw" }, Expected = new() { Mon = expected } };
+        world.Command(
+            new Command
+            {
+                AuthAdd = new()
+                {
+                    Entity = "client.a",
+                    Caps = new() { Mon = "allow r" },
+                },
+            }
+        );
+        AuthCaps change = new()
+        {
+            Entity = "client.a",
+            Caps = new() { Mon = "allow rw" },
+            Expected = new() { Mon = expected },
+        };
 
-        Assert.Equal(expected == "", world.Command(new Command { AuthCaps = change }).Code == ErrorCode.ConcurrentChange);
+        Assert.Equal(
+            expected == "",
+            world.Command(new Command { AuthCaps = change }).Code == ErrorCode.ConcurrentChange
+        );
         Assert.Equal(result, world.Map.Auth["client.a"].Mon);
     }
 
@@ -30,7 +50,10 @@ public sealed class AuthCommandTests
         AssertOk(CreateAddCommand("client.backup", "allow r", "allow rw pool=x"));
         AssertOk(CreateAddCommand("client.backup", "allow r", "allow rw pool=x"));
         Assert.Equal(new ClientCaps("allow r", "allow rw pool=x"), _world.Map.Auth["client.backup"]);
-        Assert.Equal(CommandStatus.Exists, _world.Command(CreateAddCommand("client.backup", "allow r", "allow *")).Status);
+        Assert.Equal(
+            CommandStatus.Exists,
+            _world.Command(CreateAddCommand("client.backup", "allow r", "allow *")).Status
+        );
 
         AssertOk(CreateSetCapsCommand("client.backup", "", "allow r"));
         Assert.Equal(new ClientCaps("", "allow r"), _world.Map.Auth["client.backup"]);
@@ -45,15 +68,22 @@ public sealed class AuthCommandTests
     public void A_client_whose_name_has_the_hash_of_another_is_rejected()
     {
         AssertOk(CreateAddCommand("client.app", "allow r", "allow rw"));
-        Command twin = CreateAddCommand("client.k8s-bbcbbbbcbcbbccbbcbccccbccbccbccbbbbbbbbbbbbb", "allow r", "allow rw pool=x");
+        Command twin = CreateAddCommand(
+            "client.k8s-bbcbbbbcbcbbccbbcbccccbccbccbccbbbbbbbbbbbbb",
+            "allow r",
+            "allow rw pool=x"
+        );
         ResultAssert.Is(ErrorCode.InvalidName, _world.Command(twin), "same hash");
     }
 
     [Fact]
-    public void No_client_has_the_hash_of_a_daemon() => Assert.All(
-        // CRC-32C: that of mon.a, and 1.
-        ["client.cbbcbccbbcccbbccbccccbccbccbcbccbbbbbbbb", "client.bbbbbbccccbbbbccccbbbbccbcbcbbbbbbbbbbbb"],
-        static name => Assert.NotEqual(new ClientPermissions("mon.a").EntityHash, new ClientPermissions(name).EntityHash));
+    public void No_client_has_the_hash_of_a_daemon() =>
+        Assert.All(
+            // CRC-32C: that of mon.a, and 1.
+            ["client.cbbcbccbbcccbbccbccccbccbccbcbccbbbbbbbb", "client.bbbbbbccccbbbbccccbbbbccbcbcbbbbbbbbbbbb"],
+            static name =>
+                Assert.NotEqual(new ClientPermissions("mon.a").EntityHash, new ClientPermissions(name).EntityHash)
+        );
 
     [Theory]
     [InlineData("backup", "", "", ErrorCode.InvalidName)]
@@ -62,9 +92,21 @@ public sealed class AuthCommandTests
     [InlineData("client.a/b", "", "", ErrorCode.InvalidName)]
     [InlineData("client.a\n", "", "", ErrorCode.InvalidName)]
     [InlineData("client.a", "allow q", "", ErrorCode.CapsInvalid, "mon capabilities 'allow q'", "'q'")]
-    [InlineData("client.a", "", "allow rw where=x", ErrorCode.CapsInvalid, "osd capabilities 'allow rw where=x'", "pool=NAME")]
+    [InlineData(
+        "client.a",
+        "",
+        "allow rw where=x",
+        ErrorCode.CapsInvalid,
+        "osd capabilities 'allow rw where=x'",
+        "pool=NAME"
+    )]
     public void An_invalid_name_or_capability_is_rejected(
-        string entity, string mon, string osd, ErrorCode code, params string[] mentions)
+        string entity,
+        string mon,
+        string osd,
+        ErrorCode code,
+        params string[] mentions
+    )
     {
         ChangeResult result = _world.Command(CreateAddCommand(entity, mon, osd));
         Assert.Equal(CommandStatus.Invalid, result.Status);
@@ -77,12 +119,27 @@ public sealed class AuthCommandTests
     {
         World world = World.WithOsds(1);
         CommandStatus Grant(bool add, string pool, params string[] hosts) =>
-            world.Command(new Command { HostGrant = new() { Hosts = { hosts }, Pools = { pool }, Add = add } }).Status;
+            world
+                .Command(
+                    new Command
+                    {
+                        HostGrant = new()
+                        {
+                            Hosts = { hosts },
+                            Pools = { pool },
+                            Add = add,
+                        },
+                    }
+                )
+                .Status;
         world.Command(CreateAddCommand("client.backup", "allow r", "allow r"));
         Assert.Equal(CommandStatus.Ok, Grant(add: true, "p", "a"));
         Assert.Equal(CommandStatus.Ok, Grant(add: false, "q", "a"));
         Assert.Equal(CommandStatus.Ok, Grant(add: true, "p", "a", "b"));
-        Assert.Equal("profile osd-host, profile volumes pool=p, profile volumes pool=q", world.Map.Auth["client.a"].Mon);
+        Assert.Equal(
+            "profile osd-host, profile volumes pool=p, profile volumes pool=q",
+            world.Map.Auth["client.a"].Mon
+        );
         Assert.Equal("profile volumes pool=p", world.Map.Auth["client.b"].Osd);
 
         Epoch before = world.Map.Epoch;
@@ -96,8 +153,14 @@ public sealed class AuthCommandTests
     [Fact]
     public void The_administrator_cannot_be_locked_out()
     {
-        Assert.Equal(CommandStatus.Refused, _world.Command(CreateSetCapsCommand("client.admin", "allow rw", "allow *")).Status);
-        Assert.Equal(CommandStatus.Refused, _world.Command(new Command { AuthRemove = new AuthRemove { Entity = "client.admin" } }).Status);
+        Assert.Equal(
+            CommandStatus.Refused,
+            _world.Command(CreateSetCapsCommand("client.admin", "allow rw", "allow *")).Status
+        );
+        Assert.Equal(
+            CommandStatus.Refused,
+            _world.Command(new Command { AuthRemove = new AuthRemove { Entity = "client.admin" } }).Status
+        );
         AssertOk(CreateSetCapsCommand("client.admin", "allow *", "allow r"));
         Assert.Equal("allow r", _world.Map.Auth["client.admin"].Osd);
     }
@@ -108,8 +171,28 @@ public sealed class AuthCommandTests
     public void A_duration_must_end_at_a_time_that_can_be_printed(ulong days, CommandStatus expected)
     {
         ulong ms = days * 86_400_000;
-        Assert.Equal(expected, _world.Command(new Command { BlocklistAdd = new() { Entity = "client.a", DurationMs = ms } }).Status);
-        Assert.Equal(expected, _world.Command(new Command { HealthMute = new() { Code = "OSD_DOWN", DurationMs = ms } }).Status);
+        Assert.Equal(
+            expected,
+            _world
+                .Command(
+                    new Command
+                    {
+                        BlocklistAdd = new() { Entity = "client.a", DurationMs = ms },
+                    }
+                )
+                .Status
+        );
+        Assert.Equal(
+            expected,
+            _world
+                .Command(
+                    new Command
+                    {
+                        HealthMute = new() { Code = "OSD_DOWN", DurationMs = ms },
+                    }
+                )
+                .Status
+        );
     }
 
     [Theory]
@@ -130,10 +213,24 @@ public sealed class AuthCommandTests
         Assert.Equal(CommandStatus.NotFound, _world.Command(CreateSetCapsCommand("client.none", "allow r", "")).Status);
 
     private static Command CreateAddCommand(string entity, string mon, string osd) =>
-        new() { AuthAdd = new AuthAdd { Entity = entity, Caps = new Capabilities { Mon = mon, Osd = osd } } };
+        new()
+        {
+            AuthAdd = new AuthAdd
+            {
+                Entity = entity,
+                Caps = new Capabilities { Mon = mon, Osd = osd },
+            },
+        };
 
     private static Command CreateSetCapsCommand(string entity, string mon, string osd) =>
-        new() { AuthCaps = new AuthCaps { Entity = entity, Caps = new Capabilities { Mon = mon, Osd = osd } } };
+        new()
+        {
+            AuthCaps = new AuthCaps
+            {
+                Entity = entity,
+                Caps = new Capabilities { Mon = mon, Osd = osd },
+            },
+        };
 
     private void AssertOk(Command command)
     {

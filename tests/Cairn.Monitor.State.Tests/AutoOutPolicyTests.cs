@@ -58,14 +58,20 @@ public sealed class AutoOutPolicyTests
         World world = World.WithOsds(8);
         foreach (int host in new[] { 0, 1 })
         {
-            world.Command(new Command
-            {
-                CrushMove = new CrushMove
+            world.Command(
+                new Command
                 {
-                    Item = $"host{host}",
-                    Location = { new CrushLocation { Type = "rack", Name = "r1" }, new CrushLocation { Type = "root", Name = "default" } },
-                },
-            });
+                    CrushMove = new CrushMove
+                    {
+                        Item = $"host{host}",
+                        Location =
+                        {
+                            new CrushLocation { Type = "rack", Name = "r1" },
+                            new CrushLocation { Type = "root", Name = "default" },
+                        },
+                    },
+                }
+            );
         }
 
         world.MarkDown(0);

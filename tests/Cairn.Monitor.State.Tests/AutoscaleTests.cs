@@ -66,7 +66,12 @@ public sealed class AutoscaleTests
         CreatePool("data", 4000 * GiB);
         Assert.Equal(256u, GetPlan("data").TargetPgNum);
 
-        _world.Command(new Command { CrushReweight = new CrushReweight { Item = "osd.3", Weight = 4 } });
+        _world.Command(
+            new Command
+            {
+                CrushReweight = new CrushReweight { Item = "osd.3", Weight = 4 },
+            }
+        );
 
         Assert.Equal(128u, GetPlan("data").TargetPgNum);
         Assert.StartsWith("with pg_num 256, osd.3 would have", GetPlan("data").Reason, StringComparison.Ordinal);
@@ -122,10 +127,17 @@ public sealed class AutoscaleTests
         PoolSet split = PgAutoscaler.CreateStepCommand(GetPlan("data"));
         ApplyStep(GetPlan("data"));
         PoolSet migration = Assert.Single(PgpNumPolicy.Evaluate(_world.Map, GetViews));
-        _world.Command(new Command { PoolRename = new PoolRename { Name = "data", NewName = "old" } });
+        _world.Command(
+            new Command
+            {
+                PoolRename = new PoolRename { Name = "data", NewName = "old" },
+            }
+        );
         CreatePool("data", 0);
 
-        Assert.All([split, migration], step => ResultAssert.Is(ErrorCode.ConcurrentChange, _world.Command(new Command { PoolSet = step })));
+        Assert.All([split, migration], step =>
+            ResultAssert.Is(ErrorCode.ConcurrentChange, _world.Command(new Command { PoolSet = step }))
+        );
     }
 
     /// <summary>Returns the fraction of all hashes that belong to a new PG.</summary>
@@ -137,18 +149,37 @@ public sealed class AutoscaleTests
 
     private void CreatePool(string name, ulong stored, uint pgNum = 0)
     {
-        Command create = new PoolDefaults(3, 0, 32).ApplyTo(new Command { PoolCreate = new PoolCreate { Name = name, PgNum = pgNum } });
+        Command create = new PoolDefaults(3, 0, 32).ApplyTo(
+            new Command
+            {
+                PoolCreate = new PoolCreate { Name = name, PgNum = pgNum },
+            }
+        );
         Assert.Equal(CommandStatus.Ok, _world.Command(create).Status);
         _stored[name] = stored;
     }
 
     private ChangeResult SetOption(string variable, string value) =>
-        _world.Command(new Command { PoolSet = new PoolSet { Pool = "data", Variable = variable, Value = value } });
+        _world.Command(
+            new Command
+            {
+                PoolSet = new PoolSet
+                {
+                    Pool = "data",
+                    Variable = variable,
+                    Value = value,
+                },
+            }
+        );
 
     private void ApplyStep(PoolScalingPlan poolPlan) =>
-        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { PoolSet = PgAutoscaler.CreateStepCommand(poolPlan) }).Status);
+        Assert.Equal(
+            CommandStatus.Ok,
+            _world.Command(new Command { PoolSet = PgAutoscaler.CreateStepCommand(poolPlan) }).Status
+        );
 
-    private void RaisePgpNum() => _world.Command(new Command { PoolSet = Assert.Single(PgpNumPolicy.Evaluate(_world.Map, GetViews)) });
+    private void RaisePgpNum() =>
+        _world.Command(new Command { PoolSet = Assert.Single(PgpNumPolicy.Evaluate(_world.Map, GetViews)) });
 
     private Pool GetPool(string name) => _world.Map.FindPool(name)!;
 
@@ -158,12 +189,16 @@ public sealed class AutoscaleTests
         PgAutoscaler.CreatePlans(_world.Map, GetViews(), (new OsdId(0), _fullest), new AutoscaleOptions());
 
     private PgView[] GetViews() =>
-    [
-        .. _world.Map.Pools.Values.SelectMany(pool => Enumerable.Range(0, (int)pool.PgNum).Select(seed =>
-        {
-            PgId pg = new(pool.Id, (uint)seed);
-            PgStat stat = new() { Bytes = _stored.GetValueOrDefault(pool.Name) / pool.PgNum };
-            return new PgView(pg, stat, "", seed == 0 ? _firstPg : Clean, _world.Map.MapPg(pg));
-        })),
-    ];
+        [
+            .. _world.Map.Pools.Values.SelectMany(pool =>
+                Enumerable
+                    .Range(0, (int)pool.PgNum)
+                    .Select(seed =>
+                    {
+                        PgId pg = new(pool.Id, (uint)seed);
+                        PgStat stat = new() { Bytes = _stored.GetValueOrDefault(pool.Name) / pool.PgNum };
+                        return new PgView(pg, stat, "", seed == 0 ? _firstPg : Clean, _world.Map.MapPg(pg));
+                    })
+            ),
+        ];
 }

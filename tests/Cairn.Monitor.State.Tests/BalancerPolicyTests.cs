@@ -26,7 +26,10 @@ public sealed class BalancerPolicyTests
             Assert.InRange(plan.Moves, 1, (int)(0.05 * Pgs * 3));
             moves += plan.Moves;
             rounds++;
-            Assert.Equal(CommandStatus.Ok, _world.Command(new Command { UpmapPlan = plan.ToCommand(_world.Map) }).Status);
+            Assert.Equal(
+                CommandStatus.Ok,
+                _world.Command(new Command { UpmapPlan = plan.ToCommand(_world.Map) }).Status
+            );
             Assert.InRange(rounds, 1, 20);
         }
 
@@ -76,7 +79,10 @@ public sealed class BalancerPolicyTests
     {
         _world.MarkDown(5);
         Assert.StartsWith(
-            "osd.5 is down but still in", BalancerPolicy.GetIdleReason(_world.Map, GetViews(), _options), StringComparison.Ordinal);
+            "osd.5 is down but still in",
+            BalancerPolicy.GetIdleReason(_world.Map, GetViews(), _options),
+            StringComparison.Ordinal
+        );
     }
 
     [Theory]
@@ -87,8 +93,8 @@ public sealed class BalancerPolicyTests
     public void Data_that_is_already_misplaced_counts_against_the_throttle(ulong misplacedPercent, int maxMoves)
     {
         PgView[] views = GetViews(misplacedPercent);
-        int allowed = BalancerPolicy.GetIdleReason(_world.Map, views, _options) is null ? BalancerPolicy.GetMaxMoves(
-            _world.Map, views, _options.MaxMisplacedRatio)
+        int allowed = BalancerPolicy.GetIdleReason(_world.Map, views, _options) is null
+            ? BalancerPolicy.GetMaxMoves(_world.Map, views, _options.MaxMisplacedRatio)
             : 0;
         Assert.Equal(maxMoves, allowed);
         Assert.InRange(CreatePlan(views).Moves, 0, maxMoves);
@@ -97,12 +103,21 @@ public sealed class BalancerPolicyTests
     private BalancerPlan CreatePlan(PgView[] views) => BalancerPolicy.CreatePlan(_world.Map, views, _options);
 
     private PgView[] GetViews(ulong misplacedPercent = 0) =>
-    [
-        .. Enumerable.Range(0, (int)Pgs).Select(seed =>
-        {
-            PgId pg = new(1, (uint)seed);
-            PgStat stat = new() { Pool = 1, Seed = pg.Seed, Objects = 50, ObjectCopies = 100, ObjectsMisplaced = misplacedPercent };
-            return new PgView(pg, stat, "active+clean", Clean, _world.Map.MapPg(pg));
-        }),
-    ];
+        [
+            .. Enumerable
+                .Range(0, (int)Pgs)
+                .Select(seed =>
+                {
+                    PgId pg = new(1, (uint)seed);
+                    PgStat stat = new()
+                    {
+                        Pool = 1,
+                        Seed = pg.Seed,
+                        Objects = 50,
+                        ObjectCopies = 100,
+                        ObjectsMisplaced = misplacedPercent,
+                    };
+                    return new PgView(pg, stat, "active+clean", Clean, _world.Map.MapPg(pg));
+                }),
+        ];
 }

@@ -32,7 +32,8 @@ public sealed class ClusterLogTests
         ClusterRecord record = Assert.Single(_world.State.Log.Find(new RecordFilter { Text = "osd set" }));
         Assert.Equal(
             ("client.ops", "10.0.0.5", "osd set noout", _world.Map.Epoch.Value),
-            (record.Command.Entity, record.Command.Address, record.Command.CommandLine, record.Command.Epoch));
+            (record.Command.Entity, record.Command.Address, record.Command.CommandLine, record.Command.Epoch)
+        );
         Assert.Equal((_world.NowMs + 7, _world.NowMs), (record.UnixMs, record.ClockMs));
     }
 
@@ -40,34 +41,52 @@ public sealed class ClusterLogTests
     public void Padding_does_not_hide_any_part_of_a_grant()
     {
         string padded = $"allow r,{new string(' ', 600)}allow *,{new string(' ', 300)}allow r";
-        _world.Command(new Command { AuthAdd = new() { Entity = "client.x", Caps = new() { Mon = padded, Osd = padded } } });
+        _world.Command(
+            new Command
+            {
+                AuthAdd = new()
+                {
+                    Entity = "client.x",
+                    Caps = new() { Mon = padded, Osd = padded },
+                },
+            }
+        );
         Assert.Equal(
             $"auth add client.x mon '{padded}' osd '{padded}'",
-            Assert.Single(_world.State.Log.Find(new RecordFilter { Text = "auth add" })).Command.CommandLine);
+            Assert.Single(_world.State.Log.Find(new RecordFilter { Text = "auth add" })).Command.CommandLine
+        );
     }
 
     [Fact]
     public void The_flag_that_skips_a_check_is_logged_however_long_the_command_is()
     {
-        var flags = from action in Command.Descriptor.Oneofs[0].Fields
-                    from flag in action.MessageType.Fields.InDeclarationOrder()
-                    where flag.Name is "force" or "confirm" && action.Name != "volume"
-                    select (action, flag);
+        var flags =
+            from action in Command.Descriptor.Oneofs[0].Fields
+            from flag in action.MessageType.Fields.InDeclarationOrder()
+            where flag.Name is "force" or "confirm" && action.Name != "volume"
+            select (action, flag);
         Assert.All(flags, static pair =>
         {
             Command command = new();
             Google.Protobuf.IMessage message = pair.action.MessageType.Parser.ParseFrom([]);
             pair.action.Accessor.SetValue(command, message);
             pair.flag.Accessor.SetValue(message, true);
-            foreach (var text in pair.action.MessageType.Fields.InDeclarationOrder()
-                .Where(static f => f is { FieldType: Google.Protobuf.Reflection.FieldType.String, IsRepeated: false })
-                .Where(static f => f.Name != "autoscaler_reason"))
+            foreach (
+                var text in pair
+                    .action.MessageType.Fields.InDeclarationOrder()
+                    .Where(static f =>
+                        f is { FieldType: Google.Protobuf.Reflection.FieldType.String, IsRepeated: false }
+                    )
+                    .Where(static f => f.Name != "autoscaler_reason")
+            )
             {
                 text.Accessor.SetValue(message, new string('x', 600));
             }
 
             Assert.EndsWith(
-                pair.flag.Name == "force" ? " --force" : " --yes-i-really-mean-it", CommandFormatter.Format(command, MonitorState.Empty));
+                pair.flag.Name == "force" ? " --force" : " --yes-i-really-mean-it",
+                CommandFormatter.Format(command, MonitorState.Empty)
+            );
         });
     }
 
@@ -83,7 +102,11 @@ public sealed class ClusterLogTests
 
         ClusterLog log = _world.State.Log;
         ClusterRecord[] records = [.. log.GetRecords()];
-        Assert.InRange(records.Sum(static r => r.CalculateSize()), (int)World.Limits.LogBytesMax * 9 / 10, (int)World.Limits.LogBytesMax);
+        Assert.InRange(
+            records.Sum(static r => r.CalculateSize()),
+            (int)World.Limits.LogBytesMax * 9 / 10,
+            (int)World.Limits.LogBytesMax
+        );
         Assert.Single(records, static r => r.Command?.CommandLine == "osd out 1");
         Assert.Single(Health);
         Assert.Equal("osd blocklist add client.c999", records[^1].Command.CommandLine);
@@ -102,7 +125,10 @@ public sealed class ClusterLogTests
         _world.Apply(CreateHealthChange("MON_DOWN", HealthSeverity.HealthOk));
         _world.NowMs += (long)World.Limits.LogAgeMaxMs + 1;
         _world.Command(new Command { OsdIn = new OsdIn { Osds = { 1 } } });
-        Assert.Equal(["OSD_DOWN", "osd in 1"], _world.State.Log.GetRecords().Select(static r => r.Health?.Code ?? r.Command.CommandLine));
+        Assert.Equal(
+            ["OSD_DOWN", "osd in 1"],
+            _world.State.Log.GetRecords().Select(static r => r.Health?.Code ?? r.Command.CommandLine)
+        );
     }
 
     [Fact]
@@ -115,7 +141,9 @@ public sealed class ClusterLogTests
         PollHealth(null);
         PollHealth(null);
         Assert.Equal(
-            [HealthSeverity.HealthWarn, HealthSeverity.HealthErr, HealthSeverity.HealthOk], Health.Select(static r => r.Health.Severity));
+            [HealthSeverity.HealthWarn, HealthSeverity.HealthErr, HealthSeverity.HealthOk],
+            Health.Select(static r => r.Health.Severity)
+        );
         Assert.Single(Health.Select(static r => r.Health.SinceUnixMs).Distinct());
         Assert.Equal("OSD_DOWN is so", Health.Last().Health.Summary);
     }
@@ -160,14 +188,20 @@ public sealed class ClusterLogTests
         }
 
         PollHealth(null, afterMs: 20 * MinuteMs);
-        Assert.Equal((HealthSeverity.HealthOk, 7u), (Health.Last().Health.Severity, Health.Last().Health.OmittedEpisodes));
+        Assert.Equal(
+            (HealthSeverity.HealthOk, 7u),
+            (Health.Last().Health.Severity, Health.Last().Health.OmittedEpisodes)
+        );
 
         // A short episode is omitted, but a long one is logged with its true start, and so is its end.
         PollHealth("PG_DEGRADED", afterMs: 5000);
         PollHealth(null, afterMs: 5000);
         PollHealth("PG_DEGRADED", afterMs: 5000);
         PollHealth("PG_DEGRADED", afterMs: MinuteMs, ageMs: MinuteMs);
-        Assert.Equal((_world.NowMs - MinuteMs, 1u), (Health.Last().Health.SinceUnixMs, Health.Last().Health.OmittedEpisodes));
+        Assert.Equal(
+            (_world.NowMs - MinuteMs, 1u),
+            (Health.Last().Health.SinceUnixMs, Health.Last().Health.OmittedEpisodes)
+        );
         PollHealth(null, afterMs: 5000);
         HealthReport first = new() { IsProvisional = true, Checks = { new HealthCheck { Code = "PG_DEGRADED" } } };
         new HealthHistory().SetStartTimes(first, _world.NowMs + 5000, _world.State.Log);
@@ -184,7 +218,17 @@ public sealed class ClusterLogTests
         }
 
         _world.Command(new Command { OsdDown = new OsdDown { Osds = { 2 } } });
-        _world.Apply(new Change { OsdMarkOut = new OsdMarkOut { Osd = 2, DownAt = _world.Osd(2).DownAt.Value, Reason = "down for 5m" } });
+        _world.Apply(
+            new Change
+            {
+                OsdMarkOut = new OsdMarkOut
+                {
+                    Osd = 2,
+                    DownAt = _world.Osd(2).DownAt.Value,
+                    Reason = "down for 5m",
+                },
+            }
+        );
         for (int i = 0; i < 1000; i++)
         {
             _world.Apply(CreateHealthChange($"CODE_{i % 20}", HealthSeverity.HealthOk));
@@ -193,8 +237,10 @@ public sealed class ClusterLogTests
         Assert.Equal(102, _world.State.Log.Find(new RecordFilter { Kind = RecordKind.Osd, Text = "osd.1" }).Count);
         Assert.Equal(
             ["Up host2 first start", "In host2 first start", "Down host2 by an administrator", "Out host2 down for 5m"],
-            _world.State.Log.Find(new RecordFilter { Kind = RecordKind.Osd, Text = "host2" })
-                .Select(static r => $"{r.Osd.Change} {r.Osd.Host} {r.Osd.Reason}"));
+            _world
+                .State.Log.Find(new RecordFilter { Kind = RecordKind.Osd, Text = "host2" })
+                .Select(static r => $"{r.Osd.Change} {r.Osd.Host} {r.Osd.Reason}")
+        );
     }
 
     [Fact]
@@ -203,10 +249,18 @@ public sealed class ClusterLogTests
         World world = World.WithOsds(11);
         world.Command(new Command { OsdOut = new OsdOut { Osds = { 10 } } });
         world.Command(new Command { OsdOut = new OsdOut { Osds = { 2, 1 } } });
-        world.Command(new Command { OsdReweight = new OsdReweight { Osd = 2, Weight = 1 } });
+        world.Command(
+            new Command
+            {
+                OsdReweight = new OsdReweight { Osd = 2, Weight = 1 },
+            }
+        );
         Assert.Equal(
             ["osd new (osd.1)", "Up", "In", "osd out 2 1", "Out"],
-            world.State.Log.Find(new RecordFilter { Text = "osd.1" }).Select(static r => r.Command?.CommandLine ?? $"{r.Osd.Change}"));
+            world
+                .State.Log.Find(new RecordFilter { Text = "osd.1" })
+                .Select(static r => r.Command?.CommandLine ?? $"{r.Osd.Change}")
+        );
     }
 
     [Fact]
@@ -229,39 +283,75 @@ public sealed class ClusterLogTests
         _world.Command(new Command { OsdIn = new OsdIn { Osds = { 2 } } });
 
         Assert.Equal(["osd out 2", "osd in 2"], Find(new RecordFilter { SinceUnixMs = before + 1 }));
-        Assert.Equal(["osd in 2"], Find(new RecordFilter { SinceUnixMs = before + 1, Last = 1, Kind = RecordKind.Command }));
+        Assert.Equal(
+            ["osd in 2"],
+            Find(
+                new RecordFilter
+                {
+                    SinceUnixMs = before + 1,
+                    Last = 1,
+                    Kind = RecordKind.Command,
+                }
+            )
+        );
         Assert.Equal(["OSD_DOWN"], Find(new RecordFilter { UntilUnixMs = before + 1, Kind = RecordKind.Health }));
         Assert.Equal(["osd out 2"], Find(new RecordFilter { Text = "OUT 2", Sender = "client.admin" }));
         Assert.Empty(Find(new RecordFilter { Sender = "client.other" }));
         Assert.Equal(["osd in 2"], Find(new RecordFilter { After = _world.State.Log.Newest - 2 }));
 
         string[] Find(RecordFilter filter) =>
-            [.. _world.State.Log.Find(filter).Where(static r => r.Osd is null).Select(static r => r.Health?.Code ?? r.Command.CommandLine)];
+            [
+                .. _world
+                    .State.Log.Find(filter)
+                    .Where(static r => r.Osd is null)
+                    .Select(static r => r.Health?.Code ?? r.Command.CommandLine),
+            ];
     }
 
     [Fact]
-    public void Every_kind_of_command_can_be_formatted() => Assert.All(Command.Descriptor.Oneofs[0].Fields, static action =>
-    {
-        Command command = new();
-        action.Accessor.SetValue(command, action.MessageType.Parser.ParseFrom([]));
-        Assert.NotEqual($"{command.ActionCase}", CommandFormatter.Format(command, MonitorState.Empty));
-    });
+    public void Every_kind_of_command_can_be_formatted() =>
+        Assert.All(Command.Descriptor.Oneofs[0].Fields, static action =>
+        {
+            Command command = new();
+            action.Accessor.SetValue(command, action.MessageType.Parser.ParseFrom([]));
+            Assert.NotEqual($"{command.ActionCase}", CommandFormatter.Format(command, MonitorState.Empty));
+        });
 
-    private static Change CreateHealthChange(string code, HealthSeverity severity = HealthSeverity.HealthWarn) => new()
-    {
-        HealthUpdate = new HealthUpdate { Changes = { new HealthRecord { Code = code, Severity = severity } } },
-    };
+    private static Change CreateHealthChange(string code, HealthSeverity severity = HealthSeverity.HealthWarn) =>
+        new()
+        {
+            HealthUpdate = new HealthUpdate
+            {
+                Changes =
+                {
+                    new HealthRecord { Code = code, Severity = severity },
+                },
+            },
+        };
 
     /// <summary>Polls health as the leader does every few seconds.</summary>
     private void PollHealth(
-        string? code, HealthSeverity severity = HealthSeverity.HealthWarn, bool isProvisional = false, long afterMs = 0, long ageMs = 0)
+        string? code,
+        HealthSeverity severity = HealthSeverity.HealthWarn,
+        bool isProvisional = false,
+        long afterMs = 0,
+        long ageMs = 0
+    )
     {
         _world.NowMs += afterMs;
         long since = _world.NowMs - ageMs;
         HealthReport report = new() { IsProvisional = isProvisional };
         if (code is not null)
         {
-            report.Checks.Add(new HealthCheck { Code = code, Severity = severity, Summary = $"{code} is so", SinceUnixMs = since });
+            report.Checks.Add(
+                new HealthCheck
+                {
+                    Code = code,
+                    Severity = severity,
+                    Summary = $"{code} is so",
+                    SinceUnixMs = since,
+                }
+            );
         }
 
         HealthUpdate update = new() { Changes = { _policy.GetChangesToLog(_world.State.Log, report, _world.NowMs) } };

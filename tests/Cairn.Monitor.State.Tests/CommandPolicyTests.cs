@@ -25,7 +25,10 @@ public sealed class CommandPolicyTests
     [InlineData("profile viewer")]
     [InlineData("profile gateway user=client.*")]
     public void Viewers_and_gateways_cannot_change_anything_themselves(string caps) =>
-        Assert.Equal([Action.Volume], Actions.Select(static a => Create(a)).Where(c => Allows(caps, c)).Select(static c => c.ActionCase));
+        Assert.Equal(
+            [Action.Volume],
+            Actions.Select(static a => Create(a)).Where(c => Allows(caps, c)).Select(static c => c.ActionCase)
+        );
 
     [Theory]
     [InlineData("allow rw pool=s3", "s3 user rm bob", true)]
@@ -33,11 +36,28 @@ public sealed class CommandPolicyTests
     [InlineData("allow rw pool=s3", "backup policy rm nightly", false)]
     [InlineData("allow *", "osd destroy 3", false)]
     [InlineData("allow *", "s3 user rm bob\nosd destroy 3", false)]
-    public void A_client_can_add_to_the_log_only_a_change_that_it_could_make_in_a_pool(string osd, string line, bool isLogged)
+    public void A_client_can_add_to_the_log_only_a_change_that_it_could_make_in_a_pool(
+        string osd,
+        string line,
+        bool isLogged
+    )
     {
-        _world.Command(new() { AuthAdd = new() { Entity = "client.a", Caps = new() { Mon = "allow rw", Osd = osd } } });
+        _world.Command(
+            new()
+            {
+                AuthAdd = new()
+                {
+                    Entity = "client.a",
+                    Caps = new() { Mon = "allow rw", Osd = osd },
+                },
+            }
+        );
         Wire.Change change = _world.Change(new() { AuditRecord = new() { CommandLine = line } });
-        change.Sender = new() { Entity = "client.a", CommandLine = Records.CommandFormatter.Format(change.Command, _world.State) };
+        change.Sender = new()
+        {
+            Entity = "client.a",
+            CommandLine = Records.CommandFormatter.Format(change.Command, _world.State),
+        };
         _world.Apply(change);
         Assert.Equal(isLogged, _world.State.Log.GetRecords().Any(record => record.Command?.CommandLine == line));
     }
@@ -47,49 +67,109 @@ public sealed class CommandPolicyTests
     [InlineData("the gateway's grant", false)]
     [InlineData("the gateway's certificate", false)]
     [InlineData("the user's capabilities", false)]
-    public void An_open_connection_of_a_gateway_has_the_rights_of_its_user_until_either_loses_them(string revoked, bool isAllowed)
+    public void An_open_connection_of_a_gateway_has_the_rights_of_its_user_until_either_loses_them(
+        string revoked,
+        bool isAllowed
+    )
     {
-        _world.Command(new() { AuthAdd = new() { Entity = "client.gw", Caps = new() { Mon = "profile gateway user=client.a" } } });
-        _world.Command(new() { AuthAdd = new() { Entity = "client.a", Caps = new() { Osd = "allow r" } } });
+        _world.Command(
+            new()
+            {
+                AuthAdd = new()
+                {
+                    Entity = "client.gw",
+                    Caps = new() { Mon = "profile gateway user=client.a" },
+                },
+            }
+        );
+        _world.Command(
+            new()
+            {
+                AuthAdd = new()
+                {
+                    Entity = "client.a",
+                    Caps = new() { Osd = "allow r" },
+                },
+            }
+        );
         ClientPermissions connection = new("client.a", gateway: "client.gw");
         Assert.True(connection.GetCaps(_world.Map).AllowsAllObjects(Access.Read));
-        _world.Command(revoked switch
-        {
-            "the gateway's grant" => new() { AuthCaps = new() { Entity = "client.gw", Caps = new() { Osd = "allow *" } } },
-            "the gateway's certificate" => new() { AuthRevoke = new() { Entity = "client.gw" } },
-            "the user's capabilities" => new() { AuthCaps = new() { Entity = "client.a", Caps = new() { Mon = "allow r" } } },
-            _ => new Command { AuthRevoke = new() { Entity = "client.other" } },
-        });
+        _world.Command(
+            revoked switch
+            {
+                "the gateway's grant" => new()
+                {
+                    AuthCaps = new()
+                    {
+                        Entity = "client.gw",
+                        Caps = new() { Osd = "allow *" },
+                    },
+                },
+                "the gateway's certificate" => new() { AuthRevoke = new() { Entity = "client.gw" } },
+                "the user's capabilities" => new()
+                {
+                    AuthCaps = new()
+                    {
+                        Entity = "client.a",
+                        Caps = new() { Mon = "allow r" },
+                    },
+                },
+                _ => new Command { AuthRevoke = new() { Entity = "client.other" } },
+            }
+        );
         Assert.Equal(isAllowed, connection.GetCaps(_world.Map).AllowsAllObjects(Access.Read));
     }
 
     [Fact]
-    public void A_service_can_change_only_its_secrets() => Assert.Equal(
-        [Action.SecretPut, Action.SecretRemove],
-        Actions.Select(static a => Create(a)).Where(c => Allows("allow rx", c) && !Allows("allow r", c)).Select(static c => c.ActionCase));
+    public void A_service_can_change_only_its_secrets() =>
+        Assert.Equal(
+            [Action.SecretPut, Action.SecretRemove],
+            Actions
+                .Select(static a => Create(a))
+                .Where(c => Allows("allow rx", c) && !Allows("allow r", c))
+                .Select(static c => c.ActionCase)
+        );
 
     [Fact]
-    public void An_operator_cannot_override_any_safety_check() => Assert.All(
-        Actions.SelectMany(static action => action.MessageType.Fields.InFieldNumberOrder()
-            .Where(static f => f.FieldType == FieldType.Bool && f.Name is "force" or "confirm" or "skip_drain")
-            .Select(f => Create(action, f))),
-        // The state machine authorizes a volume command, by the access that is checked here.
-        command => Assert.False(
-            command.Volume is null ? Allows(Operator, command) : MonCaps.Parse(Operator).GetVolumeAccess("p", null) > VolumeAccess.Read));
+    public void An_operator_cannot_override_any_safety_check() =>
+        Assert.All(
+            Actions.SelectMany(static action =>
+                action
+                    .MessageType.Fields.InFieldNumberOrder()
+                    .Where(static f => f.FieldType == FieldType.Bool && f.Name is "force" or "confirm" or "skip_drain")
+                    .Select(f => Create(action, f))
+            ),
+            // The state machine authorizes a volume command, by the access that is checked here.
+            command =>
+                Assert.False(
+                    command.Volume is null
+                        ? Allows(Operator, command)
+                        : MonCaps.Parse(Operator).GetVolumeAccess("p", null) > VolumeAccess.Read
+                )
+        );
 
     [Fact]
     public void An_operator_maintains_disks_but_cannot_endanger_data_or_grant_access()
     {
         Command[] allowed =
         [
-            new() { OsdOut = new() }, new() { OsdRemove = new() }, new() { CrushMove = new() }, new() { OsdMaintenance = new() },
-            new() { OperationStart = new() }, new() { OperationCancel = new() },
+            new() { OsdOut = new() },
+            new() { OsdRemove = new() },
+            new() { CrushMove = new() },
+            new() { OsdMaintenance = new() },
+            new() { OperationStart = new() },
+            new() { OperationCancel = new() },
             new() { ConfigSet = new() { Name = "osd_max_backfills" } },
         ];
         Command[] denied =
         [
-            new() { PoolRemove = new() }, new() { PoolSet = new() { Variable = "size" } }, new() { OsdLost = new() },
-            new() { CrushSetMap = new() }, new() { AuthCaps = new() }, new() { AuthCreateToken = new() }, new(),
+            new() { PoolRemove = new() },
+            new() { PoolSet = new() { Variable = "size" } },
+            new() { OsdLost = new() },
+            new() { CrushSetMap = new() },
+            new() { AuthCaps = new() },
+            new() { AuthCreateToken = new() },
+            new(),
             new() { ConfigSet = new() { Name = "osd_pool_default_size" } },
             new() { ConfigRemove = new() { Name = "osd_pool_default_size" } },
         ];
@@ -101,16 +181,33 @@ public sealed class CommandPolicyTests
     public void A_pool_owner_manages_its_own_pool_except_for_the_quota()
     {
         (long mine, long other) = (_world.CreatePool("mine").Pool, _world.CreatePool("other").Pool);
-        static Command Set(string pool, string variable) => new() { PoolSet = new() { Pool = pool, Variable = variable } };
+        static Command Set(string pool, string variable) =>
+            new()
+            {
+                PoolSet = new() { Pool = pool, Variable = variable },
+            };
         static Command Snapshot(params long[] pools) =>
-            new() { SnapshotCreate = new() { Namespaces = { pools.Select(static p => new NamespaceName { Pool = p, Namespace = "n" }) } } };
+            new()
+            {
+                SnapshotCreate = new()
+                {
+                    Namespaces = { pools.Select(static p => new NamespaceName { Pool = p, Namespace = "n" }) },
+                },
+            };
 
         Assert.All([Set("mine", "noscrub"), Snapshot(mine)], command => Assert.True(Allows(Owner, command)));
         Assert.All(
-            [Set("mine", "quota_max_bytes"), Set("other", "noscrub"), Snapshot(mine, other), new() { PoolRemove = new() }],
-            command => Assert.False(Allows(Owner, command)));
-        Assert.All(
-            ["size", "min_size", "pg_num", "crush_rule", "nodelete"], variable => Assert.False(Allows(Owner, Set("mine", variable))));
+            [
+                Set("mine", "quota_max_bytes"),
+                Set("other", "noscrub"),
+                Snapshot(mine, other),
+                new() { PoolRemove = new() },
+            ],
+            command => Assert.False(Allows(Owner, command))
+        );
+        Assert.All(["size", "min_size", "pg_num", "crush_rule", "nodelete"], variable =>
+            Assert.False(Allows(Owner, Set("mine", variable)))
+        );
         Assert.Equal(VolumeAccess.Manage, MonCaps.Parse(Owner).GetVolumeAccess("mine", null));
         Assert.Equal(VolumeAccess.None, MonCaps.Parse(Owner).GetVolumeAccess("other", null));
         Assert.True(OsdCaps.Parse(Owner).Allows(Access.Read | Access.Write, "mine", "", "o"));
@@ -122,9 +219,17 @@ public sealed class CommandPolicyTests
     [InlineData("client.admin", false)]
     public void An_OSD_host_gets_tokens_only_for_OSDs_that_it_created(string creator, bool isAllowed)
     {
-        _world.Command(new Command { OsdCreate = new() { Uuid = WireGuid.Write(World.GetUuid(3)), CreatedBy = creator } });
+        _world.Command(
+            new Command
+            {
+                OsdCreate = new() { Uuid = WireGuid.Write(World.GetUuid(3)), CreatedBy = creator },
+            }
+        );
         _world.State = MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.State));
-        Assert.Equal(isAllowed, Allows("profile osd-host", new() { AuthCreateToken = new() { Token = new() { Entity = "osd.3" } } }));
+        Assert.Equal(
+            isAllowed,
+            Allows("profile osd-host", new() { AuthCreateToken = new() { Token = new() { Entity = "osd.3" } } })
+        );
     }
 
     [Fact]
@@ -134,11 +239,25 @@ public sealed class CommandPolicyTests
         Assert.False(CanAdd("test"));
         foreach (string monitor in (string[])["mon.test", "mon.other"])
         {
-            _world.Command(new Command { AuthIssue = new() { Certificate = new() { Entity = monitor, KeyId = 1 }, KeepExisting = true } });
+            _world.Command(
+                new Command
+                {
+                    AuthIssue = new()
+                    {
+                        Certificate = new() { Entity = monitor, KeyId = 1 },
+                        KeepExisting = true,
+                    },
+                }
+            );
         }
 
         Assert.Equal((true, false), (CanAdd("test"), CanAdd("other")));
-        _world.Command(new Command { AuthRevoke = new() { Entity = "mon.test", Confirm = true } });
+        _world.Command(
+            new Command
+            {
+                AuthRevoke = new() { Entity = "mon.test", Confirm = true },
+            }
+        );
         Assert.False(CanAdd("test"));
     }
 
@@ -147,13 +266,27 @@ public sealed class CommandPolicyTests
     [InlineData("client.web-*", "client.bob", false)]
     [InlineData("client.*", "client.admin", false)]
     [InlineData("client.admin", "client.admin", true)]
-    public void A_gateway_acts_only_for_its_users_and_a_wildcard_excludes_administrators(string pattern, string user, bool isAllowed)
+    public void A_gateway_acts_only_for_its_users_and_a_wildcard_excludes_administrators(
+        string pattern,
+        string user,
+        bool isAllowed
+    )
     {
-        _world.Command(new Command { AuthAdd = new() { Entity = "client.gw", Caps = new() { Mon = $"profile gateway user={pattern}" } } });
+        _world.Command(
+            new Command
+            {
+                AuthAdd = new()
+                {
+                    Entity = "client.gw",
+                    Caps = new() { Mon = $"profile gateway user={pattern}" },
+                },
+            }
+        );
         Assert.Equal(isAllowed, MonCaps.GetActAsDenial(_world.Map, "client.gw", user) is null);
     }
 
-    private bool Allows(string caps, Command command) => CommandPolicy.Allows(_world.State, "client.test", MonCaps.Parse(caps), command);
+    private bool Allows(string caps, Command command) =>
+        CommandPolicy.Allows(_world.State, "client.test", MonCaps.Parse(caps), command);
 
     private static Command Create(FieldDescriptor action, FieldDescriptor? flag = null)
     {

@@ -27,9 +27,13 @@ public sealed class CrashReportTests
         Assert.Equal(CommandStatus.NotFound, Archive("osd.1-1", "osd.7-1").Status);
         Assert.Equal("archived 1 crash report(s)", Archive("osd.1-1").Message);
         Assert.Equal(
-            "mon.a crashed recently", Assert.Single(EvaluateHealth(nowMs: 0).Checks, static c => c.Code == "RECENT_CRASH").Summary);
+            "mon.a crashed recently",
+            Assert.Single(EvaluateHealth(nowMs: 0).Checks, static c => c.Code == "RECENT_CRASH").Summary
+        );
         Archive();
-        Assert.All(MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.State)).Crashes.Reports, static r => Assert.True(r.Archived));
+        Assert.All(MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.State)).Crashes.Reports, static r =>
+            Assert.True(r.Archived)
+        );
         Assert.Equal(2, _world.State.Crashes.Reports.Count);
     }
 
@@ -50,8 +54,13 @@ public sealed class CrashReportTests
     [Fact]
     public void A_crash_report_is_truncated_to_the_size_limits()
     {
-        CrashReport original = new() { Id = "osd.1-1", Reason = new string('a', 100_000), Stack = new string('b', 100_000),
-            CrashCount = 3 };
+        CrashReport original = new()
+        {
+            Id = "osd.1-1",
+            Reason = new string('a', 100_000),
+            Stack = new string('b', 100_000),
+            CrashCount = 3,
+        };
         original.Log.AddRange(Enumerable.Range(0, 1000).Select(static i => $"{i} {new string('c', 1000)}"));
         CrashReport limited = CrashReportStore.ApplyLimits(original);
         Assert.InRange(limited.CalculateSize(), 10_000, 30_000);
@@ -59,14 +68,28 @@ public sealed class CrashReportTests
         Assert.Equal(("osd.1-1", 3u), (limited.Id, limited.CrashCount));
     }
 
-    private void ReportCrash(string daemon, int number) => _world.Apply(new Change
-    {
-        Crash = new CrashReport { Id = $"{daemon}-{number}", Daemon = daemon, UnixMs = number, Reason = "a bug" },
-    });
+    private void ReportCrash(string daemon, int number) =>
+        _world.Apply(
+            new Change
+            {
+                Crash = new CrashReport
+                {
+                    Id = $"{daemon}-{number}",
+                    Daemon = daemon,
+                    UnixMs = number,
+                    Reason = "a bug",
+                },
+            }
+        );
 
-    private ChangeResult Archive(params string[] ids) => _world.Command(new Command { CrashArchive = new CrashArchive { Ids = { ids } } });
+    private ChangeResult Archive(params string[] ids) =>
+        _world.Command(new Command { CrashArchive = new CrashArchive { Ids = { ids } } });
 
     private HealthReport EvaluateHealth(long nowMs) =>
         HealthEvaluator.Evaluate(
-            new HealthInput(_world.State, _world.Map, [], new ClusterStats(), ["a"], ["a"], 3, 60_000) { NowUnixMs = nowMs });
+            new HealthInput(_world.State, _world.Map, [], new ClusterStats(), ["a"], ["a"], 3, 60_000)
+            {
+                NowUnixMs = nowMs,
+            }
+        );
 }

@@ -33,10 +33,19 @@ public sealed class CrushCommandTests
         string GetName(char letter) => new string(letter, length) + suffix;
         Command[] commands =
         [
-            new() { CrushAddBucket = new() { Name = GetName('b'), Type = "rack" } },
-            new() { CrushRuleRename = new() { Name = _world.Map.Crush.Rules[0].Name, NewName = GetName('r') } },
+            new()
+            {
+                CrushAddBucket = new() { Name = GetName('b'), Type = "rack" },
+            },
+            new()
+            {
+                CrushRuleRename = new() { Name = _world.Map.Crush.Rules[0].Name, NewName = GetName('r') },
+            },
             new() { CrushRemoveDeviceClass = new() { Osds = { 0 } } },
-            new() { CrushSetDeviceClass = new() { Osds = { 0 }, DeviceClass = GetName('c') } },
+            new()
+            {
+                CrushSetDeviceClass = new() { Osds = { 0 }, DeviceClass = GetName('c') },
+            },
         ];
         Assert.Equal([isValid, isValid, true, isValid], commands.Select(c => Run(c).Status == CommandStatus.Ok));
 
@@ -50,23 +59,53 @@ public sealed class CrushCommandTests
     public void A_forced_edit_is_applied_and_later_edits_are_refused_only_if_they_make_placement_worse()
     {
         _world.CreatePool("data", size: 4);
-        AssertOk(new Command { CrushRemove = new CrushRemove { Item = "osd.3", Force = true } });
+        AssertOk(
+            new Command
+            {
+                CrushRemove = new CrushRemove { Item = "osd.3", Force = true },
+            }
+        );
         Assert.False(_world.Map.Crush.Devices.ContainsKey(3));
-        AssertOk(new Command { CrushReweight = new CrushReweight { Item = "osd.2", Weight = 2 } });
-        Assert.Equal(CommandStatus.Refused, Run(new Command { CrushReweight = new CrushReweight { Item = "osd.2", Weight = 0 } }).Status);
+        AssertOk(
+            new Command
+            {
+                CrushReweight = new CrushReweight { Item = "osd.2", Weight = 2 },
+            }
+        );
+        Assert.Equal(
+            CommandStatus.Refused,
+            Run(
+                new Command
+                {
+                    CrushReweight = new CrushReweight { Item = "osd.2", Weight = 0 },
+                }
+            ).Status
+        );
     }
 
     /// <summary>
-    /// The balancer uses the OSDs' weights, so it would refill a host that was drained by lowering only the bucket's weight.
+    /// The balancer uses the OSDs' weights, so it would refill a host that was drained by lowering only the bucket's
+    /// weight.
     /// </summary>
     [Fact]
     public void A_bucket_cannot_be_reweighted_directly()
     {
         ResultAssert.Is(
             ErrorCode.InvalidArgument,
-            Run(new Command { CrushReweight = new CrushReweight { Item = "host0", Weight = 0 } }),
-            "reweight-subtree host0");
-        AssertOk(new Command { CrushReweightSubtree = new CrushReweightSubtree { Bucket = "host0", Weight = 0 } });
+            Run(
+                new Command
+                {
+                    CrushReweight = new CrushReweight { Item = "host0", Weight = 0 },
+                }
+            ),
+            "reweight-subtree host0"
+        );
+        AssertOk(
+            new Command
+            {
+                CrushReweightSubtree = new CrushReweightSubtree { Bucket = "host0", Weight = 0 },
+            }
+        );
     }
 
     [Fact]
@@ -77,14 +116,43 @@ public sealed class CrushCommandTests
             AssertOk(
                 new Command
                 {
-                    CrushMove = new CrushMove { Item = $"host{i}",
-                        Location = { CreateLocation("root", "default"), CreateLocation("rack", $"rack{i}") } },
-                });
+                    CrushMove = new CrushMove
+                    {
+                        Item = $"host{i}",
+                        Location = { CreateLocation("root", "default"), CreateLocation("rack", $"rack{i}") },
+                    },
+                }
+            );
         }
 
-        AssertOk(new Command { CrushRuleCreate = new CrushRuleCreate { Name = "racks", Root = "default", FailureDomain = "rack" } });
-        AssertOk(new Command { PoolCreate = new PoolCreate { Name = "data", Size = 3, PgNum = 8, CrushRule = "racks" } });
-        CrushMove move = new() { Item = "host2", Location = { CreateLocation("root", "default"), CreateLocation("rack", "rack1") } };
+        AssertOk(
+            new Command
+            {
+                CrushRuleCreate = new CrushRuleCreate
+                {
+                    Name = "racks",
+                    Root = "default",
+                    FailureDomain = "rack",
+                },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                PoolCreate = new PoolCreate
+                {
+                    Name = "data",
+                    Size = 3,
+                    PgNum = 8,
+                    CrushRule = "racks",
+                },
+            }
+        );
+        CrushMove move = new()
+        {
+            Item = "host2",
+            Location = { CreateLocation("root", "default"), CreateLocation("rack", "rack1") },
+        };
         ResultAssert.Is(ErrorCode.PlacementImpossible, Run(new Command { CrushMove = move }), "2");
         move.Force = true;
         AssertOk(new Command { CrushMove = move });
@@ -93,12 +161,30 @@ public sealed class CrushCommandTests
     [Fact]
     public void A_move_that_would_end_at_a_different_location_than_requested_is_refused()
     {
-        AssertOk(new Command { CrushAddBucket = new CrushAddBucket { Name = "r1", Type = "rack" } });
-        CrushMove move = new() { Item = "host0", Location = { CreateLocation("root", "default"), CreateLocation("rack", "r1") } };
+        AssertOk(
+            new Command
+            {
+                CrushAddBucket = new CrushAddBucket { Name = "r1", Type = "rack" },
+            }
+        );
+        CrushMove move = new()
+        {
+            Item = "host0",
+            Location = { CreateLocation("root", "default"), CreateLocation("rack", "r1") },
+        };
         ResultAssert.Is(ErrorCode.CrushLocationInvalid, Run(new Command { CrushMove = move }), "root=default");
-        CrushMove nowhere = new() { Item = "host0", Location = { CreateLocation("root", "new"), CreateLocation("rack", "r1") } };
+        CrushMove nowhere = new()
+        {
+            Item = "host0",
+            Location = { CreateLocation("root", "new"), CreateLocation("rack", "r1") },
+        };
         ResultAssert.Is(ErrorCode.CrushLocationInvalid, Run(new Command { CrushMove = nowhere }), "root=new");
-        AssertOk(new Command { CrushMove = new CrushMove { Item = "r1", Location = { CreateLocation("root", "default") } } });
+        AssertOk(
+            new Command
+            {
+                CrushMove = new CrushMove { Item = "r1", Location = { CreateLocation("root", "default") } },
+            }
+        );
         AssertOk(new Command { CrushMove = move });
     }
 
@@ -106,8 +192,21 @@ public sealed class CrushCommandTests
     public void A_rule_in_use_and_a_nonempty_bucket_cannot_be_removed()
     {
         _world.CreatePool("data");
-        ResultAssert.Is(ErrorCode.InUse, Run(new Command { CrushRuleRemove = new CrushRuleRemove { Name = "replicated_rule" } }), "'data'");
-        ResultAssert.Is(ErrorCode.NotEmpty, Run(new Command { CrushRemove = new CrushRemove { Item = "host1", Force = true } }), "'host1'");
+        ResultAssert.Is(
+            ErrorCode.InUse,
+            Run(new Command { CrushRuleRemove = new CrushRuleRemove { Name = "replicated_rule" } }),
+            "'data'"
+        );
+        ResultAssert.Is(
+            ErrorCode.NotEmpty,
+            Run(
+                new Command
+                {
+                    CrushRemove = new CrushRemove { Item = "host1", Force = true },
+                }
+            ),
+            "'host1'"
+        );
     }
 
     [Theory]
@@ -116,8 +215,23 @@ public sealed class CrushCommandTests
     public void A_location_that_uses_one_name_for_two_items_is_refused(string host, string rack)
     {
         AssertOk(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(4)) } });
-        CrushLocation[] location = [CreateLocation("host", host), CreateLocation("rack", rack), CreateLocation("root", "default")];
-        ChangeResult result = Run(new Command { CrushAdd = new CrushAdd { Osd = 4, Weight = 1, Location = { location } } });
+        CrushLocation[] location =
+        [
+            CreateLocation("host", host),
+            CreateLocation("rack", rack),
+            CreateLocation("root", "default"),
+        ];
+        ChangeResult result = Run(
+            new Command
+            {
+                CrushAdd = new CrushAdd
+                {
+                    Osd = 4,
+                    Weight = 1,
+                    Location = { location },
+                },
+            }
+        );
         Assert.Equal(CommandStatus.Refused, result.Status);
         Assert.Contains($"'{host}'", result.Message, StringComparison.Ordinal);
 
@@ -126,19 +240,39 @@ public sealed class CrushCommandTests
         boot.Location.AddRange(location);
         Assert.Equal(CommandStatus.Ok, _world.Apply(new Change { OsdBooted = boot })[0].Status);
         Assert.True(_world.Osd(4).Up);
-        Assert.Contains(_world.Events, e => e.Message.StartsWith("cannot place osd.4 at its crush_location", StringComparison.Ordinal));
+        Assert.Contains(_world.Events, e =>
+            e.Message.StartsWith("cannot place osd.4 at its crush_location", StringComparison.Ordinal)
+        );
     }
 
     [Fact]
     public void An_OSD_that_moves_back_to_its_configured_location_logs_an_event()
     {
-        AssertOk(new Command { CrushAddBucket = new CrushAddBucket { Name = "new", Type = "host",
-            Location = { CreateLocation("root", "default") } } });
-        AssertOk(new Command { CrushMove = new CrushMove { Item = "osd.2", Location = { CreateLocation("host", "new") } } });
+        AssertOk(
+            new Command
+            {
+                CrushAddBucket = new CrushAddBucket
+                {
+                    Name = "new",
+                    Type = "host",
+                    Location = { CreateLocation("root", "default") },
+                },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                CrushMove = new CrushMove { Item = "osd.2", Location = { CreateLocation("host", "new") } },
+            }
+        );
         _world.MarkDown(2);
         _world.Reboot(2);
-        Assert.Single(_world.Events, static e => e.Message == "osd.2 moved from host=new to host=host2 to match its crush_location");
-        Assert.Single(_world.State.Log.GetRecords(), static r => r.Osd is { Osd: 2, Change: Maps.Records.OsdChange.Moved });
+        Assert.Single(_world.Events, static e =>
+            e.Message == "osd.2 moved from host=new to host=host2 to match its crush_location"
+        );
+        Assert.Single(_world.State.Log.GetRecords(), static r =>
+            r.Osd is { Osd: 2, Change: Maps.Records.OsdChange.Moved }
+        );
         _world.MarkDown(2);
         _world.Reboot(2, incarnation: 3);
         Assert.Single(_world.Events, static e => e.Message.StartsWith("osd.2 moved", StringComparison.Ordinal));
@@ -147,7 +281,12 @@ public sealed class CrushCommandTests
     [Fact]
     public void The_CRUSH_map_of_a_cluster_with_large_disks_can_be_set_again()
     {
-        AssertOk(new Command { CrushReweightSubtree = new CrushReweightSubtree { Bucket = "default", Weight = 109.14 } });
+        AssertOk(
+            new Command
+            {
+                CrushReweightSubtree = new CrushReweightSubtree { Bucket = "default", Weight = 109.14 },
+            }
+        );
         Command set = new() { CrushSetMap = new CrushSetMap { Text = CrushText.Write(_world.Map.Crush) } };
         AssertOk(set);
     }
@@ -155,48 +294,134 @@ public sealed class CrushCommandTests
     [Fact]
     public void Every_kind_of_edit_is_applied_to_the_map()
     {
-        AssertOk(new Command { CrushAddBucket = new CrushAddBucket { Name = "r1", Type = "rack",
-            Location = { CreateLocation("root", "default") } } });
-        AssertOk(new Command { CrushMove = new CrushMove { Item = "host0", Location = { CreateLocation("rack", "r1") } } });
-        AssertOk(new Command { CrushReweightSubtree = new CrushReweightSubtree { Bucket = "r1", Weight = 2.5 } });
-        Assert.Equal(0x28000u, Tree.FindBucket("r1")!.Weight);
-        AssertOk(new Command { CrushRenameBucket = new CrushRenameBucket { Bucket = "r1", NewName = "r2" } });
-        // As if a script were run twice.
-        AssertOk(new Command { CrushRenameBucket = new CrushRenameBucket { Bucket = "r1", NewName = "r2" } });
-        AssertOk(new Command { CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 0, 1 }, DeviceClass = "ssd" } });
         AssertOk(
             new Command
             {
-                CrushRuleCreate = new CrushRuleCreate { Name = "fast", Root = "default", FailureDomain = "host", DeviceClass = "ssd" },
-            });
-        AssertOk(new Command { CrushRenameClass = new CrushRenameClass { DeviceClass = "ssd", NewName = "nvme" } });
+                CrushAddBucket = new CrushAddBucket
+                {
+                    Name = "r1",
+                    Type = "rack",
+                    Location = { CreateLocation("root", "default") },
+                },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                CrushMove = new CrushMove { Item = "host0", Location = { CreateLocation("rack", "r1") } },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                CrushReweightSubtree = new CrushReweightSubtree { Bucket = "r1", Weight = 2.5 },
+            }
+        );
+        Assert.Equal(0x28000u, Tree.FindBucket("r1")!.Weight);
+        AssertOk(
+            new Command
+            {
+                CrushRenameBucket = new CrushRenameBucket { Bucket = "r1", NewName = "r2" },
+            }
+        );
+        // As if a script were run twice.
+        AssertOk(
+            new Command
+            {
+                CrushRenameBucket = new CrushRenameBucket { Bucket = "r1", NewName = "r2" },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 0, 1 }, DeviceClass = "ssd" },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                CrushRuleCreate = new CrushRuleCreate
+                {
+                    Name = "fast",
+                    Root = "default",
+                    FailureDomain = "host",
+                    DeviceClass = "ssd",
+                },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                CrushRenameClass = new CrushRenameClass { DeviceClass = "ssd", NewName = "nvme" },
+            }
+        );
         Assert.Equal("nvme", _world.Map.Crush.Devices[1].Class);
-        AssertOk(new Command { CrushRuleRename = new CrushRuleRename { Name = "fast", NewName = "faster" } });
+        AssertOk(
+            new Command
+            {
+                CrushRuleRename = new CrushRuleRename { Name = "fast", NewName = "faster" },
+            }
+        );
         AssertOk(new Command { CrushRuleRemove = new CrushRuleRemove { Name = "faster" } });
         AssertOk(new Command { CrushRemoveDeviceClass = new CrushRemoveDeviceClass { Osds = { 0, 1 } } });
         Assert.Null(_world.Map.Crush.Devices[1].Class);
-        AssertOk(new Command { CrushAddBucket = new CrushAddBucket { Name = "spare", Type = "host" } });
-        AssertOk(new Command { CrushSwapBuckets = new CrushSwapBuckets { Source = "spare", Target = "host3" } });
-        AssertOk(new Command { CrushAddBucket = new CrushAddBucket { Name = "other", Type = "root" } });
-        AssertOk(new Command { CrushLink = new CrushLink { Item = "host1", Location = { CreateLocation("root", "other") } } });
-        AssertOk(new Command { CrushRemove = new CrushRemove { Item = "host1", Ancestor = "other" } });
+        AssertOk(
+            new Command
+            {
+                CrushAddBucket = new CrushAddBucket { Name = "spare", Type = "host" },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                CrushSwapBuckets = new CrushSwapBuckets { Source = "spare", Target = "host3" },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                CrushAddBucket = new CrushAddBucket { Name = "other", Type = "root" },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                CrushLink = new CrushLink { Item = "host1", Location = { CreateLocation("root", "other") } },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                CrushRemove = new CrushRemove { Item = "host1", Ancestor = "other" },
+            }
+        );
         AssertOk(new Command { CrushReweightAll = new CrushReweightAll() });
         AssertOk(
             new Command
             {
-                CrushSetTunables =
-                    new CrushSetTunables { Tunables = { new CrushSetTunables.Types.Tunable { Name = "choose_total_tries", Value = 70 } } },
-            });
+                CrushSetTunables = new CrushSetTunables
+                {
+                    Tunables =
+                    {
+                        new CrushSetTunables.Types.Tunable { Name = "choose_total_tries", Value = 70 },
+                    },
+                },
+            }
+        );
         Assert.Equal(70, _world.Map.Crush.Tunables.ChooseTotalTries);
         AssertOk(new Command { CrushSetTunables = new CrushSetTunables { Profile = "firefly" } });
         Assert.Equal(CrushTunables.Firefly, _world.Map.Crush.Tunables);
         AssertOk(
             new Command
             {
-                CrushCreateOrMove =
-                    new CrushCreateOrMove { Osd = 0, Weight = 9,
-                        Location = { CreateLocation("root", "default"), CreateLocation("host", "host2") } },
-            });
+                CrushCreateOrMove = new CrushCreateOrMove
+                {
+                    Osd = 0,
+                    Weight = 9,
+                    Location = { CreateLocation("root", "default"), CreateLocation("host", "host2") },
+                },
+            }
+        );
         Assert.Equal(0x28000u, Tree.GetWeight(0)); // The existing weight is kept.
         _world.Map.Crush.Validate();
     }
@@ -205,13 +430,30 @@ public sealed class CrushCommandTests
     [Fact]
     public void A_shadow_bucket_cannot_be_linked_moved_swapped_or_renamed()
     {
-        AssertOk(new Command { CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 0, 1 }, DeviceClass = "ssd" } });
+        AssertOk(
+            new Command
+            {
+                CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 0, 1 }, DeviceClass = "ssd" },
+            }
+        );
         Command[] edits =
         [
-            new() { CrushLink = new CrushLink { Item = "default~ssd", Location = { CreateLocation("root", "fast") } } },
-            new() { CrushMove = new CrushMove { Item = "host0~ssd", Location = { CreateLocation("root", "fast") } } },
-            new() { CrushSwapBuckets = new CrushSwapBuckets { Source = "host0~ssd", Target = "host3" } },
-            new() { CrushRenameBucket = new CrushRenameBucket { Bucket = "default~ssd", NewName = "x" } },
+            new()
+            {
+                CrushLink = new CrushLink { Item = "default~ssd", Location = { CreateLocation("root", "fast") } },
+            },
+            new()
+            {
+                CrushMove = new CrushMove { Item = "host0~ssd", Location = { CreateLocation("root", "fast") } },
+            },
+            new()
+            {
+                CrushSwapBuckets = new CrushSwapBuckets { Source = "host0~ssd", Target = "host3" },
+            },
+            new()
+            {
+                CrushRenameBucket = new CrushRenameBucket { Bucket = "default~ssd", NewName = "x" },
+            },
         ];
         Assert.All(edits, edit => Assert.NotEqual(CommandStatus.Ok, Run(edit).Status));
         OsdMap.Decode(_world.Map.Encode());
@@ -222,15 +464,34 @@ public sealed class CrushCommandTests
     {
         ResultAssert.Is(
             ErrorCode.CrushItemNotFound,
-            Run(new Command { CrushRenameBucket = new CrushRenameBucket { Bucket = "x", NewName = "y" } }),
-            "'x'");
+            Run(
+                new Command
+                {
+                    CrushRenameBucket = new CrushRenameBucket { Bucket = "x", NewName = "y" },
+                }
+            ),
+            "'x'"
+        );
         ResultAssert.Is(
             ErrorCode.OsdNotFound,
-            Run(new Command { CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 9 }, DeviceClass = "ssd" } }),
-            "osd.9");
+            Run(
+                new Command
+                {
+                    CrushSetDeviceClass = new CrushSetDeviceClass { Osds = { 9 }, DeviceClass = "ssd" },
+                }
+            ),
+            "osd.9"
+        );
         ResultAssert.Is(
-            ErrorCode.NotFound, Run(new Command { CrushSetTunables = new CrushSetTunables { Profile = "kraken" } }), "'kraken'");
-        ResultAssert.Is(ErrorCode.CrushItemNotFound, Run(new Command { CrushLink = new CrushLink { Item = "osd.9" } }), "osd.9");
+            ErrorCode.NotFound,
+            Run(new Command { CrushSetTunables = new CrushSetTunables { Profile = "kraken" } }),
+            "'kraken'"
+        );
+        ResultAssert.Is(
+            ErrorCode.CrushItemNotFound,
+            Run(new Command { CrushLink = new CrushLink { Item = "osd.9" } }),
+            "osd.9"
+        );
     }
 
     [Fact]
@@ -241,9 +502,12 @@ public sealed class CrushCommandTests
         AssertOk(
             new Command
             {
-                CrushSetMap =
-                    new CrushSetMap { Text = text.Replace("item osd.0 weight 1.000", "item osd.0 weight 3.000", StringComparison.Ordinal) },
-            });
+                CrushSetMap = new CrushSetMap
+                {
+                    Text = text.Replace("item osd.0 weight 1.000", "item osd.0 weight 3.000", StringComparison.Ordinal),
+                },
+            }
+        );
         Assert.Equal(0x30000u, Tree.GetWeight(0));
     }
 
@@ -253,7 +517,12 @@ public sealed class CrushCommandTests
         _world.CreatePool("data");
         CrushEditor editor = new(_world.Map.Crush);
         editor.Rules.Remove("replicated_rule");
-        ChangeResult result = Run(new Command { CrushSetMap = new CrushSetMap { Text = CrushText.Write(editor.ToMap()), Force = true } });
+        ChangeResult result = Run(
+            new Command
+            {
+                CrushSetMap = new CrushSetMap { Text = CrushText.Write(editor.ToMap()), Force = true },
+            }
+        );
         ResultAssert.Is(ErrorCode.InUse, result, "0", "'data'");
     }
 
@@ -279,14 +548,21 @@ public sealed class CrushCommandTests
             ],
         };
         crush = crush with { Rules = crush.Rules.Add(1, slow) };
-        ChangeResult result = Run(new Command { CrushSetMap = new CrushSetMap { Text = CrushText.Write(crush), Force = true } });
+        ChangeResult result = Run(
+            new Command
+            {
+                CrushSetMap = new CrushSetMap { Text = CrushText.Write(crush), Force = true },
+            }
+        );
         ResultAssert.Is(ErrorCode.CrushMapTooComplex, result, mention);
     }
 
     [Fact]
     public void A_refused_CRUSH_map_leaves_only_its_result_in_the_log()
     {
-        Change change = _world.Change(new Command { CrushSetMap = new CrushSetMap { Text = "no map" + new string(' ', 100_000) } });
+        Change change = _world.Change(
+            new Command { CrushSetMap = new CrushSetMap { Text = "no map" + new string(' ', 100_000) } }
+        );
         LogEntry entry = new() { FeatureLevel = FeatureLevel.Latest, Changes = { change } };
         AppliedEntry tried = _world.State.Apply(entry);
         Assert.True(ExpensiveCommandFilter.ReplaceRefusedCommands(entry, tried.Results));
@@ -316,9 +592,27 @@ public sealed class CrushCommandTests
         PgMapping first = _world.Map.MapPg(new PgId(pool, 0));
         int to = Enumerable.Range(0, 4).First(o => !first.Up.Contains(new OsdId(o)));
         UpmapPlan plan = new() { Epoch = _world.Map.Epoch.Value };
-        plan.Changes.Add(new UpmapItemsSet { Pg = $"{pool}.0", Items = { new UpmapItem { From = first.Up[0].Value, To = to } } });
+        plan.Changes.Add(
+            new UpmapItemsSet
+            {
+                Pg = $"{pool}.0",
+                Items =
+                {
+                    new UpmapItem { From = first.Up[0].Value, To = to },
+                },
+            }
+        );
         UpmapPlan broken = plan.Clone();
-        broken.Changes.Add(new UpmapItemsSet { Pg = $"{pool}.99", Items = { new UpmapItem { From = 0, To = 1 } } });
+        broken.Changes.Add(
+            new UpmapItemsSet
+            {
+                Pg = $"{pool}.99",
+                Items =
+                {
+                    new UpmapItem { From = 0, To = 1 },
+                },
+            }
+        );
 
         Assert.Equal(CommandStatus.NotFound, Run(new Command { UpmapPlan = broken }).Status);
         Assert.Empty(_world.Map.PgUpmapItems);

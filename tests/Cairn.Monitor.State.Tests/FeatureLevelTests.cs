@@ -13,8 +13,14 @@ public sealed class FeatureLevelTests
     [Fact]
     public void Entries_use_the_highest_level_that_all_monitors_support_and_never_a_lower_one_than_before()
     {
-        Assert.Equal(FeatureLevel.TestOnly, FeatureLevel.Negotiate(current: 0, [FeatureLevel.TestOnly, FeatureLevel.TestOnly]));
-        Assert.Equal(FeatureLevel.Latest, FeatureLevel.Negotiate(current: 0, [FeatureLevel.TestOnly, FeatureLevel.Latest]));
+        Assert.Equal(
+            FeatureLevel.TestOnly,
+            FeatureLevel.Negotiate(current: 0, [FeatureLevel.TestOnly, FeatureLevel.TestOnly])
+        );
+        Assert.Equal(
+            FeatureLevel.Latest,
+            FeatureLevel.Negotiate(current: 0, [FeatureLevel.TestOnly, FeatureLevel.Latest])
+        );
         Assert.Equal(FeatureLevel.Oldest, FeatureLevel.Negotiate(current: 0, [FeatureLevel.TestOnly, 0]));
         Assert.Equal(FeatureLevel.TestOnly, FeatureLevel.Negotiate(FeatureLevel.TestOnly, [FeatureLevel.TestOnly, 0]));
     }
@@ -24,13 +30,17 @@ public sealed class FeatureLevelTests
     {
         World world = World.WithOsds(3);
         OsdMap before = world.Map;
-        MonitorState after = world.State.Apply(new LogEntry
-        {
-            StampUnixMs = world.NowMs,
-            ClockMs = world.NowMs,
-            FeatureLevel = Conversion.ProvisionalLevel.Level,
-            Changes = { world.Change(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } }) },
-        }).State;
+        MonitorState after = world
+            .State.Apply(
+                new LogEntry
+                {
+                    StampUnixMs = world.NowMs,
+                    ClockMs = world.NowMs,
+                    FeatureLevel = Conversion.ProvisionalLevel.Level,
+                    Changes = { world.Change(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } }) },
+                }
+            )
+            .State;
         Assert.Equal(before.Digest, after.Map!.Parent);
         Assert.Equal(after.Map, MonitorStateCodec.Decode(MonitorStateCodec.Encode(after)).Map);
     }
@@ -38,9 +48,15 @@ public sealed class FeatureLevelTests
     [Fact]
     public void Entries_and_snapshots_from_a_newer_release_are_rejected()
     {
-        Assert.Throws<UnsupportedFeatureLevelException>(
-            static () => MonitorState.Empty.Apply(new LogEntry { FeatureLevel = FeatureLevel.Latest + 1 }));
-        byte[] snapshot = MonitorStateCodec.Encode(new World().State with { ActiveFeatureLevel = FeatureLevel.Latest + 1 });
+        Assert.Throws<UnsupportedFeatureLevelException>(static () =>
+            MonitorState.Empty.Apply(new LogEntry { FeatureLevel = FeatureLevel.Latest + 1 })
+        );
+        byte[] snapshot = MonitorStateCodec.Encode(
+            new World().State with
+            {
+                ActiveFeatureLevel = FeatureLevel.Latest + 1,
+            }
+        );
         Assert.Throws<UnsupportedFeatureLevelException>(() => MonitorStateCodec.Decode(snapshot));
     }
 
@@ -56,7 +72,13 @@ public sealed class FeatureLevelTests
         var error = Assert.Throws<UnsupportedFeatureLevelException>(() => MonitorState.Empty.Apply(entry));
         ErrorAssert.Is(ErrorCode.NotSupported, error, "older than 0.1");
 
-        byte[] snapshot = MonitorStateCodec.Encode(new World().State with { ActiveFeatureLevel = level, ClockMs = clockMs });
+        byte[] snapshot = MonitorStateCodec.Encode(
+            new World().State with
+            {
+                ActiveFeatureLevel = level,
+                ClockMs = clockMs,
+            }
+        );
         error = Assert.Throws<UnsupportedFeatureLevelException>(() => MonitorStateCodec.Decode(snapshot));
         ErrorAssert.Is(ErrorCode.NotSupported, error, "older than 0.1");
     }
@@ -77,8 +99,18 @@ public sealed class FeatureLevelTests
     {
         World world = World.WithOsds(2, logFeatureLevel: FeatureLevel.TestOnly);
         ClusterStats stats = new();
-        stats.Record(world.Map, new OsdStat { UpFrom = world.Osd(0).UpFrom.Value, FeatureLevel = FeatureLevel.TestOnly }, [], nowMs: 0);
-        world.Apply(new Change { OsdFeatureLevel = Assert.Single(OsdFeatureLevelDetector.FindChanges(world.State, world.Map, stats)) });
+        stats.Record(
+            world.Map,
+            new OsdStat { UpFrom = world.Osd(0).UpFrom.Value, FeatureLevel = FeatureLevel.TestOnly },
+            [],
+            nowMs: 0
+        );
+        world.Apply(
+            new Change
+            {
+                OsdFeatureLevel = Assert.Single(OsdFeatureLevelDetector.FindChanges(world.State, world.Map, stats)),
+            }
+        );
         Assert.Empty(OsdFeatureLevelDetector.FindChanges(world.State, world.Map, stats));
 
         // An OSD that is down counts too.
@@ -86,8 +118,18 @@ public sealed class FeatureLevelTests
         Assert.Equal(FeatureLevel.Latest, world.State.MinOsdFeatureLevel);
         Assert.Null(OsdFeatureLevelDetector.FindRequiredLevel(world.State, world.Map));
 
-        world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 2, featureLevel: FeatureLevel.TestOnly) });
-        Assert.Null(OsdFeatureLevelDetector.FindRequiredLevel(world.State with { ActiveFeatureLevel = FeatureLevel.Latest }, world.Map));
+        world.Apply(
+            new Change { OsdBooted = World.CreateBoot(1, incarnation: 2, featureLevel: FeatureLevel.TestOnly) }
+        );
+        Assert.Null(
+            OsdFeatureLevelDetector.FindRequiredLevel(
+                world.State with
+                {
+                    ActiveFeatureLevel = FeatureLevel.Latest,
+                },
+                world.Map
+            )
+        );
         world.Apply(OsdFeatureLevelDetector.FindRequiredLevel(world.State, world.Map)!);
         world.State = MonitorStateCodec.Decode(MonitorStateCodec.Encode(world.State));
         Assert.Equal(FeatureLevel.TestOnly, world.State.MinOsdFeatureLevel);

@@ -34,9 +34,20 @@ public sealed class HealthTests
     public void Clock_skew_is_reported_with_the_host_name_and_a_suggested_command()
     {
         World world = CreateHealthyCluster();
-        _stats.Record(world.Map, new OsdStat { Osd = 1, UpFrom = world.Osd(1).UpFrom.Value, ClockAheadMs = -30_000 }, [], world.NowMs);
-        HealthCheck check = Assert.Single(
-            Evaluate(world, clocks: new() { ["b"] = 49, ["c"] = 5_200 }).Checks, c => c.Code == "MON_CLOCK_SKEW");
+        _stats.Record(
+            world.Map,
+            new OsdStat
+            {
+                Osd = 1,
+                UpFrom = world.Osd(1).UpFrom.Value,
+                ClockAheadMs = -30_000,
+            },
+            [],
+            world.NowMs
+        );
+        HealthCheck check = Assert.Single(Evaluate(world, clocks: new() { ["b"] = 49, ["c"] = 5_200 }).Checks, c =>
+            c.Code == "MON_CLOCK_SKEW"
+        );
         Assert.Equal("clock skew detected on mon.c, host host1", check.Summary);
         Assert.Contains("host host1 (osd.1): clock is 30 s behind the leader's", check.Detail);
         Assert.Contains(check.Detail, d => d.Contains("timedatectl", StringComparison.Ordinal));
@@ -47,8 +58,9 @@ public sealed class HealthTests
     {
         World world = CreateHealthyCluster();
         world.NowMs += 61_000;
-        Assert.Contains(
-            Evaluate(world).Checks, c => c.Code == "PG_AVAILABILITY" && c.Summary.Contains("8 pgs stale", StringComparison.Ordinal));
+        Assert.Contains(Evaluate(world).Checks, c =>
+            c.Code == "PG_AVAILABILITY" && c.Summary.Contains("8 pgs stale", StringComparison.Ordinal)
+        );
     }
 
     [Fact]
@@ -57,7 +69,9 @@ public sealed class HealthTests
         World world = World.WithOsds(3);
         world.CreatePool("p");
         Assert.DoesNotContain("PG_AVAILABILITY", Codes(Evaluate(world, leaderForMs: 0)));
-        Assert.Contains(Evaluate(world).Checks, c => c.Summary == "Reduced data availability: 8 pgs inactive, 8 pgs unknown");
+        Assert.Contains(Evaluate(world).Checks, c =>
+            c.Summary == "Reduced data availability: 8 pgs inactive, 8 pgs unknown"
+        );
     }
 
     [Fact]
@@ -65,20 +79,33 @@ public sealed class HealthTests
     {
         World world = World.WithOsds(3);
         world.Command(new Command { HealthMute = new Maps.Commands.HealthMute { Code = "OSD_DOWN" } });
-        world.Command(new Command { HealthMute = new Maps.Commands.HealthMute { Code = "OSDMAP_FLAGS", Sticky = true } });
+        world.Command(
+            new Command
+            {
+                HealthMute = new Maps.Commands.HealthMute { Code = "OSDMAP_FLAGS", Sticky = true },
+            }
+        );
         HealthMuteTracker tracker = new();
         Assert.Empty(tracker.FindMutesToClear(world.State, CreateOsdDownReport(2)));
         Assert.Empty(tracker.FindMutesToClear(world.State, CreateOsdDownReport(1)));
         Assert.Equal(["OSD_DOWN"], tracker.FindMutesToClear(world.State, CreateOsdDownReport(2)));
         Assert.Equal(["OSD_DOWN"], tracker.FindMutesToClear(world.State, new HealthReport()));
 
-        static HealthReport CreateOsdDownReport(ulong osds) => new() { Checks = { new HealthCheck { Code = "OSD_DOWN", Count = osds } } };
+        static HealthReport CreateOsdDownReport(ulong osds) =>
+            new()
+            {
+                Checks =
+                {
+                    new HealthCheck { Code = "OSD_DOWN", Count = osds },
+                },
+            };
     }
 
     [Fact]
     public void A_check_keeps_its_start_time_across_a_leader_change_until_it_clears()
     {
-        HealthHistory leader = new(), follower = new();
+        HealthHistory leader = new(),
+            follower = new();
         Assert.Equal("OSD_DOWN", Assert.Single(leader.Record(Report(leader, 1000, "OSD_DOWN"))).After!.Code);
         follower.Record(Report(leader, 2000, "OSD_DOWN"));
         HealthReport next = Report(follower, 3000, "OSD_DOWN", "MON_DOWN");
@@ -95,13 +122,25 @@ public sealed class HealthTests
         Report(follower, 8000);
         Report(follower, 9000, "OSD_DOWN");
         HealthChange[] changes = [.. follower.Record(Report(follower, 10_000, "OSD_DOWN"))];
-        Assert.Equal([(6000, null), (null, 9000L)], changes.Select(static c => (c.Before?.SinceUnixMs, c.After?.SinceUnixMs)));
+        Assert.Equal(
+            [(6000, null), (null, 9000L)],
+            changes.Select(static c => (c.Before?.SinceUnixMs, c.After?.SinceUnixMs))
+        );
 
-        static HealthReport Report(HealthHistory history, long nowMs, string? code = null, string? other = null, bool isProvisional = false)
+        static HealthReport Report(
+            HealthHistory history,
+            long nowMs,
+            string? code = null,
+            string? other = null,
+            bool isProvisional = false
+        )
         {
             string[] codes = [.. new[] { code, other }.OfType<string>()];
-            HealthReport report = new() { IsProvisional = isProvisional,
-                Checks = { codes.Select(static c => new HealthCheck { Code = c }) } };
+            HealthReport report = new()
+            {
+                IsProvisional = isProvisional,
+                Checks = { codes.Select(static c => new HealthCheck { Code = c }) },
+            };
             history.SetStartTimes(report, nowMs, ClusterLog.Empty);
             return report;
         }
@@ -157,8 +196,18 @@ public sealed class HealthTests
     public void A_disk_is_compared_with_others_of_its_device_class(ulong ms, bool isSlow)
     {
         World world = World.WithOsds(6);
-        world.Command(new Command { CrushSetDeviceClass = new CrushSetDeviceClass { DeviceClass = "ssd", Osds = { 0, 1, 2 } } });
-        world.Command(new Command { CrushSetDeviceClass = new CrushSetDeviceClass { DeviceClass = "hdd", Osds = { 3, 4, 5 } } });
+        world.Command(
+            new Command
+            {
+                CrushSetDeviceClass = new CrushSetDeviceClass { DeviceClass = "ssd", Osds = { 0, 1, 2 } },
+            }
+        );
+        world.Command(
+            new Command
+            {
+                CrushSetDeviceClass = new CrushSetDeviceClass { DeviceClass = "hdd", Osds = { 3, 4, 5 } },
+            }
+        );
         ulong[] latencies = [1, 2, 1, 50, ms, 5]; // osd.3 is slow too, and must not set the baseline for the class.
         for (int i = 0; i < latencies.Length; i++)
         {
@@ -178,7 +227,11 @@ public sealed class HealthTests
     [InlineData(900, 2000, null)] // A large fraction of a small disk is free.
     [InlineData(900, 100_000, "MON_DISK_LOW")]
     [InlineData(5000, 100_000, null)]
-    public void Low_monitor_disk_space_is_reported_well_before_the_monitor_stops(ulong availableMiB, ulong totalMiB, string? code)
+    public void Low_monitor_disk_space_is_reported_well_before_the_monitor_stops(
+        ulong availableMiB,
+        ulong totalMiB,
+        string? code
+    )
     {
         MonitorStat stat = new()
         {
@@ -199,20 +252,29 @@ public sealed class HealthTests
     public void An_expiring_certificate_is_reported_with_the_name_of_its_owner(int days, HealthSeverity severity)
     {
         World world = CreateHealthyCluster();
-        long now = 1_000 * 86_400_000L, ends = now + days * 86_400_000L + 1000;
+        long now = 1_000 * 86_400_000L,
+            ends = now + days * 86_400_000L + 1000;
         OsdStat osd = Stat(world, 2, used: 10);
         osd.CertificateExpiryUnixMs = ends;
         _stats.Record(world.Map, osd, [], world.NowMs);
-        HealthReport report = HealthEvaluator.Evaluate(Input(world) with
-        {
-            NowUnixMs = now,
-            MonitorStats = new Dictionary<string, MonitorStat> { ["b"] = new() { CaExpiryUnixMs = ends } },
-            Caller = ("client.x", ends),
-        });
+        HealthReport report = HealthEvaluator.Evaluate(
+            Input(world) with
+            {
+                NowUnixMs = now,
+                MonitorStats = new Dictionary<string, MonitorStat> { ["b"] = new() { CaExpiryUnixMs = ends } },
+                Caller = ("client.x", ends),
+            }
+        );
         Assert.Equal(severity, report.Status);
-        string[] expected = severity == HealthSeverity.HealthOk
-            ? []
-            : ["CA_CERTIFICATE_EXPIRING mon.b", "CLIENT_CERTIFICATE_EXPIRING client.x", "DAEMON_CERTIFICATE_EXPIRING osd.2"];
+        string[] expected =
+            severity == HealthSeverity.HealthOk
+                ? []
+                :
+                [
+                    "CA_CERTIFICATE_EXPIRING mon.b",
+                    "CLIENT_CERTIFICATE_EXPIRING client.x",
+                    "DAEMON_CERTIFICATE_EXPIRING osd.2",
+                ];
         Assert.Equal(expected, report.Checks.Select(c => $"{c.Code} {c.Detail[0].Split(':')[0]}"));
     }
 
@@ -223,11 +285,16 @@ public sealed class HealthTests
     [InlineData("abc", "abc", true)]
     public void It_is_reported_if_no_monitor_can_issue_certificates(string lacking, string quorum, bool isReported)
     {
-        HealthReport report = HealthEvaluator.Evaluate(Input(CreateHealthyCluster()) with
-        {
-            MonitorsInQuorum = [.. quorum.Select(static name => $"{name}")],
-            MonitorStats = lacking.ToDictionary(static name => $"{name}", static _ => new MonitorStat { LacksCaKey = true }),
-        });
+        HealthReport report = HealthEvaluator.Evaluate(
+            Input(CreateHealthyCluster()) with
+            {
+                MonitorsInQuorum = [.. quorum.Select(static name => $"{name}")],
+                MonitorStats = lacking.ToDictionary(
+                    static name => $"{name}",
+                    static _ => new MonitorStat { LacksCaKey = true }
+                ),
+            }
+        );
         Assert.Equal(isReported, Codes(report).Contains("MON_CA_KEY_MISSING"));
     }
 
@@ -240,7 +307,8 @@ public sealed class HealthTests
         HealthInput input = Input(CreateHealthyCluster());
         Maps.Wire.TrustedCaList trustedCas = new()
         {
-            Next = Google.Protobuf.ByteString.CopyFromUtf8(next), Previous = Google.Protobuf.ByteString.CopyFromUtf8(former),
+            Next = Google.Protobuf.ByteString.CopyFromUtf8(next),
+            Previous = Google.Protobuf.ByteString.CopyFromUtf8(former),
         };
         OsdMap map = input.Map with { Revocations = input.Map.Revocations with { TrustedCas = trustedCas } };
         HealthReport report = HealthEvaluator.Evaluate(input with { Map = map });
@@ -253,18 +321,27 @@ public sealed class HealthTests
     {
         World world = CreateHealthyCluster();
         ExitReport exitReport = new("disk failure", world.Map.Epoch, 0);
-        HealthInput CreateInputWithReports() => Input(world, quorum: ["a", "b"]) with
-        {
-            ExitReports = new Dictionary<string, ExitReport> { ["osd.1"] = exitReport, ["mon.c"] = exitReport, ["mon.a"] = exitReport },
-        };
+        HealthInput CreateInputWithReports() =>
+            Input(world, quorum: ["a", "b"]) with
+            {
+                ExitReports = new Dictionary<string, ExitReport>
+                {
+                    ["osd.1"] = exitReport,
+                    ["mon.c"] = exitReport,
+                    ["mon.a"] = exitReport,
+                },
+            };
         Assert.Equal("1 failed daemon(s): mon.c", FindFailedCheck(CreateInputWithReports())?.Summary);
         world.MarkDown(1);
-        world.Command(new Command { OsdOut = new OsdOut { Osds = { 1 } } }); // No longer in OSD_DOWN, but its disk still needs attention.
+
+        // No longer in OSD_DOWN, but its disk still needs attention.
+        world.Command(new Command { OsdOut = new OsdOut { Osds = { 1 } } });
         Assert.Equal("2 failed daemon(s): mon.c, osd.1", FindFailedCheck(CreateInputWithReports())?.Summary);
         Assert.Contains(
             "disk failure. After fixing the cause, run this on its host: systemctl reset-failed cairn-osd@1;",
             FindFailedCheck(CreateInputWithReports())!.Detail[1],
-            StringComparison.Ordinal);
+            StringComparison.Ordinal
+        );
         world.Reboot(1);
         Assert.Equal("1 failed daemon(s): mon.c", FindFailedCheck(CreateInputWithReports())?.Summary);
         world.MarkDown(1); // This time it reported no exit reason.
@@ -282,7 +359,10 @@ public sealed class HealthTests
         HealthCheck check = Evaluate(world).Checks.Single(c => c.Code == "OSD_SCRUB_ERRORS");
         Assert.Equal("16 scrub errors, all on osd.1", check.Summary);
         Assert.StartsWith(
-            "osd.1 (root=default,host=host1) has 16 bad replica(s) in 8 PG(s)", Assert.Single(check.Detail), StringComparison.Ordinal);
+            "osd.1 (root=default,host=host1) has 16 bad replica(s) in 8 PG(s)",
+            Assert.Single(check.Detail),
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -299,7 +379,10 @@ public sealed class HealthTests
     [Fact]
     public void A_monitor_out_of_quorum_is_a_warning()
     {
-        Assert.Equal("1/3 mons down, quorum a,b", Assert.Single(Evaluate(CreateHealthyCluster(), quorum: ["a", "b"]).Checks).Summary);
+        Assert.Equal(
+            "1/3 mons down, quorum a,b",
+            Assert.Single(Evaluate(CreateHealthyCluster(), quorum: ["a", "b"]).Checks).Summary
+        );
     }
 
     [Fact]
@@ -309,14 +392,21 @@ public sealed class HealthTests
         world.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(3)) } });
         world.Apply(new Wire.Change { OsdBooted = World.CreateBoot(3, host: "default") });
         Assert.Equal(["OSD_NOT_IN_CRUSH_MAP"], Codes(Evaluate(world)));
-        Assert.Single(world.State.Log.GetRecords(), static r => r.Osd is { Osd: 3, Change: Maps.Records.OsdChange.NotPlaced });
+        Assert.Single(world.State.Log.GetRecords(), static r =>
+            r.Osd is { Osd: 3, Change: Maps.Records.OsdChange.NotPlaced }
+        );
     }
 
     [Fact]
     public void A_monitor_that_refuses_a_rolled_back_leader_is_named()
     {
         Dictionary<string, MonitorStat> stats = new() { ["c"] = new MonitorStat { DivergedEpoch = 54 } };
-        HealthReport report = HealthEvaluator.Evaluate(Input(CreateHealthyCluster(), quorum: ["a", "b"]) with { MonitorStats = stats });
+        HealthReport report = HealthEvaluator.Evaluate(
+            Input(CreateHealthyCluster(), quorum: ["a", "b"]) with
+            {
+                MonitorStats = stats,
+            }
+        );
         Assert.Contains("mon.c has the newest data", Assert.Single(report.Checks).Detail[0], StringComparison.Ordinal);
     }
 
@@ -356,7 +446,10 @@ public sealed class HealthTests
     [InlineData(0, false)]
     [InlineData(0, true)]
     [InlineData(1000, true)]
-    public void A_PG_report_is_accepted_only_from_its_primary_and_for_an_existing_epoch(uint epochsAhead, bool isPrimary)
+    public void A_PG_report_is_accepted_only_from_its_primary_and_for_an_existing_epoch(
+        uint epochsAhead,
+        bool isPrimary
+    )
     {
         World world = CreateHealthyCluster();
         var pg = new PgId(world.Map.Pools.Values.First().Id, 0);
@@ -374,7 +467,9 @@ public sealed class HealthTests
             Acting = { mapping.Acting.Select(static o => o.Value) },
         };
         _stats.Record(world.Map, Stat(world, reporter, used: 10), [stat], world.NowMs);
-        PgView view = _stats.GetPgViews(ClusterMapping.Compute(world.Map, previous: null), world.NowMs, staleAfterMs: 60_000).First();
+        PgView view = _stats
+            .GetPgViews(ClusterMapping.Compute(world.Map, previous: null), world.NowMs, staleAfterMs: 60_000)
+            .First();
         Assert.Equal(isPrimary && epochsAhead == 0 ? "down" : "active+clean", view.State);
     }
 
@@ -396,7 +491,14 @@ public sealed class HealthTests
 
         void SendReport(int osd, uint epoch)
         {
-            PgStat stat = new() { Pool = pg.Pool, State = "active", ReportedEpoch = epoch, ReportedSequence = 9, ActingPrimary = osd };
+            PgStat stat = new()
+            {
+                Pool = pg.Pool,
+                State = "active",
+                ReportedEpoch = epoch,
+                ReportedSequence = 9,
+                ActingPrimary = osd,
+            };
             _stats.Record(world.Map, Stat(world, osd, used: 10), [stat], world.NowMs);
         }
     }
@@ -419,7 +521,17 @@ public sealed class HealthTests
     public void A_pool_near_its_quota_raises_a_warning(ulong objects, string code)
     {
         World world = CreateHealthyCluster();
-        world.Command(new Command { PoolSet = new PoolSet { Pool = "p", Variable = "quota_max_objects", Value = "100" } });
+        world.Command(
+            new Command
+            {
+                PoolSet = new PoolSet
+                {
+                    Pool = "p",
+                    Variable = "quota_max_objects",
+                    Value = "100",
+                },
+            }
+        );
         Input(world).Pgs[0].Stat!.Objects = objects;
         Assert.Equal(code, string.Join(',', Codes(Evaluate(world))));
     }
@@ -428,7 +540,13 @@ public sealed class HealthTests
     [InlineData(8, "")]
     [InlineData(7, "TOO_MANY_PGS")]
     public void Too_many_PGs_per_OSD_raise_a_warning(uint limit, string code) =>
-        Assert.Equal(code, string.Join(',', Codes(HealthEvaluator.Evaluate(Input(CreateHealthyCluster()) with { MaxPgsPerOsd = limit }))));
+        Assert.Equal(
+            code,
+            string.Join(
+                ',',
+                Codes(HealthEvaluator.Evaluate(Input(CreateHealthyCluster()) with { MaxPgsPerOsd = limit }))
+            )
+        );
 
     /// <summary>The PGs keep their replica on the OSD that is out, so none of them is degraded.</summary>
     [Fact]
@@ -437,12 +555,19 @@ public sealed class HealthTests
         World world = CreateHealthyCluster();
         HealthInput before = Input(world);
         world.Command(new Command { OsdOut = new OsdOut { Osds = { 2 } } });
-        PgView[] pgs = [.. before.Pgs.Select(v => v with { Mapping = world.Map.MapPg(v.Pg) with { Acting = v.Mapping.Acting } })];
+        PgView[] pgs =
+        [
+            .. before.Pgs.Select(v => v with { Mapping = world.Map.MapPg(v.Pg) with { Acting = v.Mapping.Acting } }),
+        ];
 
         HealthCheck check = Assert.Single(HealthEvaluator.Evaluate(Input(world) with { Pgs = pgs }).Checks);
         Assert.Equal("TOO_FEW_OSDS", check.Code);
         Assert.Contains("'cairn osd in 2'", Assert.Single(check.Detail), StringComparison.Ordinal);
-        Assert.DoesNotContain("osd out", SafeToDestroyChecker.Check(world.Map, [new OsdId(2)], pgs).Reason, StringComparison.Ordinal);
+        Assert.DoesNotContain(
+            "osd out",
+            SafeToDestroyChecker.Check(world.Map, [new OsdId(2)], pgs).Reason,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -450,8 +575,22 @@ public sealed class HealthTests
     {
         World world = CreateHealthyCluster();
         HealthInput before = Input(world);
-        world.Command(new Command { PoolSet = new PoolSet { Pool = "p", Variable = "size", Value = "2", Force = true } });
-        PgView[] pgs = [.. before.Pgs.Select(v => v with { Mapping = world.Map.MapPg(v.Pg) with { Acting = v.Mapping.Acting } })];
+        world.Command(
+            new Command
+            {
+                PoolSet = new PoolSet
+                {
+                    Pool = "p",
+                    Variable = "size",
+                    Value = "2",
+                    Force = true,
+                },
+            }
+        );
+        PgView[] pgs =
+        [
+            .. before.Pgs.Select(v => v with { Mapping = world.Map.MapPg(v.Pg) with { Acting = v.Mapping.Acting } }),
+        ];
 
         Assert.DoesNotContain("TOO_FEW_OSDS", Codes(HealthEvaluator.Evaluate(Input(world) with { Pgs = pgs })));
     }
@@ -493,21 +632,26 @@ public sealed class HealthTests
         }
     }
 
-    private static OsdStat Stat(World world, int osd, ulong used) => new()
-    {
-        Osd = osd,
-        UpFrom = world.Osd(osd).UpFrom.Value,
-        CapacityBytes = 100,
-        UsedBytes = used,
-        AvailableBytes = 100 - used,
-    };
+    private static OsdStat Stat(World world, int osd, ulong used) =>
+        new()
+        {
+            Osd = osd,
+            UpFrom = world.Osd(osd).UpFrom.Value,
+            CapacityBytes = 100,
+            UsedBytes = used,
+            AvailableBytes = 100 - used,
+        };
 
     [Theory]
     [InlineData(8, 0, "")]
     [InlineData(9, 0, "PG_NOT_SCRUBBED")]
     [InlineData(18, 0, "PG_NOT_DEEP_SCRUBBED PG_NOT_SCRUBBED")]
     [InlineData(18, 28, "PG_NOT_SCRUBBED")]
-    public void Scrubs_are_overdue_a_week_after_the_interval_of_their_primary_has_passed(int daysAgo, int deepDays, string codes)
+    public void Scrubs_are_overdue_a_week_after_the_interval_of_their_primary_has_passed(
+        int daysAgo,
+        int deepDays,
+        string codes
+    )
     {
         const long DayMs = 86_400_000;
         World world = CreateHealthyCluster();
@@ -525,25 +669,45 @@ public sealed class HealthTests
     public void Slow_heartbeats_are_reported_with_the_OSDs_at_both_ends()
     {
         World world = CreateHealthyCluster();
-        _stats.GetOsdStat(new OsdId(0))!.SlowPeers.Add(new SlowPeer { Osd = 1, OnClusterNetwork = true, RoundTripMs = 400 });
+        _stats
+            .GetOsdStat(new OsdId(0))!
+            .SlowPeers.Add(
+                new SlowPeer
+                {
+                    Osd = 1,
+                    OnClusterNetwork = true,
+                    RoundTripMs = 400,
+                }
+            );
         HealthCheck check = Assert.Single(Evaluate(world).Checks);
         Assert.Equal("OSD_SLOW_PING_TIME_BACK", check.Code);
         Assert.Matches("from osd.0 .* to osd.1 .* 400 ms", Assert.Single(check.Detail));
     }
 
     private HealthReport Evaluate(
-        World world, long leaderForMs = 60_000, string[]? quorum = null, Dictionary<string, long>? clocks = null) =>
-        HealthEvaluator.Evaluate(Input(world, leaderForMs, quorum) with { MonitorClockSkewMs = clocks ?? [] });
+        World world,
+        long leaderForMs = 60_000,
+        string[]? quorum = null,
+        Dictionary<string, long>? clocks = null
+    ) => HealthEvaluator.Evaluate(Input(world, leaderForMs, quorum) with { MonitorClockSkewMs = clocks ?? [] });
 
-    private HealthInput Input(World world, long leaderForMs = 60_000, string[]? quorum = null) => new(
-        world.State,
-        world.Map,
-        [.. _stats.GetPgViews(ClusterMapping.Compute(world.Map, previous: null), world.NowMs, staleAfterMs: 60_000)],
-        _stats,
-        ["a", "b", "c"],
-        quorum ?? ["a", "b", "c"],
-        DefaultPoolSize: 3,
-        leaderForMs);
+    private HealthInput Input(World world, long leaderForMs = 60_000, string[]? quorum = null) =>
+        new(
+            world.State,
+            world.Map,
+            [
+                .. _stats.GetPgViews(
+                    ClusterMapping.Compute(world.Map, previous: null),
+                    world.NowMs,
+                    staleAfterMs: 60_000
+                ),
+            ],
+            _stats,
+            ["a", "b", "c"],
+            quorum ?? ["a", "b", "c"],
+            DefaultPoolSize: 3,
+            leaderForMs
+        );
 
     private static string[] Codes(HealthReport report) => [.. report.Checks.Select(c => c.Code)];
 }

@@ -25,13 +25,18 @@ public sealed class HistoryLossDetectorTests
         Assert.True(lost.IsConfirmed);
         Assert.Contains($"osd.1 has map epoch {newer.Epoch}", lost.RefusalReason, StringComparison.Ordinal);
 
-        MonitorState other = backup.Apply(_world.Log[0]).State; // This changes nothing, because the cluster already exists.
-        other = other.Apply(new Wire.LogEntry
-        {
-            StampUnixMs = _world.NowMs,
-            FeatureLevel = FeatureLevel.Latest,
-            Changes = { _world.Change(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } }) },
-        }).State;
+        // This changes nothing, because the cluster already exists.
+        MonitorState other = backup.Apply(_world.Log[0]).State;
+        other = other
+            .Apply(
+                new Wire.LogEntry
+                {
+                    StampUnixMs = _world.NowMs,
+                    FeatureLevel = FeatureLevel.Latest,
+                    Changes = { _world.Change(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } }) },
+                }
+            )
+            .State;
         Assert.Equal(newer.Epoch, other.Epoch);
         Assert.True(HistoryLossDetector.IsUnknownMap(other, newer));
         Assert.False(HistoryLossDetector.IsUnknownMap(other, backup.Map!.Version));
@@ -74,7 +79,9 @@ public sealed class HistoryLossDetectorTests
         MapVersion invented = new(new Epoch(1000), 7);
         RecordReport(_world.State, 0, invented);
         RecordReport(_world.State, 1, _world.Map.Version, HistoryLossDetector.ConfirmationTimeoutMs);
-        Assert.True(_detector.Evaluate(_world.Map, "host", HistoryLossDetector.ConfirmationTimeoutMs)!.IsConfirmed); // One against one.
+
+        // One against one.
+        Assert.True(_detector.Evaluate(_world.Map, "host", HistoryLossDetector.ConfirmationTimeoutMs)!.IsConfirmed);
         RecordReport(_world.State, 2, _world.Map.Version, HistoryLossDetector.ConfirmationTimeoutMs);
         Assert.True(_detector.Evaluate(_world.Map, "host", HistoryLossDetector.ConfirmationTimeoutMs - 1)!.IsConfirmed);
         Assert.False(_detector.Evaluate(_world.Map, "host", HistoryLossDetector.ConfirmationTimeoutMs)!.IsConfirmed);
@@ -87,9 +94,19 @@ public sealed class HistoryLossDetectorTests
     {
         RecordReport(_world.State, 0, new MapVersion(new Epoch(1000), 7));
         _world.MarkDown(0);
-        _world.Command(new Command { OsdDestroy = new OsdDestroy { Osd = 0, Confirm = true } });
+        _world.Command(
+            new Command
+            {
+                OsdDestroy = new OsdDestroy { Osd = 0, Confirm = true },
+            }
+        );
         Assert.Null(_detector.Evaluate(_world.Map, "host", nowMs: 0));
-        _world.Command(new Command { OsdRemove = new OsdRemove { Osd = 0, Confirm = true } });
+        _world.Command(
+            new Command
+            {
+                OsdRemove = new OsdRemove { Osd = 0, Confirm = true },
+            }
+        );
         Assert.Null(_world.Map.GetOsd(new OsdId(0)));
         Assert.Null(_detector.Evaluate(_world.Map, "host", nowMs: 0));
     }
@@ -110,7 +127,12 @@ public sealed class HistoryLossDetectorTests
         RecordReport(_world.State, 2, new MapVersion(new Epoch(1000), 7));
         LostHistory lost = _detector.Evaluate(_world.Map, "host", nowMs: 0)!;
         Wire.Change Destroy(int osd, bool confirm) =>
-            _world.Change(new Command { OsdDestroy = new OsdDestroy { Osd = osd, Confirm = confirm } });
+            _world.Change(
+                new Command
+                {
+                    OsdDestroy = new OsdDestroy { Osd = osd, Confirm = confirm },
+                }
+            );
 
         Assert.True(lost.IsDiscardedBy(Destroy(2, confirm: true)));
         Assert.True(lost.IsDiscardedBy(_world.Change(new Command { OsdDown = new OsdDown { Osds = { 2 } } })));

@@ -31,14 +31,35 @@ public sealed class HostTokenTests
         Assert.True(_world.Osd(1).Up);
     }
 
-    private static ByteString Hash(byte number) => ByteString.CopyFrom([.. Enumerable.Repeat(number, number == 0 ? 0 : 32)]);
+    private static ByteString Hash(byte number) =>
+        ByteString.CopyFrom([.. Enumerable.Repeat(number, number == 0 ? 0 : 32)]);
 
-    private void Create(byte number, string entity, byte parent = 0) => Assert.Null(_world.Command(new Command
-    {
-        AuthCreateToken =
-            new() { Token = new() { TokenHash = Hash(number), Entity = entity, ParentHash = Hash(parent) }, DurationMs = 60_000 },
-    }).Code);
+    private void Create(byte number, string entity, byte parent = 0) =>
+        Assert.Null(
+            _world
+                .Command(
+                    new Command
+                    {
+                        AuthCreateToken = new()
+                        {
+                            Token = new()
+                            {
+                                TokenHash = Hash(number),
+                                Entity = entity,
+                                ParentHash = Hash(parent),
+                            },
+                            DurationMs = 60_000,
+                        },
+                    }
+                )
+                .Code
+        );
 
     private ChangeResult Redeem(byte number, string entity) =>
-        _world.Command(new Command { AuthRedeemToken = new() { TokenHash = Hash(number), Entity = entity } });
+        _world.Command(
+            new Command
+            {
+                AuthRedeemToken = new() { TokenHash = Hash(number), Entity = entity },
+            }
+        );
 }

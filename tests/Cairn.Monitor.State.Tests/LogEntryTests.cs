@@ -14,11 +14,14 @@ public sealed class LogEntryTests
     {
         World world = World.WithOsds(4);
         Epoch before = world.Map.Epoch;
-        world.Apply(
-            [
-                .. Enumerable.Range(0, 3).Select(
-                    i => new Change { OsdMarkDown = new OsdMarkDown { Osd = i, UpFrom = world.Osd(i).UpFrom.Value } }),
-            ]);
+        world.Apply([
+            .. Enumerable
+                .Range(0, 3)
+                .Select(i => new Change
+                {
+                    OsdMarkDown = new OsdMarkDown { Osd = i, UpFrom = world.Osd(i).UpFrom.Value },
+                }),
+        ]);
         Assert.Equal(before.Next, world.Map.Epoch);
         Assert.All(Enumerable.Range(0, 3), i => Assert.Equal(world.Map.Epoch, world.Osd(i).DownAt));
     }
@@ -30,7 +33,10 @@ public sealed class LogEntryTests
         {
             StampUnixMs = 1,
             FeatureLevel = Maps.FeatureLevel.Latest,
-            Changes = { new World().Change(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.Fsid) } }) },
+            Changes =
+            {
+                new World().Change(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.Fsid) } }),
+            },
         };
         AppliedEntry applied = MonitorState.Empty.Apply(entry);
         Assert.Null(applied.State.Map);
@@ -50,9 +56,24 @@ public sealed class LogEntryTests
     public void A_resent_command_returns_its_first_result_and_is_not_applied_again()
     {
         World world = World.WithOsds(3);
-        Change create = world.Change(new Command { PoolCreate = new PoolCreate { Name = "p", Size = 3, PgNum = 8 } });
+        Change create = world.Change(
+            new Command
+            {
+                PoolCreate = new PoolCreate
+                {
+                    Name = "p",
+                    Size = 3,
+                    PgNum = 8,
+                },
+            }
+        );
         ChangeResult first = world.Apply(create)[0];
-        world.Command(new Command { PoolRename = new PoolRename { Name = "p", NewName = "q" } });
+        world.Command(
+            new Command
+            {
+                PoolRename = new PoolRename { Name = "p", NewName = "q" },
+            }
+        );
         Assert.Equal(first, world.Apply(create)[0]);
         Assert.Equal(["q"], world.Map.Pools.Values.Select(p => p.Name));
     }
@@ -61,7 +82,17 @@ public sealed class LogEntryTests
     public void A_command_that_appears_twice_in_one_entry_is_applied_once()
     {
         World world = World.WithOsds(3);
-        Change create = world.Change(new Command { PoolCreate = new PoolCreate { Name = "p", Size = 3, PgNum = 8 } });
+        Change create = world.Change(
+            new Command
+            {
+                PoolCreate = new PoolCreate
+                {
+                    Name = "p",
+                    Size = 3,
+                    PgNum = 8,
+                },
+            }
+        );
         IReadOnlyList<ChangeResult> results = world.Apply(create, create);
         Assert.Equal(results[0], results[1]);
         Assert.Single(world.Map.Pools);
@@ -71,7 +102,10 @@ public sealed class LogEntryTests
     public void A_command_without_an_ID_is_refused()
     {
         World world = new();
-        Assert.Equal(CommandStatus.Invalid, world.Apply(new Change { Command = new Command { OsdIn = new OsdIn() } })[0].Status);
+        Assert.Equal(
+            CommandStatus.Invalid,
+            world.Apply(new Change { Command = new Command { OsdIn = new OsdIn() } })[0].Status
+        );
     }
 
     [Fact]
@@ -88,8 +122,18 @@ public sealed class LogEntryTests
     public void Blocklist_entries_and_mutes_expire_by_cluster_time()
     {
         World world = new();
-        world.Command(new Command { BlocklistAdd = new BlocklistAdd { Entity = "client.1", DurationMs = 1000 } });
-        world.Command(new Command { HealthMute = new Maps.Commands.HealthMute { Code = "OSD_DOWN", DurationMs = 1000 } });
+        world.Command(
+            new Command
+            {
+                BlocklistAdd = new BlocklistAdd { Entity = "client.1", DurationMs = 1000 },
+            }
+        );
+        world.Command(
+            new Command
+            {
+                HealthMute = new Maps.Commands.HealthMute { Code = "OSD_DOWN", DurationMs = 1000 },
+            }
+        );
         Assert.Single(world.Map.Blocklist);
         world.NowMs += 1000;
         world.Apply(new Change { Expire = new Expire() });
@@ -98,7 +142,8 @@ public sealed class LogEntryTests
     }
 
     /// <summary>
-    /// Regression test: a ten-minute blocklist entry expired after five seconds, because the next leader's clock was ahead.
+    /// Regression test: a ten-minute blocklist entry expired after five seconds, because the next leader's clock was
+    /// ahead.
     /// </summary>
     [Theory]
     [InlineData(700_000)]
@@ -106,8 +151,18 @@ public sealed class LogEntryTests
     public void Expiry_does_not_depend_on_the_wall_clock_of_the_next_leader(long aheadMs)
     {
         World world = World.WithOsds(1);
-        world.Command(new Command { BlocklistAdd = new BlocklistAdd { Entity = "client.1", DurationMs = 600_000 } });
-        world.Command(new Command { HealthMute = new Maps.Commands.HealthMute { Code = "OSD_DOWN", DurationMs = 600_000 } });
+        world.Command(
+            new Command
+            {
+                BlocklistAdd = new BlocklistAdd { Entity = "client.1", DurationMs = 600_000 },
+            }
+        );
+        world.Command(
+            new Command
+            {
+                HealthMute = new Maps.Commands.HealthMute { Code = "OSD_DOWN", DurationMs = 600_000 },
+            }
+        );
         world.MarkDown(0);
         world.WallAheadMs = aheadMs;
         world.NowMs += 599_999;
@@ -138,43 +193,57 @@ public sealed class LogEntryTests
 
     [Fact]
     [Soak]
-    public void Many_logs_produce_the_same_state_with_or_without_intermediate_snapshots() => AssertSnapshotsChangeNothing(iterations: 60);
+    public void Many_logs_produce_the_same_state_with_or_without_intermediate_snapshots() =>
+        AssertSnapshotsChangeNothing(iterations: 60);
 
     private static void AssertSnapshotsChangeNothing(int iterations) =>
-        Gen.Int[0, 1_000_000].Sample(seed =>
-        {
-            World world = CreateRandomHistory(seed);
-            MonitorState replayed = MonitorState.Empty;
-            for (int i = 0; i < world.Log.Count; i++)
-            {
-                replayed = replayed.Apply(world.Log[i]).State;
-                if (i % 7 == seed % 7)
+        Gen.Int[0, 1_000_000]
+            .Sample(
+                seed =>
                 {
-                    replayed = MonitorStateCodec.Decode(MonitorStateCodec.Encode(replayed));
-                }
-            }
+                    World world = CreateRandomHistory(seed);
+                    MonitorState replayed = MonitorState.Empty;
+                    for (int i = 0; i < world.Log.Count; i++)
+                    {
+                        replayed = replayed.Apply(world.Log[i]).State;
+                        if (i % 7 == seed % 7)
+                        {
+                            replayed = MonitorStateCodec.Decode(MonitorStateCodec.Encode(replayed));
+                        }
+                    }
 
-            return MonitorStateCodec.Encode(world.State).AsSpan().SequenceEqual(MonitorStateCodec.Encode(replayed));
-        }, iter: iterations, threads: 1);
+                    return MonitorStateCodec
+                        .Encode(world.State)
+                        .AsSpan()
+                        .SequenceEqual(MonitorStateCodec.Encode(replayed));
+                },
+                iter: iterations,
+                threads: 1
+            );
 
     [Fact]
     public void Applying_the_incrementals_reproduces_the_map_of_the_leader_at_every_epoch() =>
-        Gen.Int[0, 1_000_000].Sample(seed =>
-        {
-            World world = CreateRandomHistory(seed);
-            OsdMap map = world.State.History.RebuildMap(world.State.History.Oldest)!;
-            while (map.Epoch < world.Map.Epoch)
-            {
-                bool kept = world.State.History.TryGetDelta(map.Epoch.Next, out ReadOnlyMemory<byte> delta);
-                map = map.Apply(OsdMapIncremental.Decode(delta.Span));
-                if (!kept || !world.State.History.RebuildMap(map.Epoch)!.Equals(map))
+        Gen.Int[0, 1_000_000]
+            .Sample(
+                seed =>
                 {
-                    return false;
-                }
-            }
+                    World world = CreateRandomHistory(seed);
+                    OsdMap map = world.State.History.RebuildMap(world.State.History.Oldest)!;
+                    while (map.Epoch < world.Map.Epoch)
+                    {
+                        bool kept = world.State.History.TryGetDelta(map.Epoch.Next, out ReadOnlyMemory<byte> delta);
+                        map = map.Apply(OsdMapIncremental.Decode(delta.Span));
+                        if (!kept || !world.State.History.RebuildMap(map.Epoch)!.Equals(map))
+                        {
+                            return false;
+                        }
+                    }
 
-            return map.Encode().AsSpan().SequenceEqual(world.Map.Encode());
-        }, iter: 40, threads: 1);
+                    return map.Encode().AsSpan().SequenceEqual(world.Map.Encode());
+                },
+                iter: 40,
+                threads: 1
+            );
 
     [Fact]
     public void Trimming_retains_500_epochs_and_each_of_them_can_be_rebuilt()
@@ -183,7 +252,12 @@ public sealed class LogEntryTests
         for (int i = 0; i < 700; i++)
         {
             world.Command(
-                new Command { ChangeFlags = i % 2 == 0 ? new ChangeFlags { Set = { "noout" } } : new ChangeFlags { Unset = { "noout" } } });
+                new Command
+                {
+                    ChangeFlags =
+                        i % 2 == 0 ? new ChangeFlags { Set = { "noout" } } : new ChangeFlags { Unset = { "noout" } },
+                }
+            );
         }
 
         world.Apply(new Change { TrimMaps = new TrimMaps { OldestEpoch = world.Map.Epoch.Value } });
@@ -195,7 +269,9 @@ public sealed class LogEntryTests
         Assert.Equal(world.Map, world.State.History.RebuildMap(world.Map.Epoch));
     }
 
-    /// <summary>Lagging OSDs ask for past maps. Encoding the map of every replayed epoch once cost the monitors their quorum.</summary>
+    /// <summary>
+    /// Lagging OSDs ask for past maps. Encoding the map of every replayed epoch once cost the monitors their quorum.
+    /// </summary>
     [Fact]
     public void The_cost_of_rebuilding_a_past_map_follows_the_changes_and_not_the_size_of_each_map()
     {
@@ -204,7 +280,16 @@ public sealed class LogEntryTests
         {
             foreach (int i in clients)
             {
-                world.Command(new Command { AuthAdd = new() { Entity = $"client.c{i}", Caps = new() { Mon = "allow r" } } });
+                world.Command(
+                    new Command
+                    {
+                        AuthAdd = new()
+                        {
+                            Entity = $"client.c{i}",
+                            Caps = new() { Mon = "allow r" },
+                        },
+                    }
+                );
             }
 
             long before = GC.GetAllocatedBytesForCurrentThread();
@@ -230,31 +315,75 @@ public sealed class LogEntryTests
             {
                 int osd = random.Next(5);
                 OsdState? state = world.Map.GetOsd(new OsdId(osd));
-                changes.Add(random.Next(9) switch
-                {
-                    0 => world.Change(
-                        new Command { PoolCreate = new PoolCreate { Name = $"p{random.Next(4)}", Size = random.Next(1, 5), PgNum = 8 } }),
-                    1 => new Change { OsdMarkDown = new OsdMarkDown { Osd = osd, UpFrom = state?.UpFrom.Value ?? 0 } },
-                    2 => new Change { OsdBooted = World.CreateBoot(osd, incarnation++) },
-                    3 => new Change { OsdMarkOut = new OsdMarkOut { Osd = osd, DownAt = state?.DownAt.Value ?? 0 } },
-                    4 => world.Change(new Command { OsdReweight = new OsdReweight { Osd = osd, Weight = random.NextDouble() } }),
-                    5 => world.Change(
-                        new Command
-                        {
-                            CrushMove = new CrushMove
-                            {
-                                Item = $"host{osd}",
-                                Location = { new CrushLocation { Type = "rack", Name = $"r{osd % 2}" } },
-                            },
-                        }),
-                    6 => world.Change(new Command { PoolRemove = new PoolRemove { Name = $"p{osd}", ConfirmName = $"p{osd}" } }),
-                    7 => new Change
+                changes.Add(
+                    random.Next(9) switch
                     {
-                        OsdAlive = new OsdAlive { Osd = osd, UpFrom = state?.UpFrom.Value ?? 0, UpThru = world.Map.Epoch.Value },
-                    },
-                    _ => world.Change(
-                        new Command { PgTempSet = new PgTempSet { Pg = $"{random.Next(1, 4)}.{random.Next(8)}", Acting = { osd } } }),
-                });
+                        0 => world.Change(
+                            new Command
+                            {
+                                PoolCreate = new PoolCreate
+                                {
+                                    Name = $"p{random.Next(4)}",
+                                    Size = random.Next(1, 5),
+                                    PgNum = 8,
+                                },
+                            }
+                        ),
+                        1 => new Change
+                        {
+                            OsdMarkDown = new OsdMarkDown { Osd = osd, UpFrom = state?.UpFrom.Value ?? 0 },
+                        },
+                        2 => new Change { OsdBooted = World.CreateBoot(osd, incarnation++) },
+                        3 => new Change
+                        {
+                            OsdMarkOut = new OsdMarkOut { Osd = osd, DownAt = state?.DownAt.Value ?? 0 },
+                        },
+                        4 => world.Change(
+                            new Command
+                            {
+                                OsdReweight = new OsdReweight { Osd = osd, Weight = random.NextDouble() },
+                            }
+                        ),
+                        5 => world.Change(
+                            new Command
+                            {
+                                CrushMove = new CrushMove
+                                {
+                                    Item = $"host{osd}",
+                                    Location =
+                                    {
+                                        new CrushLocation { Type = "rack", Name = $"r{osd % 2}" },
+                                    },
+                                },
+                            }
+                        ),
+                        6 => world.Change(
+                            new Command
+                            {
+                                PoolRemove = new PoolRemove { Name = $"p{osd}", ConfirmName = $"p{osd}" },
+                            }
+                        ),
+                        7 => new Change
+                        {
+                            OsdAlive = new OsdAlive
+                            {
+                                Osd = osd,
+                                UpFrom = state?.UpFrom.Value ?? 0,
+                                UpThru = world.Map.Epoch.Value,
+                            },
+                        },
+                        _ => world.Change(
+                            new Command
+                            {
+                                PgTempSet = new PgTempSet
+                                {
+                                    Pg = $"{random.Next(1, 4)}.{random.Next(8)}",
+                                    Acting = { osd },
+                                },
+                            }
+                        ),
+                    }
+                );
             }
 
             world.Apply([.. changes]);

@@ -33,7 +33,12 @@ public sealed class MapHistoryLineageTests
         world.CreatePool("a", pgNum: 8);
         long id = world.Map.FindPool("a")!.Id;
         Assert.False(world.Map.IsPoolRemoved(id));
-        world.Command(new Command { PoolRemove = new PoolRemove { Name = "a", ConfirmName = "a" } });
+        world.Command(
+            new Command
+            {
+                PoolRemove = new PoolRemove { Name = "a", ConfirmName = "a" },
+            }
+        );
         world.CreatePool("b", pgNum: 8);
         Assert.True(world.Map.IsPoolRemoved(id));
         Assert.False(world.Map.IsPoolRemoved(id + 1));
@@ -44,9 +49,15 @@ public sealed class MapHistoryLineageTests
     [Soak]
     public void Only_milestone_digests_are_retained_for_old_epochs()
     {
-        OsdMap map = new() { Fsid = Guid.Empty, Epoch = new Epoch(1), Crush = Crush.CrushMap.CreateDefault() };
+        OsdMap map = new()
+        {
+            Fsid = Guid.Empty,
+            Epoch = new Epoch(1),
+            Crush = Crush.CrushMap.CreateDefault(),
+        };
         MapDigestHistory digests = MapDigestHistory.None.WithMap(map);
-        ulong milestone = 0, other = 0;
+        ulong milestone = 0,
+            other = 0;
         for (int i = 0; i < 258 * (int)OsdMap.MilestoneInterval; i++)
         {
             map = map.AsSuccessorOf(map);
@@ -56,9 +67,13 @@ public sealed class MapHistoryLineageTests
         }
 
         Assert.Equal(
-            new MapVersion(new Epoch(OsdMap.MilestoneInterval), milestone), digests.FindNearest(new Epoch(OsdMap.MilestoneInterval + 7)));
-        Assert.Equal(new MapVersion(new Epoch(3 * OsdMap.MilestoneInterval + 5), other),
-            digests.FindNearest(new Epoch(3 * OsdMap.MilestoneInterval + 5)));
+            new MapVersion(new Epoch(OsdMap.MilestoneInterval), milestone),
+            digests.FindNearest(new Epoch(OsdMap.MilestoneInterval + 7))
+        );
+        Assert.Equal(
+            new MapVersion(new Epoch(3 * OsdMap.MilestoneInterval + 5), other),
+            digests.FindNearest(new Epoch(3 * OsdMap.MilestoneInterval + 5))
+        );
         Assert.Equal(map.Version, digests.FindNearest(map.Epoch));
         Assert.Null(digests.FindNearest(new Epoch(5)));
     }

@@ -9,7 +9,11 @@ namespace Cairn.Monitor.State.Tests;
 
 public sealed class MonitorMembershipTests
 {
-    private static readonly MonitorMap ThreeMonitors = MonitorMap.Create([CreateEntry("a"), CreateEntry("b"), CreateEntry("c")]);
+    private static readonly MonitorMap ThreeMonitors = MonitorMap.Create([
+        CreateEntry("a"),
+        CreateEntry("b"),
+        CreateEntry("c"),
+    ]);
 
     [Fact]
     public void A_monitor_becomes_a_member_only_when_it_is_ready()
@@ -18,19 +22,26 @@ public sealed class MonitorMembershipTests
         Assert.Equal(CommandStatus.Ok, world.Command(CreateAddCommand("d")).Status);
         Assert.Equal((1u, 3), (world.Map.Monitors.Version, world.Map.Monitors.Members.Length));
         world.Apply(CreateReadyChange("d", version: 1));
-        Assert.Equal((2u, "abcd", true), (world.Map.Monitors.Version, GetMemberNames(world), world.Map.Monitors.Joining.IsEmpty));
+        Assert.Equal(
+            (2u, "abcd", true),
+            (world.Map.Monitors.Version, GetMemberNames(world), world.Map.Monitors.Joining.IsEmpty)
+        );
         OsdMap read = OsdMap.Decode(world.Map.Encode());
         Assert.Equal(world.Map.Monitors.Members, read.Monitors.Members);
     }
 
-    /// <summary>The quorums before and after one change always overlap. After two simultaneous changes, they may not.</summary>
+    /// <summary>
+    /// The quorums before and after one change always overlap. After two simultaneous changes, they may not.
+    /// </summary>
     [Fact]
     public void Only_the_first_of_two_changes_based_on_the_same_membership_is_applied()
     {
         World world = CreateWorld(ThreeMonitors);
         world.Command(CreateAddCommand("d"));
         IReadOnlyList<ChangeResult> results = world.Apply(
-            CreateReadyChange("d", version: 1), world.Change(CreateRemoveCommand("a", version: 1)));
+            CreateReadyChange("d", version: 1),
+            world.Change(CreateRemoveCommand("a", version: 1))
+        );
         Assert.Equal([CommandStatus.Ok, CommandStatus.Refused], results.Select(static r => r.Status));
         Assert.Equal("abcd", GetMemberNames(world));
     }
@@ -56,7 +67,12 @@ public sealed class MonitorMembershipTests
         World world = new();
         ResultAssert.Is(ErrorCode.UpgradeRequired, world.Command(CreateAddCommand("d")));
         world.Apply(new Change { MonitorMapInit = new MonitorMapInit { Monitors = ThreeMonitors.ToWire() } });
-        world.Apply(new Change { MonitorMapInit = new MonitorMapInit { Monitors = MonitorMap.Create([CreateEntry("x")]).ToWire() } });
+        world.Apply(
+            new Change
+            {
+                MonitorMapInit = new MonitorMapInit { Monitors = MonitorMap.Create([CreateEntry("x")]).ToWire() },
+            }
+        );
         Assert.Equal("abc", GetMemberNames(world));
     }
 
@@ -76,16 +92,31 @@ public sealed class MonitorMembershipTests
         return world;
     }
 
-    private static string GetMemberNames(World world) => string.Concat(world.Map.Monitors.Members.Select(static m => m.Name));
+    private static string GetMemberNames(World world) =>
+        string.Concat(world.Map.Monitors.Members.Select(static m => m.Name));
 
     private static MonitorEntry CreateEntry(string name) => new(name, $"{name}:3300", $"{name}:3301");
 
     private static Command CreateAddCommand(string name) =>
-        new() { MonAdd = new MonAdd { Name = name, Address = $"{name}:3300", RaftAddress = $"{name}:3301" } };
+        new()
+        {
+            MonAdd = new MonAdd
+            {
+                Name = name,
+                Address = $"{name}:3300",
+                RaftAddress = $"{name}:3301",
+            },
+        };
 
     private static Command CreateRemoveCommand(string name, uint version) =>
-        new() { MonRemove = new MonRemove { Name = name, Version = version } };
+        new()
+        {
+            MonRemove = new MonRemove { Name = name, Version = version },
+        };
 
     private static Change CreateReadyChange(string name, uint version) =>
-        new() { MonitorReady = new MonitorReady { Name = name, Version = version } };
+        new()
+        {
+            MonitorReady = new MonitorReady { Name = name, Version = version },
+        };
 }

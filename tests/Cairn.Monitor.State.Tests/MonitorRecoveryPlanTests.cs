@@ -7,7 +7,9 @@ using Cairn.Monitor.State.Rescue;
 
 namespace Cairn.Monitor.State.Tests;
 
-/// <summary>Tests that a monitor which replaces lost ones continues from the maps that the OSDs have acted on.</summary>
+/// <summary>
+/// Tests that a monitor which replaces lost ones continues from the maps that the OSDs have acted on.
+/// </summary>
 public sealed class MonitorRecoveryPlanTests
 {
     private static readonly MonitorEntry SoleMonitor = new("b", "10.0.0.2:3300", "10.0.0.2:3301");
@@ -18,7 +20,17 @@ public sealed class MonitorRecoveryPlanTests
     public MonitorRecoveryPlanTests()
     {
         _maps.Add(_world.Map);
-        RunCommand(new Command { ConfigSet = new ConfigSet { Section = "osd", Name = "osd_max_backfills", Value = "2" } });
+        RunCommand(
+            new Command
+            {
+                ConfigSet = new ConfigSet
+                {
+                    Section = "osd",
+                    Name = "osd_max_backfills",
+                    Value = "2",
+                },
+            }
+        );
     }
 
     [Theory]
@@ -41,19 +53,37 @@ public sealed class MonitorRecoveryPlanTests
     public void Changes_since_the_backup_are_preserved_and_epochs_continue(bool hasBackup)
     {
         MonitorState backup = hasBackup ? _world.State : MonitorState.Empty;
-        RunCommand(new Command { PoolCreate = new PoolCreate { Name = "new", Size = 3, PgNum = 8 } });
+        RunCommand(
+            new Command
+            {
+                PoolCreate = new PoolCreate
+                {
+                    Name = "new",
+                    Size = 3,
+                    PgNum = 8,
+                },
+            }
+        );
         RunCommand(new Command { OsdOut = new OsdOut { Osds = { 3 } } });
         OsdMap newest = _world.Map;
 
         MonitorState recovered = GetOsdMaps(1).Recover(backup);
 
         OsdMap successor = newest with { Epoch = newest.Epoch.Next, Parent = newest.Digest };
-        Assert.Equal(successor with { Monitors = recovered.Map!.Monitors, NewestSnapshot = recovered.Map.NewestSnapshot }, recovered.Map);
+        Assert.Equal(
+            successor with
+            {
+                Monitors = recovered.Map!.Monitors,
+                NewestSnapshot = recovered.Map.NewestSnapshot,
+            },
+            recovered.Map
+        );
         Assert.Equal([SoleMonitor], recovered.Map.Monitors.Members);
         Assert.True(recovered.Map.Monitors.Version > newest.Monitors.Version);
         Assert.Equal(hasBackup ? 1 : 0, recovered.Config.Count);
-        Assert.All(
-            _maps.Skip(1), map => Assert.True(MapLineage.IsDescendant(map, recovered.Map, recovered.Digests.FindNearest(map.Epoch))));
+        Assert.All(_maps.Skip(1), map =>
+            Assert.True(MapLineage.IsDescendant(map, recovered.Map, recovered.Digests.FindNearest(map.Epoch)))
+        );
         // An OSD that is a few epochs behind applies them one by one, and does not need to reload its PGs.
         OsdMap behind = _maps[1];
         while (behind.Epoch < recovered.Epoch)
@@ -66,7 +96,9 @@ public sealed class MonitorRecoveryPlanTests
         Assert.Equal(recovered.Map.Digest, MonitorStateCodec.Decode(MonitorStateCodec.Encode(recovered)).Map!.Digest);
     }
 
-    /// <summary>Clones may exist for snapshot IDs that only the lost monitors knew, including the very first one.</summary>
+    /// <summary>
+    /// Clones may exist for snapshot IDs that only the lost monitors knew, including the very first one.
+    /// </summary>
     [Theory]
     [InlineData(true, true)]
     [InlineData(true, false)]
@@ -104,7 +136,12 @@ public sealed class MonitorRecoveryPlanTests
     public void An_OSD_marked_out_by_an_administrator_since_the_backup_stays_out_when_it_boots()
     {
         _world.MarkDown(3);
-        _world.Apply(new Wire.Change { OsdMarkOut = new Wire.OsdMarkOut { Osd = 3, DownAt = _world.Osd(3).DownAt.Value } });
+        _world.Apply(
+            new Wire.Change
+            {
+                OsdMarkOut = new Wire.OsdMarkOut { Osd = 3, DownAt = _world.Osd(3).DownAt.Value },
+            }
+        );
         _world.NowMs += 60_000;
         RunCommand(new Command { ChangeFlags = new ChangeFlags { Set = { "noscrub" } } });
         MonitorState backup = _world.State;
@@ -129,7 +166,12 @@ public sealed class MonitorRecoveryPlanTests
     {
         MonitorState backup = hasBackup ? _world.State : MonitorState.Empty;
         _world.WallAheadMs = wallAheadMs;
-        RunCommand(new Command { BlocklistAdd = new BlocklistAdd { Entity = "client.old", DurationMs = 3_600_000 } });
+        RunCommand(
+            new Command
+            {
+                BlocklistAdd = new BlocklistAdd { Entity = "client.old", DurationMs = 3_600_000 },
+            }
+        );
 
         MonitorState recovered = GetOsdMaps(0).Recover(backup);
 
@@ -142,7 +184,12 @@ public sealed class MonitorRecoveryPlanTests
     public void An_automatically_marked_out_OSD_is_marked_in_with_full_weight()
     {
         _world.MarkDown(3);
-        _world.Apply(new Wire.Change { OsdMarkOut = new Wire.OsdMarkOut { Osd = 3, DownAt = _world.Osd(3).DownAt.Value } });
+        _world.Apply(
+            new Wire.Change
+            {
+                OsdMarkOut = new Wire.OsdMarkOut { Osd = 3, DownAt = _world.Osd(3).DownAt.Value },
+            }
+        );
         _maps.Clear();
         _maps.Add(_world.Map);
 
@@ -151,12 +198,24 @@ public sealed class MonitorRecoveryPlanTests
         Assert.Equal(OsdState.FullWeight, Boot(recovered, 3).Weight);
     }
 
-    /// <summary>The monitor was promoted while no OSD was reachable, and the OSDs had newer maps. It now continues from those.</summary>
+    /// <summary>
+    /// The monitor was promoted while no OSD was reachable, and the OSDs had newer maps. It now continues from those.
+    /// </summary>
     [Fact]
     public void The_divergent_history_of_a_monitor_is_discarded_unless_an_OSD_has_followed_it()
     {
         MonitorState divergent = MonitorRecoveryPlan.Create(_world.State, null, [])!.BuildState(SoleMonitor);
-        RunCommand(new Command { PoolCreate = new PoolCreate { Name = "new", Size = 3, PgNum = 8 } });
+        RunCommand(
+            new Command
+            {
+                PoolCreate = new PoolCreate
+                {
+                    Name = "new",
+                    Size = 3,
+                    PgNum = 8,
+                },
+            }
+        );
         RecoveredMaps osdMaps = GetOsdMaps(0);
 
         MonitorRecoveryPlan plan = MonitorRecoveryPlan.Create(divergent, osdMaps, [("osd.1", osdMaps.Newest.Version)])!;
@@ -164,13 +223,15 @@ public sealed class MonitorRecoveryPlanTests
         Assert.Equal(osdMaps.Newest.Digest, plan.BuildState(SoleMonitor).Map!.Parent);
         Assert.Equal(osdMaps.Newest.Digest, plan.BuildState(SoleMonitor).Digests.Find(osdMaps.Newest.Epoch));
 
-        DivergentMapException refused = Assert.Throws<DivergentMapException>(
-            () => MonitorRecoveryPlan.Create(divergent, osdMaps, [("osd.2", divergent.Map!.Version)]));
+        DivergentMapException refused = Assert.Throws<DivergentMapException>(() =>
+            MonitorRecoveryPlan.Create(divergent, osdMaps, [("osd.2", divergent.Map!.Version)])
+        );
         Assert.Contains("osd.2", refused.Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    public void Recovery_is_impossible_without_any_map() => Assert.Null(MonitorRecoveryPlan.Create(MonitorState.Empty, null, []));
+    public void Recovery_is_impossible_without_any_map() =>
+        Assert.Null(MonitorRecoveryPlan.Create(MonitorState.Empty, null, []));
 
     private OsdState Boot(MonitorState state, int osd)
     {
@@ -189,12 +250,14 @@ public sealed class MonitorRecoveryPlanTests
     }
 
     /// <summary>Returns the maps as an OSD would provide them, freshly decoded.</summary>
-    private RecoveredMaps GetOsdMaps(int first) => new("osd.0", [.. _maps.Skip(first).Select(static m => OsdMap.Decode(m.Encode()))]);
+    private RecoveredMaps GetOsdMaps(int first) =>
+        new("osd.0", [.. _maps.Skip(first).Select(static m => OsdMap.Decode(m.Encode()))]);
 }
 
 file static class RecoveryExtensions
 {
     public static MonitorState Recover(this RecoveredMaps found, MonitorState saved) =>
-        MonitorRecoveryPlan.Create(saved, found, [("osd.0", found.Newest.Version)])!.BuildState(
-            new MonitorEntry("b", "10.0.0.2:3300", "10.0.0.2:3301"));
+        MonitorRecoveryPlan
+            .Create(saved, found, [("osd.0", found.Newest.Version)])!
+            .BuildState(new MonitorEntry("b", "10.0.0.2:3300", "10.0.0.2:3301"));
 }

@@ -10,7 +10,9 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Tests;
 
-/// <summary>Tests namespace locks and the trash, which clients use directly for volumes until the monitors own the catalog.</summary>
+/// <summary>
+/// Tests namespace locks and the trash, which clients use directly for volumes until the monitors own the catalog.
+/// </summary>
 public sealed class NamespaceTests
 {
     private const string Volume = "db";
@@ -31,7 +33,9 @@ public sealed class NamespaceTests
         Assert.Equal(CommandStatus.Ok, Acquire(1, CurrentEpoch).Status);
         uint seenEpoch = CurrentEpoch;
         IReadOnlyList<ChangeResult> results = _world.Apply(
-            _world.Change(CreateAcquireCommand(2, seenEpoch)), _world.Change(CreateAcquireCommand(3, seenEpoch)));
+            _world.Change(CreateAcquireCommand(2, seenEpoch)),
+            _world.Change(CreateAcquireCommand(3, seenEpoch))
+        );
         Assert.Equal([CommandStatus.Ok, CommandStatus.Exists], results.Select(static r => r.Status));
         ResultAssert.Is(ErrorCode.ConcurrentChange, results[1], "client.h2:2");
         Assert.Equal(CommandStatus.Exists, Acquire(4, seenEpoch).Status);
@@ -62,8 +66,8 @@ public sealed class NamespaceTests
     }
 
     /// <summary>
-    /// Clients may reconnect to a server that exited or lost the volume. The map records whether others have written since, regardless of
-    /// the current writer.
+    /// Clients may reconnect to a server that exited or lost the volume. The map records whether others have written
+    /// since, regardless of the current writer.
     /// </summary>
     [Fact]
     public void A_returning_server_learns_whether_the_namespace_was_taken_over()
@@ -71,7 +75,9 @@ public sealed class NamespaceTests
         Acquire(1, CurrentEpoch, endpoint: "a");
         Release(1);
         Assert.Equal([new PreviousServer("a", IsShared: false, IsTakenOver: false)], Current!.PreviousServers);
-        Acquire(2, CurrentEpoch, endpoint: "a"); // The next server at the same endpoint, with no other writer in between.
+
+        // The next server at the same endpoint, with no other writer in between.
+        Acquire(2, CurrentEpoch, endpoint: "a");
         Assert.Empty(Current!.PreviousServers);
 
         Acquire(3, CurrentEpoch, endpoint: "b");
@@ -97,7 +103,9 @@ public sealed class NamespaceTests
         Release(1);
         Acquire(3, CurrentEpoch, endpoint: "c", isShared: true, join: true);
         Assert.Equal([new PreviousServer("a", IsShared: true, IsTakenOver: false)], Current!.PreviousServers);
-        Acquire(4, CurrentEpoch, endpoint: "b", isShared: true, join: true); // The next server at that endpoint replaces the previous one.
+
+        // The next server at that endpoint replaces the previous one.
+        Acquire(4, CurrentEpoch, endpoint: "b", isShared: true, join: true);
         Assert.Equal([3ul, 4ul], Current!.Writers.Select(static w => w.Incarnation));
         Acquire(5, CurrentEpoch);
         Assert.All(["a", "b", "c"], endpoint => Assert.True(Current!.WasTakenOverFrom(endpoint)));
@@ -134,34 +142,66 @@ public sealed class NamespaceTests
     public void Removing_a_pool_removes_the_state_of_its_namespaces()
     {
         Acquire(1, CurrentEpoch);
-        _world.Command(new Command { PoolRemove = new PoolRemove { Name = "vms", ConfirmName = "vms" } });
+        _world.Command(
+            new Command
+            {
+                PoolRemove = new PoolRemove { Name = "vms", ConfirmName = "vms" },
+            }
+        );
         Assert.Empty(_world.Map.Namespaces);
     }
 
     private static PgView CreateView(uint seed, uint? removedThrough)
     {
         PgStat? stat = removedThrough is { } through ? new PgStat { NamespacesRemovedThrough = through } : null;
-        return new PgView(new PgId(1, seed), stat, "", default, new PgMapping([], OsdId.NoPrimary, [], OsdId.NoPrimary));
+        return new PgView(
+            new PgId(1, seed),
+            stat,
+            "",
+            default,
+            new PgMapping([], OsdId.NoPrimary, [], OsdId.NoPrimary)
+        );
     }
 
-    private ChangeResult Acquire(ulong process, uint seenEpoch, bool join = false, string endpoint = "", bool isShared = false) =>
-        _world.Command(CreateAcquireCommand(process, seenEpoch, join, endpoint, isShared));
+    private ChangeResult Acquire(
+        ulong process,
+        uint seenEpoch,
+        bool join = false,
+        string endpoint = "",
+        bool isShared = false
+    ) => _world.Command(CreateAcquireCommand(process, seenEpoch, join, endpoint, isShared));
 
     private static Command CreateAcquireCommand(
-        ulong process, uint seenEpoch, bool join = false, string endpoint = "", bool isShared = false) =>
+        ulong process,
+        uint seenEpoch,
+        bool join = false,
+        string endpoint = "",
+        bool isShared = false
+    ) =>
         TakeoverProtocol.CreateAcquireCommand(
-            Id, new Epoch(seenEpoch), $"client.h{process}", process, $"h{process}", join, endpoint, isShared);
+            Id,
+            new Epoch(seenEpoch),
+            $"client.h{process}",
+            process,
+            $"h{process}",
+            join,
+            endpoint,
+            isShared
+        );
 
-    private void Release(ulong process, string leftEndpoint = "", bool isForced = false) => _world.Command(new Command
-    {
-        NamespaceRelease = new NamespaceRelease
-        {
-            Pool = 1,
-            Namespace = Volume,
-            Entity = $"client.h{process}",
-            Incarnation = process,
-            LeftEndpoint = leftEndpoint,
-            IsForced = isForced,
-        },
-    });
+    private void Release(ulong process, string leftEndpoint = "", bool isForced = false) =>
+        _world.Command(
+            new Command
+            {
+                NamespaceRelease = new NamespaceRelease
+                {
+                    Pool = 1,
+                    Namespace = Volume,
+                    Entity = $"client.h{process}",
+                    Incarnation = process,
+                    LeftEndpoint = leftEndpoint,
+                    IsForced = isForced,
+                },
+            }
+        );
 }

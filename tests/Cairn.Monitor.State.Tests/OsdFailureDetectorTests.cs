@@ -28,7 +28,11 @@ public sealed class OsdFailureDetectorTests
         World world = World.WithOsds(4);
         AddReport(world, 1, 0);
         AddReport(world, 2, 0);
-        Assert.Contains("for 7 s", Assert.Single(_judge.Evaluate(world.Map, Options, world.NowMs + 1000)).Reason, StringComparison.Ordinal);
+        Assert.Contains(
+            "for 7 s",
+            Assert.Single(_judge.Evaluate(world.Map, Options, world.NowMs + 1000)).Reason,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -81,7 +85,9 @@ public sealed class OsdFailureDetectorTests
         Assert.Equal([0], Detect(world));
     }
 
-    /// <summary>The OSDs of the failed host cannot be reporters. Otherwise it would stay up until its statistics time out.</summary>
+    /// <summary>
+    /// The OSDs of the failed host cannot be reporters. Otherwise it would stay up until its statistics time out.
+    /// </summary>
     [Fact]
     public void With_two_hosts_a_completely_failed_host_is_marked_down()
     {
@@ -166,10 +172,19 @@ public sealed class OsdFailureDetectorTests
         Assert.Empty(Detect(world));
     }
 
-    private void AddReport(World world, int reporter, int osd, FailureKind kind = FailureKind.NoResponse) => _judge.Add(
-        world.Map,
-        new FailureReport(new OsdId(reporter), world.Osd(reporter).UpFrom, new OsdId(osd), world.Osd(osd).UpFrom, kind, 6000),
-        world.NowMs);
+    private void AddReport(World world, int reporter, int osd, FailureKind kind = FailureKind.NoResponse) =>
+        _judge.Add(
+            world.Map,
+            new FailureReport(
+                new OsdId(reporter),
+                world.Osd(reporter).UpFrom,
+                new OsdId(osd),
+                world.Osd(osd).UpFrom,
+                kind,
+                6000
+            ),
+            world.NowMs
+        );
 
     [Fact]
     public void A_clock_that_goes_backward_fails_an_assertion()
@@ -179,5 +194,6 @@ public sealed class OsdFailureDetectorTests
         Assert.Throws<InvariantException>(() => _judge.Evaluate(world.Map, Options, world.NowMs - 1));
     }
 
-    private IEnumerable<int> Detect(World world) => _judge.Evaluate(world.Map, Options, world.NowMs).Select((OsdMarkDown v) => v.Osd);
+    private IEnumerable<int> Detect(World world) =>
+        _judge.Evaluate(world.Map, Options, world.NowMs).Select((OsdMarkDown v) => v.Osd);
 }

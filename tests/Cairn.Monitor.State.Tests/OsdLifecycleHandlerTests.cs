@@ -11,7 +11,9 @@ public sealed class OsdLifecycleHandlerTests
     public void A_created_OSD_is_down_and_out_until_it_boots()
     {
         World world = new();
-        ChangeResult result = world.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(0)) } });
+        ChangeResult result = world.Command(
+            new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(0)) } }
+        );
         Assert.Equal(0, result.Osd);
         Assert.True(world.Osd(0) is { Up: false, In: false, New: true });
 
@@ -26,7 +28,9 @@ public sealed class OsdLifecycleHandlerTests
     public void The_same_UUID_gets_the_same_ID()
     {
         World world = World.WithOsds(2);
-        ChangeResult again = world.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(1)) } });
+        ChangeResult again = world.Command(
+            new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(1)) } }
+        );
         Assert.Equal((CommandStatus.Ok, 1), (again.Status, again.Osd));
     }
 
@@ -61,8 +65,12 @@ public sealed class OsdLifecycleHandlerTests
     {
         World world = World.WithOsds(1);
         IReadOnlyList<ChangeResult> results = world.Apply(
-            new Change { OsdMarkDown = new OsdMarkDown { Osd = 0, UpFrom = world.Osd(0).UpFrom.Value } },
-            new Change { OsdBooted = World.CreateBoot(0, 2) });
+            new Change
+            {
+                OsdMarkDown = new OsdMarkDown { Osd = 0, UpFrom = world.Osd(0).UpFrom.Value },
+            },
+            new Change { OsdBooted = World.CreateBoot(0, 2) }
+        );
         Assert.True(results[1].Retry);
         Assert.False(world.Osd(0).Up);
     }
@@ -84,7 +92,12 @@ public sealed class OsdLifecycleHandlerTests
         uint earlier = world.Osd(0).UpFrom.Value;
         world.MarkDown(0);
         world.Reboot(0);
-        world.Apply(new Change { OsdMarkDown = new OsdMarkDown { Osd = 0, UpFrom = earlier } });
+        world.Apply(
+            new Change
+            {
+                OsdMarkDown = new OsdMarkDown { Osd = 0, UpFrom = earlier },
+            }
+        );
         Assert.True(world.Osd(0).Up);
     }
 
@@ -92,9 +105,19 @@ public sealed class OsdLifecycleHandlerTests
     public void An_automatically_marked_out_OSD_regains_its_previous_weight_when_it_boots()
     {
         World world = World.WithOsds(4);
-        world.Command(new Command { OsdReweight = new OsdReweight { Osd = 2, Weight = 0.5 } });
+        world.Command(
+            new Command
+            {
+                OsdReweight = new OsdReweight { Osd = 2, Weight = 0.5 },
+            }
+        );
         world.MarkDown(2);
-        world.Apply(new Change { OsdMarkOut = new OsdMarkOut { Osd = 2, DownAt = world.Osd(2).DownAt.Value } });
+        world.Apply(
+            new Change
+            {
+                OsdMarkOut = new OsdMarkOut { Osd = 2, DownAt = world.Osd(2).DownAt.Value },
+            }
+        );
         Assert.False(world.Osd(2).In);
 
         world.Reboot(2);
@@ -153,7 +176,12 @@ public sealed class OsdLifecycleHandlerTests
         Assert.True(world.Reboot(0).Retry);
 
         world.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(3)) } });
-        world.Command(new Command { ChangeFlags = new ChangeFlags { Set = { "noin" }, Unset = { "noup" } } });
+        world.Command(
+            new Command
+            {
+                ChangeFlags = new ChangeFlags { Set = { "noin" }, Unset = { "noup" } },
+            }
+        );
         world.Apply(new Change { OsdBooted = World.CreateBoot(3) });
         Assert.True(world.Osd(3) is { Up: true, In: false });
     }
@@ -164,7 +192,12 @@ public sealed class OsdLifecycleHandlerTests
     {
         World world = World.WithOsds(3);
         Command into = new() { OsdIn = new OsdIn { Osds = { 0, 1 } } };
-        world.Command(new Command { OsdReweight = new OsdReweight { Osd = 1, Weight = 0.5 } });
+        world.Command(
+            new Command
+            {
+                OsdReweight = new OsdReweight { Osd = 1, Weight = 0.5 },
+            }
+        );
         world.Command(into);
         Assert.Equal(OsdState.FullWeight / 2, world.Osd(1).Weight);
         world.Command(new Command { OsdOut = new OsdOut { Osds = { 1 } } });
@@ -180,7 +213,10 @@ public sealed class OsdLifecycleHandlerTests
     public void One_unknown_OSD_in_a_command_leaves_all_others_unchanged()
     {
         World world = World.WithOsds(2);
-        Assert.Equal(CommandStatus.NotFound, world.Command(new Command { OsdOut = new OsdOut { Osds = { 0, 9 } } }).Status);
+        Assert.Equal(
+            CommandStatus.NotFound,
+            world.Command(new Command { OsdOut = new OsdOut { Osds = { 0, 9 } } }).Status
+        );
         Assert.True(world.Osd(0).In);
     }
 
@@ -203,9 +239,19 @@ public sealed class OsdLifecycleHandlerTests
     {
         World world = World.WithOsds(3);
         world.MarkDown(1);
-        world.Command(new Command { OsdDestroy = new OsdDestroy { Osd = 1, Confirm = true } });
+        world.Command(
+            new Command
+            {
+                OsdDestroy = new OsdDestroy { Osd = 1, Confirm = true },
+            }
+        );
         Assert.Equal(CommandStatus.Refused, world.Reboot(1).Status);
-        ChangeResult taken = world.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(8)), Id = 1 } });
+        ChangeResult taken = world.Command(
+            new Command
+            {
+                OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(8)), Id = 1 },
+            }
+        );
         Assert.Equal((CommandStatus.Ok, 1), (taken.Status, taken.Osd));
         OsdBooted boot = World.CreateBoot(1, 5);
         boot.Uuid = WireGuid.Write(World.GetUuid(8));
@@ -225,6 +271,18 @@ public sealed class OsdLifecycleHandlerTests
         Assert.Equal(epoch, world.Osd(0).UpThru.Value);
 
         CommandStatus SendAlive(uint upThru, uint from) =>
-            world.Apply(new Change { OsdAlive = new OsdAlive { Osd = 0, UpFrom = from, UpThru = upThru } })[0].Status;
+            world
+                .Apply(
+                    new Change
+                    {
+                        OsdAlive = new OsdAlive
+                        {
+                            Osd = 0,
+                            UpFrom = from,
+                            UpThru = upThru,
+                        },
+                    }
+                )[0]
+                .Status;
     }
 }

@@ -13,16 +13,37 @@ public sealed class OsdMaintenanceTests
     public void An_OSD_with_noout_or_in_maintenance_stays_in_while_another_down_OSD_is_marked_out(bool maintenance)
     {
         World world = World.WithOsds(12);
-        Assert.Equal(CommandStatus.Ok, world.Command(CreateCommand(new OsdMaintenance { Osds = { 1 }, Maintenance = maintenance })).Status);
+        Assert.Equal(
+            CommandStatus.Ok,
+            world.Command(CreateCommand(new OsdMaintenance { Osds = { 1 }, Maintenance = maintenance })).Status
+        );
         world.MarkDown(1);
         world.MarkDown(2);
         Assert.Equal([2], GetOsdsToMarkOut(world.State, world));
         Assert.Equal([2], GetOsdsToMarkOut(MonitorStateCodec.Decode(MonitorStateCodec.Encode(world.State)), world));
 
         // Clearing one of the two flags does not clear the other.
-        world.Command(CreateCommand(new OsdMaintenance { Osds = { 1 }, Maintenance = !maintenance, Release = true }));
+        world.Command(
+            CreateCommand(
+                new OsdMaintenance
+                {
+                    Osds = { 1 },
+                    Maintenance = !maintenance,
+                    Release = true,
+                }
+            )
+        );
         Assert.Equal([2], GetOsdsToMarkOut(world.State, world));
-        world.Command(CreateCommand(new OsdMaintenance { Osds = { 1 }, Maintenance = maintenance, Release = true }));
+        world.Command(
+            CreateCommand(
+                new OsdMaintenance
+                {
+                    Osds = { 1 },
+                    Maintenance = maintenance,
+                    Release = true,
+                }
+            )
+        );
         Assert.Equal([1, 2], GetOsdsToMarkOut(world.State, world));
     }
 
@@ -33,7 +54,17 @@ public sealed class OsdMaintenanceTests
         IReadOnlyList<ChangeResult> results = world.Apply(
             world.Change(CreateCommand(new OsdMaintenance { Osds = { 0 }, Maintenance = true })),
             world.Change(CreateCommand(new OsdMaintenance { Osds = { 1 }, Maintenance = true })),
-            world.Change(CreateCommand(new OsdMaintenance { Osds = { 2 }, Maintenance = true, AlreadyInMaintenance = { 0 } })));
+            world.Change(
+                CreateCommand(
+                    new OsdMaintenance
+                    {
+                        Osds = { 2 },
+                        Maintenance = true,
+                        AlreadyInMaintenance = { 0 },
+                    }
+                )
+            )
+        );
         Assert.Equal([CommandStatus.Ok, CommandStatus.Refused, CommandStatus.Ok], results.Select(static r => r.Status));
         Assert.Equal([new OsdId(0), new OsdId(2)], world.State.InMaintenance);
     }
@@ -42,7 +73,10 @@ public sealed class OsdMaintenanceTests
     public void No_flag_is_set_if_an_OSD_is_unknown()
     {
         World world = World.WithOsds(2);
-        Assert.Equal(CommandStatus.NotFound, world.Command(CreateCommand(new OsdMaintenance { Osds = { 0, 9 } })).Status);
+        Assert.Equal(
+            CommandStatus.NotFound,
+            world.Command(CreateCommand(new OsdMaintenance { Osds = { 0, 9 } })).Status
+        );
         Assert.False(world.State.GetOsdRecord(new OsdId(0)).NoOut);
     }
 
@@ -50,9 +84,18 @@ public sealed class OsdMaintenanceTests
     public void Exiting_maintenance_that_was_never_entered_reports_that_nothing_changed()
     {
         World world = World.WithOsds(2);
-        OsdMaintenance exit = new() { Osds = { 0 }, Maintenance = true, Release = true, DisplayName = "h0" };
+        OsdMaintenance exit = new()
+        {
+            Osds = { 0 },
+            Maintenance = true,
+            Release = true,
+            DisplayName = "h0",
+        };
         ChangeResult result = world.Command(CreateCommand(exit));
-        Assert.Equal((CommandStatus.Ok, "h0 is not in maintenance mode; nothing was changed"), (result.Status, result.Message));
+        Assert.Equal(
+            (CommandStatus.Ok, "h0 is not in maintenance mode; nothing was changed"),
+            (result.Status, result.Message)
+        );
 
         world.Command(CreateCommand(new OsdMaintenance { Osds = { 0 }, Maintenance = true }));
         Assert.Equal("osd.0 exited maintenance mode", world.Command(CreateCommand(exit)).Message);
@@ -61,6 +104,9 @@ public sealed class OsdMaintenanceTests
     private static Command CreateCommand(OsdMaintenance request) => new() { OsdMaintenance = request };
 
     private static int[] GetOsdsToMarkOut(MonitorState state, World world) =>
-        [.. AutoOutPolicy.Evaluate(state, new LivenessOptions(), world.NowMs + 3_600_000, leaderForMs: 3_600_000).Select(
-            static v => v.Osd)];
+        [
+            .. AutoOutPolicy
+                .Evaluate(state, new LivenessOptions(), world.NowMs + 3_600_000, leaderForMs: 3_600_000)
+                .Select(static v => v.Osd),
+        ];
 }

@@ -16,7 +16,17 @@ public sealed class PgpNumTests
     public PgpNumTests()
     {
         _world.CreatePool("data", pgNum: 8);
-        _world.Command(new Command { PoolSet = new PoolSet { Pool = "data", Variable = "pg_num", Value = "16" } });
+        _world.Command(
+            new Command
+            {
+                PoolSet = new PoolSet
+                {
+                    Pool = "data",
+                    Variable = "pg_num",
+                    Value = "16",
+                },
+            }
+        );
     }
 
     private Pool Pool => _world.Map.FindPool("data")!;
@@ -32,30 +42,59 @@ public sealed class PgpNumTests
 
     [Fact]
     public void Pgp_num_is_not_raised_while_a_child_PG_is_unclean() =>
-        Assert.Empty(Evaluate(CreateViews(16, static seed => seed == 12 ? PgStates.Active | PgStates.Degraded : Clean)));
+        Assert.Empty(
+            Evaluate(CreateViews(16, static seed => seed == 12 ? PgStates.Active | PgStates.Degraded : Clean))
+        );
 
     [Fact]
-    public void Pgp_num_is_not_raised_until_every_child_PG_has_reported() => Assert.Empty(Evaluate(CreateViews(15, static _ => Clean)));
+    public void Pgp_num_is_not_raised_until_every_child_PG_has_reported() =>
+        Assert.Empty(Evaluate(CreateViews(15, static _ => Clean)));
 
     [Fact]
     public void Pgp_num_is_not_raised_for_a_pool_with_nopgchange()
     {
-        _world.Command(new Command { PoolSet = new PoolSet { Pool = "data", Variable = "nopgchange", Value = "true" } });
+        _world.Command(
+            new Command
+            {
+                PoolSet = new PoolSet
+                {
+                    Pool = "data",
+                    Variable = "nopgchange",
+                    Value = "true",
+                },
+            }
+        );
         Assert.Empty(Evaluate(CreateViews(16, static _ => Clean)));
     }
 
     [Fact]
     public void Pgp_num_cannot_be_lowered_manually()
     {
-        Assert.Equal(CommandStatus.Refused, _world.Command(
-            new Command { PoolSet = new PoolSet { Pool = Pool.Name, Variable = "pgp_num", Value = "1" } }).Status);
+        Assert.Equal(
+            CommandStatus.Refused,
+            _world
+                .Command(
+                    new Command
+                    {
+                        PoolSet = new PoolSet
+                        {
+                            Pool = Pool.Name,
+                            Variable = "pgp_num",
+                            Value = "1",
+                        },
+                    }
+                )
+                .Status
+        );
     }
 
     private ImmutableArray<PoolSet> Evaluate(IReadOnlyList<PgView> pgs) => PgpNumPolicy.Evaluate(_world.Map, () => pgs);
 
     private IReadOnlyList<PgView> CreateViews(uint count, Func<uint, PgStates> state) =>
-    [
-        .. Enumerable.Range(0, (int)count).Select(seed => new PgId(Pool.Id, (uint)seed))
-            .Select(pg => new PgView(pg, null, "", state(pg.Seed), _world.Map.MapPg(pg))),
-    ];
+        [
+            .. Enumerable
+                .Range(0, (int)count)
+                .Select(seed => new PgId(Pool.Id, (uint)seed))
+                .Select(pg => new PgView(pg, null, "", state(pg.Seed), _world.Map.MapPg(pg))),
+        ];
 }

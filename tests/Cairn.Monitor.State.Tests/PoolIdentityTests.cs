@@ -27,8 +27,16 @@ public sealed class PoolIdentityTests
         follower = Follow(follower);
         Assert.Single(follower.PoolIdentities);
         Assert.Equal(_world.Map.PoolIdentities, OsdMap.Decode(follower.Encode()).PoolIdentities);
-        Assert.Equal(follower.ComputeCrc(), (follower with { PoolIdentities = follower.PoolIdentities.Clear() }).ComputeCrc());
-        _world.Command(new Command { PoolRemove = new PoolRemove { Name = "p", ConfirmName = "p" } });
+        Assert.Equal(
+            follower.ComputeCrc(),
+            (follower with { PoolIdentities = follower.PoolIdentities.Clear() }).ComputeCrc()
+        );
+        _world.Command(
+            new Command
+            {
+                PoolRemove = new PoolRemove { Name = "p", ConfirmName = "p" },
+            }
+        );
         Assert.Empty(_world.Map.PoolIdentities);
         Assert.Empty(Follow(follower).PoolIdentities);
     }
@@ -37,15 +45,29 @@ public sealed class PoolIdentityTests
     public void A_snapshot_command_for_another_pool_with_the_same_ID_is_rejected()
     {
         long pool = _world.CreatePool("p").Pool;
-        NamespaceName own = new() { Pool = pool, PoolIdentity = _world.Map.GetPoolIdentity(pool), Namespace = "n" };
+        NamespaceName own = new()
+        {
+            Pool = pool,
+            PoolIdentity = _world.Map.GetPoolIdentity(pool),
+            Namespace = "n",
+        };
         NamespaceName other = new(own) { PoolIdentity = 7 };
-        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { SnapshotCreate = new() { Namespaces = { own } } }).Status);
+        Assert.Equal(
+            CommandStatus.Ok,
+            _world.Command(new Command { SnapshotCreate = new() { Namespaces = { own } } }).Status
+        );
         Command[] commands =
         [
             new() { SnapshotCreate = new() { Namespaces = { other } } },
-            new() { SnapshotRemove = new() { Namespace = other, Snapshots = { 1 } } },
+            new()
+            {
+                SnapshotRemove = new() { Namespace = other, Snapshots = { 1 } },
+            },
             new() { SnapshotScheduleSet = new() { Namespace = other } },
-            new() { SnapshotDetach = new() { Namespace = other, Snapshot = 1 } },
+            new()
+            {
+                SnapshotDetach = new() { Namespace = other, Snapshot = 1 },
+            },
         ];
         Assert.All(commands, command => Assert.Equal(ErrorCode.PoolNotFound, _world.Command(command).Code));
     }

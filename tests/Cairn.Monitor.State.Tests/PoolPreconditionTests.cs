@@ -15,9 +15,28 @@ public sealed class PoolPreconditionTests
     {
         World world = World.WithOsds(4);
         (long confirmed, long other) = (world.CreatePool("a").Pool, world.CreatePool("b").Pool);
-        Command CreateCommand(long id) => isRemoval
-            ? new() { PoolRemove = new() { Name = "b", ConfirmName = "b", Confirm = true, ExpectedId = id } }
-            : new() { PoolSet = new() { Pool = "b", Variable = "size", Value = "2", ExpectedId = id } };
+        Command CreateCommand(long id) =>
+            isRemoval
+                ? new()
+                {
+                    PoolRemove = new()
+                    {
+                        Name = "b",
+                        ConfirmName = "b",
+                        Confirm = true,
+                        ExpectedId = id,
+                    },
+                }
+                : new()
+                {
+                    PoolSet = new()
+                    {
+                        Pool = "b",
+                        Variable = "size",
+                        Value = "2",
+                        ExpectedId = id,
+                    },
+                };
         Pool before = world.Map.Pools[other];
 
         ResultAssert.Is(ErrorCode.ConcurrentChange, world.Command(CreateCommand(confirmed)));

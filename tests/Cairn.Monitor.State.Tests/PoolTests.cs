@@ -14,7 +14,11 @@ public sealed class PoolTests
         Epoch before = world.Map.Epoch;
         ChangeResult result = world.CreatePool("big", size: 3);
         Assert.Equal(CommandStatus.Refused, result.Status);
-        Assert.Contains("needs 3 replica(s), but CRUSH rule 'replicated_rule' can place only 2", result.Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "needs 3 replica(s), but CRUSH rule 'replicated_rule' can place only 2",
+            result.Message,
+            StringComparison.Ordinal
+        );
         Assert.Equal(before, world.Map.Epoch);
     }
 
@@ -24,11 +28,22 @@ public sealed class PoolTests
     [InlineData("...", true)]
     public void A_pool_cannot_be_named_like_the_current_or_parent_directory(string name, bool isAccepted)
     {
-        World created = World.WithOsds(3), renamed = World.WithOsds(3);
+        World created = World.WithOsds(3),
+            renamed = World.WithOsds(3);
         renamed.CreatePool("p");
         ChangeResult[] results =
-            [created.CreatePool(name), renamed.Command(new Command { PoolRename = new PoolRename { Name = "p", NewName = name } })];
-        Assert.All(results, result => Assert.Equal(isAccepted ? CommandStatus.Ok : CommandStatus.Invalid, result.Status));
+        [
+            created.CreatePool(name),
+            renamed.Command(
+                new Command
+                {
+                    PoolRename = new PoolRename { Name = "p", NewName = name },
+                }
+            ),
+        ];
+        Assert.All(results, result =>
+            Assert.Equal(isAccepted ? CommandStatus.Ok : CommandStatus.Invalid, result.Status)
+        );
     }
 
     [Fact]
@@ -46,8 +61,10 @@ public sealed class PoolTests
         World world = World.WithOsds(3);
         ChangeResult result = world.CreatePool("p", pgNum: 16);
         Pool pool = world.Map.Pools[result.Pool];
-        Assert.Equal(("p", 3, 2, 16u, world.Map.Epoch, result.Epoch), (
-            pool.Name, pool.Size, pool.MinSize, pool.PgNum, pool.CreatedIn, world.Map.Epoch.Value));
+        Assert.Equal(
+            ("p", 3, 2, 16u, world.Map.Epoch, result.Epoch),
+            (pool.Name, pool.Size, pool.MinSize, pool.PgNum, pool.CreatedIn, world.Map.Epoch.Value)
+        );
     }
 
     [Theory]
@@ -81,8 +98,21 @@ public sealed class PoolTests
     {
         World world = World.WithOsds(3);
         long id = world.CreatePool("p").Pool;
-        Assert.Equal(CommandStatus.Refused, world.Command(new Command { PoolRemove = new PoolRemove { Name = "p" } }).Status);
-        Assert.Equal(CommandStatus.Ok, world.Command(new Command { PoolRemove = new PoolRemove { Name = "p", ConfirmName = "p" } }).Status);
+        Assert.Equal(
+            CommandStatus.Refused,
+            world.Command(new Command { PoolRemove = new PoolRemove { Name = "p" } }).Status
+        );
+        Assert.Equal(
+            CommandStatus.Ok,
+            world
+                .Command(
+                    new Command
+                    {
+                        PoolRemove = new PoolRemove { Name = "p", ConfirmName = "p" },
+                    }
+                )
+                .Status
+        );
         Assert.Equal(id + 1, world.CreatePool("p").Pool);
     }
 
@@ -103,7 +133,17 @@ public sealed class PoolTests
     {
         World world = World.WithOsds(3);
         world.CreatePool("p");
-        ChangeResult result = world.Command(new Command { PoolSet = new PoolSet { Pool = "p", Variable = variable, Value = value } });
+        ChangeResult result = world.Command(
+            new Command
+            {
+                PoolSet = new PoolSet
+                {
+                    Pool = "p",
+                    Variable = variable,
+                    Value = value,
+                },
+            }
+        );
         Assert.Equal((expected, true), (result.Status, result.Message.Length > 0));
     }
 
@@ -114,28 +154,74 @@ public sealed class PoolTests
     {
         World world = World.WithOsds(3);
         world.CreatePool("p");
-        ChangeResult result = world.Command(new Command { PoolSet = new PoolSet { Pool = "p", Variable = variable, Value = "1" } });
+        ChangeResult result = world.Command(
+            new Command
+            {
+                PoolSet = new PoolSet
+                {
+                    Pool = "p",
+                    Variable = variable,
+                    Value = "1",
+                },
+            }
+        );
         Assert.Equal(unknown, result.Message.Contains("unknown option", StringComparison.Ordinal));
     }
 
-    /// <summary>Unknown options are stored as text, so a new option changes the effect of existing entries and needs a new level.</summary>
+    /// <summary>
+    /// Unknown options are stored as text, so a new option changes the effect of existing entries and needs a new
+    /// level.
+    /// </summary>
     [Fact]
-    public void The_options_are_those_of_the_oldest_feature_level() => Assert.Equal(
-        [
-            "size", "min_size", "pg_num", "pgp_num", "pg_autoscale_mode", "crush_rule", "quota_max_bytes", "quota_max_objects",
-            "nodelete", "nopgchange", "nosizechange", "noscrub", "nodeep-scrub", "scrub_min_interval", "deep_scrub_interval",
-        ],
-        PoolOptions.All.Select(static o => o.Name));
+    public void The_options_are_those_of_the_oldest_feature_level() =>
+        Assert.Equal(
+            [
+                "size",
+                "min_size",
+                "pg_num",
+                "pgp_num",
+                "pg_autoscale_mode",
+                "crush_rule",
+                "quota_max_bytes",
+                "quota_max_objects",
+                "nodelete",
+                "nopgchange",
+                "nosizechange",
+                "noscrub",
+                "nodeep-scrub",
+                "scrub_min_interval",
+                "deep_scrub_interval",
+            ],
+            PoolOptions.All.Select(static o => o.Name)
+        );
 
     [Fact]
     public void An_option_is_read_back_as_it_was_set()
     {
         World world = World.WithOsds(3);
         world.CreatePool("p");
-        foreach ((string name, string value) in ((string, string)[])
-            [("nodelete", "true"), ("quota_max_bytes", "1000"), ("deep_scrub_interval", "3600"), ("size", "2"), ("application", "rbd")])
+        foreach (
+            (string name, string value) in ((string, string)[])
+                [
+                    ("nodelete", "true"),
+                    ("quota_max_bytes", "1000"),
+                    ("deep_scrub_interval", "3600"),
+                    ("size", "2"),
+                    ("application", "rbd"),
+                ]
+        )
         {
-            world.Command(new Command { PoolSet = new PoolSet { Pool = "p", Variable = name, Value = value } });
+            world.Command(
+                new Command
+                {
+                    PoolSet = new PoolSet
+                    {
+                        Pool = "p",
+                        Variable = name,
+                        Value = value,
+                    },
+                }
+            );
             Assert.Contains(KeyValuePair.Create(name, value), PoolOptions.GetAll(world.Map.FindPool("p")!, world.Map));
         }
     }
@@ -199,13 +285,19 @@ public sealed class PoolTests
         Assert.Empty(world.Map.PgTemp);
     }
 
-    private static void RequestPgTemp(World world, long pool, int osd, params int[] acting) => world.Apply(new Wire.Change
-    {
-        PgTemp = new Wire.PgTempRequest
-        {
-            Osd = osd,
-            UpFrom = world.Osd(osd).UpFrom.Value,
-            Entries = { new Wire.PgTempRequest.Types.Entry { Pool = pool, Acting = { acting } } },
-        },
-    });
+    private static void RequestPgTemp(World world, long pool, int osd, params int[] acting) =>
+        world.Apply(
+            new Wire.Change
+            {
+                PgTemp = new Wire.PgTempRequest
+                {
+                    Osd = osd,
+                    UpFrom = world.Osd(osd).UpFrom.Value,
+                    Entries =
+                    {
+                        new Wire.PgTempRequest.Types.Entry { Pool = pool, Acting = { acting } },
+                    },
+                },
+            }
+        );
 }

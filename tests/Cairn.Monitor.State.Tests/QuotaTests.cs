@@ -48,16 +48,34 @@ public sealed class QuotaTests
     }
 
     private void SetQuota(string bytes) =>
-        _world.Command(new Command { PoolSet = new PoolSet { Pool = "data", Variable = "quota_max_bytes", Value = bytes } });
+        _world.Command(
+            new Command
+            {
+                PoolSet = new PoolSet
+                {
+                    Pool = "data",
+                    Variable = "quota_max_bytes",
+                    Value = bytes,
+                },
+            }
+        );
 
     private void EvaluateWithUsage(ulong bytesPerPg, int reported = 8)
     {
         PgView[] views =
         [
-            .. Enumerable.Range(0, 8).Select(seed => new PgView(
-                new PgId(1, (uint)seed), seed < reported ? new PgStat { Bytes = bytesPerPg }
-                    : null, "", PgStates.Active, _world.Map.MapPg(new PgId(1, (uint)seed)))),
+            .. Enumerable
+                .Range(0, 8)
+                .Select(seed => new PgView(
+                    new PgId(1, (uint)seed),
+                    seed < reported ? new PgStat { Bytes = bytesPerPg } : null,
+                    "",
+                    PgStates.Active,
+                    _world.Map.MapPg(new PgId(1, (uint)seed))
+                )),
         ];
-        _world.Apply([.. QuotaEvaluator.Evaluate(_world.Map, () => views).Select(full => new Change { PoolFull = full })]);
+        _world.Apply([
+            .. QuotaEvaluator.Evaluate(_world.Map, () => views).Select(full => new Change { PoolFull = full }),
+        ]);
     }
 }

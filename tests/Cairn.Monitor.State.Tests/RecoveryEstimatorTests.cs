@@ -4,7 +4,9 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Tests;
 
-/// <summary>Simulates backfill as OSDs perform it: each sends one PG and receives one at a time, and reports every five seconds.</summary>
+/// <summary>
+/// Simulates backfill as OSDs perform it: each sends one PG and receives one at a time, and reports every five seconds.
+/// </summary>
 public sealed class RecoveryEstimatorTests
 {
     private const ulong MiB = 1 << 20;
@@ -50,7 +52,12 @@ public sealed class RecoveryEstimatorTests
     [Fact]
     public void Replicas_without_a_target_OSD_do_not_count_as_work()
     {
-        PgStat pg = new() { Objects = 100, ObjectsDegraded = 100, Up = { 0, 1 } };
+        PgStat pg = new()
+        {
+            Objects = 100,
+            ObjectsDegraded = 100,
+            Up = { 0, 1 },
+        };
         _estimator.Record(new PgId(1, 0), pg, size: 3, isActive: true, nowMs: 0);
         Assert.Null(_estimator.Estimate(0));
     }
@@ -69,21 +76,26 @@ public sealed class RecoveryEstimatorTests
         Assert.Null(_estimator.Estimate(90_000)!.RemainingMs);
     }
 
-    private void AddPg(int from, int to, ulong objects, ulong objectBytes) => _pgs.Add(new PgStat
-    {
-        Seed = (uint)_pgs.Count,
-        ActingPrimary = from,
-        Up = { from, to },
-        CompleteReplicas = { from },
-        Objects = objects,
-        Bytes = objects * objectBytes,
-        ObjectsMisplaced = objects,
-    });
+    private void AddPg(int from, int to, ulong objects, ulong objectBytes) =>
+        _pgs.Add(
+            new PgStat
+            {
+                Seed = (uint)_pgs.Count,
+                ActingPrimary = from,
+                Up = { from, to },
+                CompleteReplicas = { from },
+                Objects = objects,
+                Bytes = objects * objectBytes,
+                ObjectsMisplaced = objects,
+            }
+        );
 
-    private void Report(PgStat pg, long nowMs) => _estimator.Record(new PgId(1, pg.Seed), pg.Clone(), size: 2, isActive: true, nowMs);
+    private void Report(PgStat pg, long nowMs) =>
+        _estimator.Record(new PgId(1, pg.Seed), pg.Clone(), size: 2, isActive: true, nowMs);
 
     /// <summary>
-    /// Runs the backfill to completion, and compares the estimates made between a tenth and four fifths of the way with the actual time.
+    /// Runs the backfill to completion, and compares the estimates made between a tenth and four fifths of the way with
+    /// the actual time.
     /// </summary>
     private void AssertAccurate()
     {
@@ -93,7 +105,10 @@ public sealed class RecoveryEstimatorTests
         long now = 0;
         while (_pgs.Count + running.Count > 0)
         {
-            foreach (PgStat pg in _pgs.ToArray().Where(pg => !running.Exists(r => r.Up[0] == pg.Up[0] || r.Up[1] == pg.Up[1])))
+            foreach (
+                PgStat pg in _pgs.ToArray()
+                    .Where(pg => !running.Exists(r => r.Up[0] == pg.Up[0] || r.Up[1] == pg.Up[1]))
+            )
             {
                 _pgs.Remove(pg);
                 running.Add(pg);
@@ -114,8 +129,8 @@ public sealed class RecoveryEstimatorTests
         }
 
         Assert.Null(_estimator.Estimate(now));
-        Assert.All(
-            estimates.Where(t => t.AtMs > now / 10 && t.AtMs < now * 4 / 5),
-            t => Assert.InRange((double)t.LeftMs!.Value / (now - t.AtMs), 2.0 / 3, 4.0 / 3));
+        Assert.All(estimates.Where(t => t.AtMs > now / 10 && t.AtMs < now * 4 / 5), t =>
+            Assert.InRange((double)t.LeftMs!.Value / (now - t.AtMs), 2.0 / 3, 4.0 / 3)
+        );
     }
 }

@@ -13,8 +13,8 @@ using Google.Protobuf;
 namespace Cairn.Monitor.State.Tests;
 
 /// <summary>
-/// Replays logs recorded at each feature level and compares the maps and volumes. If a code change breaks this test, the change needs a new
-/// level in <see cref="FeatureLevel"/>.
+/// Replays logs recorded at each feature level and compares the maps and volumes. If a code change breaks this test,
+/// the change needs a new level in <see cref="FeatureLevel"/>.
 /// </summary>
 public sealed class ReplayTests
 {
@@ -31,13 +31,18 @@ public sealed class ReplayTests
         if (!File.Exists(path))
         {
             Record(path, level);
-            Assert.Fail($"the log for this feature level was missing; add the newly recorded {path} and its epochs file to the repository");
+            Assert.Fail(
+                $"the log for this feature level was missing; add the newly recorded {path} and its epochs file to the repository"
+            );
         }
 
         AssertReplay(path);
     }
 
-    /// <summary>Release 0.1 recorded this log: random commands at level 3, and then before and after the OSDs report their level.</summary>
+    /// <summary>
+    /// Release 0.1 recorded this log: random commands at level 3, and then before and after the OSDs report their
+    /// level.
+    /// </summary>
     [Fact]
     public void The_log_of_a_cluster_that_was_created_while_a_monitor_was_silent_produces_the_same_epochs() =>
         AssertReplay(Path.Combine(Vectors, "provisional.log"));
@@ -114,13 +119,18 @@ public sealed class ReplayTests
     private static MonitorState ApplyEntry(MonitorState state, LogEntry entry) =>
         (entry.Changes[0].Genesis is null ? state : MonitorState.Empty).Apply(entry).State;
 
-    /// <summary>Hashes the map and the rest of the state. Cached results are left out, because their messages may be reworded.</summary>
+    /// <summary>
+    /// Hashes the map and the rest of the state. Cached results are left out, because their messages may be reworded.
+    /// </summary>
     private static string Describe(MonitorState state)
     {
         MonitorSnapshot rest = MonitorSnapshot.Parser.ParseFrom(MonitorStateCodec.Encode(state));
         rest.Commands.Clear();
         rest.Deltas.Clear();
-        return string.Create(CultureInfo.InvariantCulture, $"{state.Epoch.Value} {Hash(state.Map!.Encode())} {Hash(rest.ToByteArray())}");
+        return string.Create(
+            CultureInfo.InvariantCulture,
+            $"{state.Epoch.Value} {Hash(state.Map!.Encode())} {Hash(rest.ToByteArray())}"
+        );
     }
 
     private static string Hash(ReadOnlySpan<byte> bytes) => Convert.ToHexStringLower(SHA256.HashData(bytes))[..16];
@@ -134,25 +144,39 @@ public sealed class ReplayTests
             Change change = random.Next(10) switch
             {
                 0 => world.Change(
-                    new Command { BlocklistAdd = new BlocklistAdd { Entity = random.Next(2) == 0 ? "backup" : "client.backup" } }),
-                1 => world.Change(new Command
-                {
-                    CrushMove = new CrushMove
+                    new Command
                     {
-                        Item = $"host{random.Next(4)}",
-                        Location =
+                        BlocklistAdd = new BlocklistAdd { Entity = random.Next(2) == 0 ? "backup" : "client.backup" },
+                    }
+                ),
+                1 => world.Change(
+                    new Command
+                    {
+                        CrushMove = new CrushMove
                         {
-                            new CrushLocation { Type = "rack", Name = $"rack{random.Next(3)}" },
-                            new CrushLocation { Type = "root", Name = random.Next(2) == 0 ? "default" : "other" },
+                            Item = $"host{random.Next(4)}",
+                            Location =
+                            {
+                                new CrushLocation { Type = "rack", Name = $"rack{random.Next(3)}" },
+                                new CrushLocation { Type = "root", Name = random.Next(2) == 0 ? "default" : "other" },
+                            },
                         },
-                    },
-                }),
-                2 => world.Change(new Command { UpmapPlan = UpmapBalancer.ComputePlan(world.Map, [1], maxMoves: 10).ToCommand(world.Map) }),
+                    }
+                ),
+                2 => world.Change(
+                    new Command
+                    {
+                        UpmapPlan = UpmapBalancer.ComputePlan(world.Map, [1], maxMoves: 10).ToCommand(world.Map),
+                    }
+                ),
                 3 or 4 => CreatePgTempChange(world, random),
                 5 => new Change
                 {
-                    OsdMarkOut =
-                        new OsdMarkOut { Osd = random.Next(8), DownAt = world.Map.GetOsd(new OsdId(random.Next(8)))?.DownAt.Value ?? 0 },
+                    OsdMarkOut = new OsdMarkOut
+                    {
+                        Osd = random.Next(8),
+                        DownAt = world.Map.GetOsd(new OsdId(random.Next(8)))?.DownAt.Value ?? 0,
+                    },
                 },
                 6 or 7 => RandomCommandTests.CreateRandomDaemonChange(random, world, ref incarnation),
                 _ => world.Change(RandomCommandTests.CreateRandomCommand(random)),
@@ -173,17 +197,31 @@ public sealed class ReplayTests
                 Name = $"{new DiskKeyName(World.GetUuid(osd), world.Map.Encryption.KeyEpoch)}",
                 Value = value,
             };
-            world.Command(random.Next(10) switch
-            {
-                0 when i > 180 => new() { HostRevoke = new() { Host = $"host{osd}", Confirm = true } },
-                0 => new() { EncryptionSet = new() { RecoveryKey = value, ReplacedKey = ByteString.CopyFrom((byte)osd) } },
-                1 => new() { EncryptionSet = new() { ConfirmedRecoveryKey = value } },
-                2 => new() { EncryptionSet = osd < 2 ? new() { EncryptNewOsds = osd == 0 } : new() { Rotate = true } },
-                3 => new() { EncryptionSet = new() { Mode = (Maps.Wire.ConnectionMode)osd } },
-                4 when i > 150 => new() { OsdDestroy = new() { Osd = 3, Confirm = true } },
-                4 or 5 => new() { SecretRemove = secret },
-                _ => new() { SecretPut = secret },
-            });
+            world.Command(
+                random.Next(10) switch
+                {
+                    0 when i > 180 => new()
+                    {
+                        HostRevoke = new() { Host = $"host{osd}", Confirm = true },
+                    },
+                    0 => new()
+                    {
+                        EncryptionSet = new() { RecoveryKey = value, ReplacedKey = ByteString.CopyFrom((byte)osd) },
+                    },
+                    1 => new() { EncryptionSet = new() { ConfirmedRecoveryKey = value } },
+                    2 => new()
+                    {
+                        EncryptionSet = osd < 2 ? new() { EncryptNewOsds = osd == 0 } : new() { Rotate = true },
+                    },
+                    3 => new() { EncryptionSet = new() { Mode = (Maps.Wire.ConnectionMode)osd } },
+                    4 when i > 150 => new()
+                    {
+                        OsdDestroy = new() { Osd = 3, Confirm = true },
+                    },
+                    4 or 5 => new() { SecretRemove = secret },
+                    _ => new() { SecretPut = secret },
+                }
+            );
         }
     }
 

@@ -41,10 +41,14 @@ public sealed class ReportTimeoutDetectorTests
     public void One_reporter_is_not_enough_against_an_OSD_that_still_reports()
     {
         World world = World.WithOsds(3);
-        Assert.Empty(Simulate(world, seconds: 600, reports: static _ => true, repliesToPeers: static i => i != 0, witnesses: [1]));
+        Assert.Empty(
+            Simulate(world, seconds: 600, reports: static _ => true, repliesToPeers: static i => i != 0, witnesses: [1])
+        );
     }
 
-    /// <summary>None of the peer's processes lives long enough to report the hung OSD. Found by simulator seed 4220.</summary>
+    /// <summary>
+    /// None of the peer's processes lives long enough to report the hung OSD. Found by simulator seed 4220.
+    /// </summary>
     [Fact]
     public void A_peer_in_a_crash_loop_does_not_keep_a_silent_OSD_up()
     {
@@ -52,7 +56,15 @@ public sealed class ReportTimeoutDetectorTests
         HashSet<int> down = [];
         for (int run = 0; run < 7; run++)
         {
-            down.UnionWith(Simulate(world, seconds: 3, reports: static i => i != 0, repliesToPeers: static i => i != 0, isFresh: run == 0));
+            down.UnionWith(
+                Simulate(
+                    world,
+                    seconds: 3,
+                    reports: static i => i != 0,
+                    repliesToPeers: static i => i != 0,
+                    isFresh: run == 0
+                )
+            );
             world.MarkDown(1);
             world.Reboot(1);
         }
@@ -66,12 +78,22 @@ public sealed class ReportTimeoutDetectorTests
         World world = World.WithOsds(3);
         foreach (int peer in (int[])[1, 2, 1])
         {
-            Assert.Empty(Simulate(world, seconds: 30, reports: static i => i != 0, repliesToPeers: static _ => true, isFresh: false));
+            Assert.Empty(
+                Simulate(
+                    world,
+                    seconds: 30,
+                    reports: static i => i != 0,
+                    repliesToPeers: static _ => true,
+                    isFresh: false
+                )
+            );
             world.MarkDown(peer);
             world.Reboot(peer);
         }
 
-        Assert.Empty(Simulate(world, seconds: 30, reports: static i => i != 0, repliesToPeers: static _ => true, isFresh: false));
+        Assert.Empty(
+            Simulate(world, seconds: 30, reports: static i => i != 0, repliesToPeers: static _ => true, isFresh: false)
+        );
     }
 
     [Fact]
@@ -85,7 +107,13 @@ public sealed class ReportTimeoutDetectorTests
     /// <param name="isFresh">Whether all OSDs report once at the start.</param>
     /// <returns>The OSDs that were marked down.</returns>
     private HashSet<int> Simulate(
-        World world, int seconds, Func<int, bool> reports, Func<int, bool> repliesToPeers, int[]? witnesses = null, bool isFresh = true)
+        World world,
+        int seconds,
+        Func<int, bool> reports,
+        Func<int, bool> repliesToPeers,
+        int[]? witnesses = null,
+        bool isFresh = true
+    )
     {
         HashSet<int> down = [];
         int[] all = [.. Enumerable.Range(0, world.Map.Osds.Length)];
@@ -95,16 +123,33 @@ public sealed class ReportTimeoutDetectorTests
             {
                 _stats.Record(
                     world.Map,
-                    new OsdStat { Osd = osd, UpFrom = world.Osd(osd).UpFrom.Value, HeartbeatPeers = { all.Except([osd]) } },
+                    new OsdStat
+                    {
+                        Osd = osd,
+                        UpFrom = world.Osd(osd).UpFrom.Value,
+                        HeartbeatPeers = { all.Except([osd]) },
+                    },
                     [],
-                    world.NowMs);
-                foreach (int peer in all.Where(i => second > 5 && i != osd && !repliesToPeers(i) && (witnesses ?? all).Contains(osd)))
+                    world.NowMs
+                );
+                foreach (
+                    int peer in all.Where(i =>
+                        second > 5 && i != osd && !repliesToPeers(i) && (witnesses ?? all).Contains(osd)
+                    )
+                )
                 {
                     _failures.Add(
                         world.Map,
                         new FailureReport(
-                            new OsdId(osd), world.Osd(osd).UpFrom, new OsdId(peer), world.Osd(peer).UpFrom, FailureKind.NoResponse, 6000),
-                        world.NowMs);
+                            new OsdId(osd),
+                            world.Osd(osd).UpFrom,
+                            new OsdId(peer),
+                            world.Osd(peer).UpFrom,
+                            FailureKind.NoResponse,
+                            6000
+                        ),
+                        world.NowMs
+                    );
                 }
             }
 

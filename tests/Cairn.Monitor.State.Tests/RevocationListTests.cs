@@ -5,8 +5,8 @@ using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
-using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
 using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
+using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
 
 namespace Cairn.Monitor.State.Tests;
 
@@ -26,20 +26,34 @@ public sealed class RevocationListTests
     [InlineData(Web, false)]
     public void Removing_an_entity_revokes_all_certificates_issued_to_it_so_far(string entity, bool isDestroyed)
     {
-        MonitorMap monitors = MonitorMap.Create([new MonitorEntry("a", "a:1", "a:2"), new MonitorEntry("b", "b:1", "b:2")]);
+        MonitorMap monitors = MonitorMap.Create([
+            new MonitorEntry("a", "a:1", "a:2"),
+            new MonitorEntry("b", "b:1", "b:2"),
+        ]);
         _world.Apply(new Change { MonitorMapInit = new MonitorMapInit { Monitors = monitors.ToWire() } });
         _world.Command(new Command { AuthAdd = new AuthAdd { Entity = Web } });
         _world.MarkDown(1);
         uint issued = _world.Map.GetNextCertGeneration(entity);
         Assert.False(_world.Map.Revocations.IsRevoked(entity, 0));
 
-        _world.Command(entity switch
-        {
-            Web => new Command { AuthRemove = new AuthRemove { Entity = Web } },
-            "mon.b" => new Command { MonRemove = new MonRemove { Name = "b", Version = 1 } },
-            _ when isDestroyed => new Command { OsdDestroy = new OsdDestroy { Osd = 1, Confirm = true } },
-            _ => new Command { OsdRemove = new OsdRemove { Osd = 1, Confirm = true } },
-        });
+        _world.Command(
+            entity switch
+            {
+                Web => new Command { AuthRemove = new AuthRemove { Entity = Web } },
+                "mon.b" => new Command
+                {
+                    MonRemove = new MonRemove { Name = "b", Version = 1 },
+                },
+                _ when isDestroyed => new Command
+                {
+                    OsdDestroy = new OsdDestroy { Osd = 1, Confirm = true },
+                },
+                _ => new Command
+                {
+                    OsdRemove = new OsdRemove { Osd = 1, Confirm = true },
+                },
+            }
+        );
         OsdMap map = MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.State)).Map!;
         Assert.True(map.Revocations.IsRevoked(entity, issued));
         Assert.False(map.Revocations.IsRevoked(entity, map.GetNextCertGeneration(entity)));
@@ -52,11 +66,26 @@ public sealed class RevocationListTests
     {
         foreach (string section in (string[])["osd", "osd.1", "osd.10"])
         {
-            _world.Command(new Command { ConfigSet = new ConfigSet { Section = section, Name = "crush_location", Value = "host=a" } });
+            _world.Command(
+                new Command
+                {
+                    ConfigSet = new ConfigSet
+                    {
+                        Section = section,
+                        Name = "crush_location",
+                        Value = "host=a",
+                    },
+                }
+            );
         }
 
         _world.MarkDown(1);
-        _world.Command(new Command { OsdRemove = new OsdRemove { Osd = 1, Confirm = true } });
+        _world.Command(
+            new Command
+            {
+                OsdRemove = new OsdRemove { Osd = 1, Confirm = true },
+            }
+        );
         Assert.Equal(["osd", "osd.10"], _world.State.Config.Keys.Select(static key => key.Section));
     }
 
@@ -112,12 +141,31 @@ public sealed class RevocationListTests
     public void A_token_is_invalid_after_its_creator_loses_its_key_or_capability(string revoked, bool isValid)
     {
         const string Deputy = "client.deputy";
-        _world.Command(new Command { AuthAdd = new AuthAdd { Entity = Deputy, Caps = new() { Mon = "allow *" } } });
+        _world.Command(
+            new Command
+            {
+                AuthAdd = new AuthAdd
+                {
+                    Entity = Deputy,
+                    Caps = new() { Mon = "allow *" },
+                },
+            }
+        );
         CreateToken(keepsOld: true, by: Deputy);
         if (revoked != "nothing")
         {
             _world.Command(
-                revoked == "key" ? Revoke(Deputy) : new() { AuthCaps = new() { Entity = Deputy, Caps = new() { Mon = "allow rw" } } });
+                revoked == "key"
+                    ? Revoke(Deputy)
+                    : new()
+                    {
+                        AuthCaps = new()
+                        {
+                            Entity = Deputy,
+                            Caps = new() { Mon = "allow rw" },
+                        },
+                    }
+            );
         }
 
         Assert.Equal(isValid, Redeem(Web).Status == CommandStatus.Ok);
@@ -129,14 +177,18 @@ public sealed class RevocationListTests
         (ByteString old, ByteString next) = (ByteString.CopyFromUtf8("old"), ByteString.CopyFromUtf8("next"));
         TrustedCaList[] steps =
         [
-            new() { Current = old, Next = next }, new() { Current = next, Previous = old }, new() { Current = next },
+            new() { Current = old, Next = next },
+            new() { Current = next, Previous = old },
+            new() { Current = next },
         ];
         for (uint expected = 0; expected < steps.Length; expected++)
         {
             foreach (TrustedCaList step in steps.OrderBy(s => s == steps[expected]))
             {
                 TrustedCaList requested = new(step) { Version = expected + 1 };
-                ChangeResult result = _world.Command(new Command { AuthSetTrustedCas = new AuthSetTrustedCas { TrustedCas = requested } });
+                ChangeResult result = _world.Command(
+                    new Command { AuthSetTrustedCas = new AuthSetTrustedCas { TrustedCas = requested } }
+                );
                 Assert.Equal(step == steps[expected], result.Status == CommandStatus.Ok);
             }
         }
@@ -149,14 +201,31 @@ public sealed class RevocationListTests
         bool TrySet(TrustedCaList list, bool abort)
         {
             list.Version = (_world.Map.Revocations.TrustedCas?.Version ?? 0) + 1;
-            return _world.Command(new() { AuthSetTrustedCas = new() { TrustedCas = list, Abort = abort } }).Status == CommandStatus.Ok;
+            return _world
+                    .Command(
+                        new()
+                        {
+                            AuthSetTrustedCas = new() { TrustedCas = list, Abort = abort },
+                        }
+                    )
+                    .Status == CommandStatus.Ok;
         }
 
         Assert.False(TrySet(new() { Current = old, Next = next }, abort: true));
         Assert.True(TrySet(new() { Current = old, Next = next }, abort: false));
         Assert.True(TrySet(new() { Current = next, Previous = old }, abort: false));
         Assert.False(TrySet(new() { Current = old }, abort: true));
-        Assert.True(TrySet(new() { Current = old, Next = next, NextHasIssued = true }, abort: true));
+        Assert.True(
+            TrySet(
+                new()
+                {
+                    Current = old,
+                    Next = next,
+                    NextHasIssued = true,
+                },
+                abort: true
+            )
+        );
         Assert.True(TrySet(new() { Current = old }, abort: true));
     }
 
@@ -165,11 +234,27 @@ public sealed class RevocationListTests
     {
         uint generation = Issue(1, keepsOld: false).Generation;
         Issue(2, keepsOld: true);
-        ResultAssert.Is(ErrorCode.NotFound, _world.Command(new Command { AuthRevokeOne = new() { Entity = Web, KeyId = 3 } }));
-        _world.Command(new Command { AuthRevokeOne = new() { Entity = Web, KeyId = 1 } });
+        ResultAssert.Is(
+            ErrorCode.NotFound,
+            _world.Command(
+                new Command
+                {
+                    AuthRevokeOne = new() { Entity = Web, KeyId = 3 },
+                }
+            )
+        );
+        _world.Command(
+            new Command
+            {
+                AuthRevokeOne = new() { Entity = Web, KeyId = 1 },
+            }
+        );
 
         MonitorState state = MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.State));
-        Assert.Equal([true, false], state.Certificates.Of(Web).Select(c => state.Map!.Revocations.IsRevoked(Web, c.Generation, c.KeyId)));
+        Assert.Equal(
+            [true, false],
+            state.Certificates.Of(Web).Select(c => state.Map!.Revocations.IsRevoked(Web, c.Generation, c.KeyId))
+        );
         Assert.NotNull(new ClientPermissions(Web, generation, keyId: 1).GetRevocationMessage(state.Map!));
         _world.Command(Revoke(Web));
         Assert.Empty(_world.Map.Revocations.Keys);
@@ -179,7 +264,12 @@ public sealed class RevocationListTests
     public void A_single_token_is_revoked_without_the_certificates()
     {
         CreateToken(keepsOld: false);
-        _world.Command(new Command { AuthRevokeOne = new() { Entity = Web, TokenId = _world.Map.Revocations.JoinTokens[0].GetId() } });
+        _world.Command(
+            new Command
+            {
+                AuthRevokeOne = new() { Entity = Web, TokenId = _world.Map.Revocations.JoinTokens[0].GetId() },
+            }
+        );
         Assert.Equal(CommandStatus.NotFound, Redeem(Web).Status);
         Assert.False(_world.Map.Revocations.IsRevoked(Web, 0));
     }
@@ -206,7 +296,17 @@ public sealed class RevocationListTests
     public void A_password_in_a_logged_command_can_be_neither_read_nor_searched_for()
     {
         const string Url = "http://me:hunter2@host/?key=hunter2";
-        Change change = _world.Change(new Command { ConfigSet = new() { Section = "osd", Name = "osd_trace_endpoint", Value = Url } });
+        Change change = _world.Change(
+            new Command
+            {
+                ConfigSet = new()
+                {
+                    Section = "osd",
+                    Name = "osd_trace_endpoint",
+                    Value = Url,
+                },
+            }
+        );
         _world.Apply(change);
         Assert.Single(_world.State.Log.Find(new() { Text = "http://***@host/?***" }));
         Assert.Empty(_world.State.Log.Find(new() { Text = "hunter" }));
@@ -220,14 +320,30 @@ public sealed class RevocationListTests
         Command remove = new() { AuthRemove = new() { Entity = $"cairn1.{secret}" } };
         ChangeResult result = _world.Command(remove);
         Assert.Equal(ErrorCode.InvalidName, result.Code);
-        Assert.DoesNotContain("sss", result.Message + Records.CommandFormatter.Format(remove, _world.State), StringComparison.Ordinal);
+        Assert.DoesNotContain(
+            "sss",
+            result.Message + Records.CommandFormatter.Format(remove, _world.State),
+            StringComparison.Ordinal
+        );
     }
 
     private ChangeResult Issue(ulong keyId, bool keepsOld) =>
-        _world.Command(new Command { AuthIssue = new() { Certificate = new() { Entity = Web, KeyId = keyId }, KeepExisting = keepsOld } });
+        _world.Command(
+            new Command
+            {
+                AuthIssue = new()
+                {
+                    Certificate = new() { Entity = Web, KeyId = keyId },
+                    KeepExisting = keepsOld,
+                },
+            }
+        );
 
     private static Command Revoke(string entity, bool confirm = false) =>
-        new() { AuthRevoke = new AuthRevoke { Entity = entity, Confirm = confirm } };
+        new()
+        {
+            AuthRevoke = new AuthRevoke { Entity = entity, Confirm = confirm },
+        };
 
     [Theory]
     [InlineData("nothing")]
@@ -237,16 +353,37 @@ public sealed class RevocationListTests
     public void A_token_ends_with_the_rights_of_the_gateway_that_created_it(string change)
     {
         const string Gateway = "client.gateway";
-        Assert.Null(_world.Command(
-            new Command { AuthAdd = new() { Entity = Gateway, Caps = new() { Mon = "profile gateway user=client.admin" } } }).Code);
+        Assert.Null(
+            _world
+                .Command(
+                    new Command
+                    {
+                        AuthAdd = new()
+                        {
+                            Entity = Gateway,
+                            Caps = new() { Mon = "profile gateway user=client.admin" },
+                        },
+                    }
+                )
+                .Code
+        );
         CreateToken(keepsOld: true, by: "client.admin", via: Gateway);
-        _world.Command(change switch
-        {
-            "rm" => new Command { AuthRemove = new() { Entity = Gateway } },
-            "revoke" => new Command { AuthRevoke = new() { Entity = Gateway } },
-            "caps" => new Command { AuthCaps = new() { Entity = Gateway, Caps = new() { Mon = "allow r" } } },
-            _ => new Command { ChangeFlags = new() { Set = { "noout" } } },
-        });
+        _world.Command(
+            change switch
+            {
+                "rm" => new Command { AuthRemove = new() { Entity = Gateway } },
+                "revoke" => new Command { AuthRevoke = new() { Entity = Gateway } },
+                "caps" => new Command
+                {
+                    AuthCaps = new()
+                    {
+                        Entity = Gateway,
+                        Caps = new() { Mon = "allow r" },
+                    },
+                },
+                _ => new Command { ChangeFlags = new() { Set = { "noout" } } },
+            }
+        );
         Assert.Equal(change == "nothing" ? null : ErrorCode.TokenInvalid, Redeem(Web).Code);
     }
 
@@ -275,24 +412,52 @@ public sealed class RevocationListTests
         ChangeResult Create(string by, int number)
         {
             ByteString hash = ByteString.CopyFromUtf8($"{number:d32}");
-            JoinTokenEntry token = new() { TokenHash = hash, Entity = Web, KeepExisting = true, CreatedBy = by };
-            return _world.Command(new Command { AuthCreateToken = new() { Token = token, DurationMs = 60_000 } });
+            JoinTokenEntry token = new()
+            {
+                TokenHash = hash,
+                Entity = Web,
+                KeepExisting = true,
+                CreatedBy = by,
+            };
+            return _world.Command(
+                new Command
+                {
+                    AuthCreateToken = new() { Token = token, DurationMs = 60_000 },
+                }
+            );
         }
 
         Assert.Contains(Enumerable.Range(0, 1000), i => Create("client.host1", i).Code == ErrorCode.LimitExceeded);
         Assert.Equal(CommandStatus.Ok, Create("client.host2", 1000).Status);
-        Assert.All(Enumerable.Range(2000, 500), i => Assert.Equal(CommandStatus.Ok, Create(ClientCaps.Administrator, i).Status));
+        Assert.All(Enumerable.Range(2000, 500), i =>
+            Assert.Equal(CommandStatus.Ok, Create(ClientCaps.Administrator, i).Status)
+        );
     }
 
-    private void CreateToken(bool keepsOld, string by = "", string via = "") => _world.Command(new Command
-    {
-        AuthCreateToken = new()
-        {
-            Token = new JoinTokenEntry { TokenHash = Hash, Entity = Web, KeepExisting = keepsOld, CreatedBy = by, Via = via },
-            DurationMs = 1000,
-        },
-    });
+    private void CreateToken(bool keepsOld, string by = "", string via = "") =>
+        _world.Command(
+            new Command
+            {
+                AuthCreateToken = new()
+                {
+                    Token = new JoinTokenEntry
+                    {
+                        TokenHash = Hash,
+                        Entity = Web,
+                        KeepExisting = keepsOld,
+                        CreatedBy = by,
+                        Via = via,
+                    },
+                    DurationMs = 1000,
+                },
+            }
+        );
 
     private ChangeResult Redeem(string entity) =>
-        _world.Command(new Command { AuthRedeemToken = new AuthRedeemToken { TokenHash = Hash, Entity = entity } });
+        _world.Command(
+            new Command
+            {
+                AuthRedeemToken = new AuthRedeemToken { TokenHash = Hash, Entity = entity },
+            }
+        );
 }

@@ -17,26 +17,45 @@ public sealed class SafetyTests
     public void A_host_is_identified_by_its_CRUSH_name_and_by_its_own_name_unless_it_simulates_several_hosts()
     {
         OsdMap map = World.WithOsds(6, perHost: 2).Map;
-        Maps.Stats.OsdStat[] reports = [.. Enumerable.Range(0, 6).Select(
-            static osd => new Maps.Stats.OsdStat { Osd = osd, Host = osd < 2 ? "alpha" : "laptop" })];
-        Assert.Equal(["host0", "host1", "alpha"], OsdHostResolver.GetHostNames(map, [new OsdId(0), new OsdId(2)], reports));
+        Maps.Stats.OsdStat[] reports =
+        [
+            .. Enumerable
+                .Range(0, 6)
+                .Select(static osd => new Maps.Stats.OsdStat { Osd = osd, Host = osd < 2 ? "alpha" : "laptop" }),
+        ];
+        Assert.Equal(
+            ["host0", "host1", "alpha"],
+            OsdHostResolver.GetHostNames(map, [new OsdId(0), new OsdId(2)], reports)
+        );
     }
 
     [Fact]
     public void OSDs_can_stop_if_and_only_if_every_PG_keeps_min_size()
     {
-        (from count in Gen.Int[2, 9]
-         from perHost in Gen.Int[1, 3]
-         from size in Gen.Int[1, 4]
-         from minSize in Gen.Int[1, 4]
-         from stopping in Gen.Int[0, 8].Array[0, 4]
-         select (count, perHost, size, minSize: Math.Min(size, minSize), stopping)).Sample(
+        (
+            from count in Gen.Int[2, 9]
+            from perHost in Gen.Int[1, 3]
+            from size in Gen.Int[1, 4]
+            from minSize in Gen.Int[1, 4]
+            from stopping in Gen.Int[0, 8].Array[0, 4]
+            select (count, perHost, size, minSize: Math.Min(size, minSize), stopping)
+        ).Sample(
             c =>
             {
                 SafetyTests test = new();
                 World world = World.WithOsds(c.count, c.perHost);
                 world.CreatePool("p", c.size, pgNum: 16);
-                world.Command(new Command { PoolSet = new PoolSet { Pool = "p", Variable = "min_size", Value = $"{c.minSize}" } });
+                world.Command(
+                    new Command
+                    {
+                        PoolSet = new PoolSet
+                        {
+                            Pool = "p",
+                            Variable = "min_size",
+                            Value = $"{c.minSize}",
+                        },
+                    }
+                );
                 int[] stopping = [.. c.stopping.Where(o => o < c.count).Distinct()];
                 test.ReportAll(world);
                 PgView[] pgs = test.GetViews(world);
@@ -45,13 +64,20 @@ public sealed class SafetyTests
                     return; // A PG is already inactive.
                 }
 
-                bool isOk = OkToStopChecker.Check(world.Map, [.. stopping.Select(o => new OsdId(o))], pgs).Reason is null;
+                bool isOk =
+                    OkToStopChecker.Check(world.Map, [.. stopping.Select(o => new OsdId(o))], pgs).Reason is null;
                 Array.ForEach(stopping, o => world.MarkDown(o));
-                bool serves = world.Map.Pools.Values.All(pool => Enumerable.Range(0, (int)pool.PgNum).All(
-                    seed => world.Map.MapPg(new PgId(pool.Id, (uint)seed)).Acting.Count(o => o.IsValid) >= pool.MinSize));
+                bool serves = world.Map.Pools.Values.All(pool =>
+                    Enumerable
+                        .Range(0, (int)pool.PgNum)
+                        .All(seed =>
+                            world.Map.MapPg(new PgId(pool.Id, (uint)seed)).Acting.Count(o => o.IsValid) >= pool.MinSize
+                        )
+                );
                 Assert.Equal(serves, isOk);
             },
-            iter: 300);
+            iter: 300
+        );
     }
 
     [Fact]
@@ -61,7 +87,11 @@ public sealed class SafetyTests
         world.CreatePool("p");
         ReportAll(world, "active+recovering+degraded", complete: [0, 1]);
         Assert.Null(GetStopRefusal(world, 2));
-        Assert.Contains("would have 1 complete replica left", string.Join('\n', CheckStop(world, 1).Detail), StringComparison.Ordinal);
+        Assert.Contains(
+            "would have 1 complete replica left",
+            string.Join('\n', CheckStop(world, 1).Detail),
+            StringComparison.Ordinal
+        );
         ErrorAssert.Is(ErrorCode.UnsafeToStop, CheckStop(world, 1).Code, GetStopRefusal(world, 1), "8");
     }
 
@@ -96,7 +126,12 @@ public sealed class SafetyTests
         World world = World.WithOsds(4);
         world.CreatePool("p");
         ReportAll(world);
-        ErrorAssert.Is(ErrorCode.OsdHasPgs, DestroyVerdict(world, 3).Code, GetDestroyRefusal(world, 3), "cairn osd out 3");
+        ErrorAssert.Is(
+            ErrorCode.OsdHasPgs,
+            DestroyVerdict(world, 3).Code,
+            GetDestroyRefusal(world, 3),
+            "cairn osd out 3"
+        );
         world.Command(new Command { OsdOut = new OsdOut { Osds = { 3 } } });
         ReportAll(world, "active+remapped+backfilling", sequence: 2);
         ErrorAssert.Is(ErrorCode.UnsafeToDestroy, DestroyVerdict(world, 3).Code, GetDestroyRefusal(world, 3), "osd.3");
@@ -108,7 +143,11 @@ public sealed class SafetyTests
     [InlineData("active+undersized+degraded", new[] { 1, 2 }, true)]
     [InlineData("active+undersized+degraded+recovering", new[] { 1 }, false)]
     [InlineData("undersized+degraded+peered", new[] { 1, 2 }, false)]
-    public void A_stopped_OSD_can_discard_writes_once_the_PGs_are_active_and_complete_without_it(string state, int[] complete, bool isSafe)
+    public void A_stopped_OSD_can_discard_writes_once_the_PGs_are_active_and_complete_without_it(
+        string state,
+        int[] complete,
+        bool isSafe
+    )
     {
         World world = World.WithOsds(3);
         world.CreatePool("p");
@@ -151,7 +190,17 @@ public sealed class SafetyTests
         world.CreatePool("p");
         world.MarkDown(0);
         ReportAll(world, "active+undersized+degraded");
-        world.Command(new Command { PoolSet = new PoolSet { Pool = "p", Variable = "pg_num", Value = "16" } });
+        world.Command(
+            new Command
+            {
+                PoolSet = new PoolSet
+                {
+                    Pool = "p",
+                    Variable = "pg_num",
+                    Value = "16",
+                },
+            }
+        );
         Assert.False(CanDiscard(world, 0));
         ReportAll(world, "active+undersized+degraded", sequence: 2);
         Assert.True(CanDiscard(world, 0));
@@ -166,23 +215,34 @@ public sealed class SafetyTests
     [InlineData("a,b,c,d,e", "a,b,c,d,e", "c,d", true)]
     [InlineData("a", "a", "a", false)]
     public void Monitors_can_stop_if_a_majority_remains(string members, string inQuorum, string stopping, bool isOk) =>
-        Assert.Equal(isOk, QuorumSafetyChecker.Check(members.Split(','), inQuorum.Split(','), stopping.Split(',')).Reason is null);
+        Assert.Equal(
+            isOk,
+            QuorumSafetyChecker.Check(members.Split(','), inQuorum.Split(','), stopping.Split(',')).Reason is null
+        );
 
     private string? GetStopRefusal(World world, int osd) => CheckStop(world, osd).Reason;
 
-    private SafetyVerdict CheckStop(World world, int osd) => OkToStopChecker.Check(world.Map, [new OsdId(osd)], GetViews(world));
+    private SafetyVerdict CheckStop(World world, int osd) =>
+        OkToStopChecker.Check(world.Map, [new OsdId(osd)], GetViews(world));
 
     private bool CanDiscard(World world, int osd) =>
         SafeToDestroyChecker.CheckOfflineDiscard(world.Map, [new OsdId(osd)], GetViews(world)).Reason is null;
 
     private string? GetDestroyRefusal(World world, int osd) => DestroyVerdict(world, osd).Reason;
 
-    private SafetyVerdict DestroyVerdict(World world, int osd) => SafeToDestroyChecker.Check(world.Map, [new OsdId(osd)], GetViews(world));
+    private SafetyVerdict DestroyVerdict(World world, int osd) =>
+        SafeToDestroyChecker.Check(world.Map, [new OsdId(osd)], GetViews(world));
 
     private PgView[] GetViews(World world) =>
         [.. _stats.GetPgViews(ClusterMapping.Compute(world.Map, previous: null), world.NowMs, staleAfterMs: 60_000)];
 
-    private void ReportAll(World world, string state = "active+clean", ulong sequence = 1, int[]? complete = null, uint unfound = 0)
+    private void ReportAll(
+        World world,
+        string state = "active+clean",
+        ulong sequence = 1,
+        int[]? complete = null,
+        uint unfound = 0
+    )
     {
         foreach (PgView view in GetViews(world))
         {
@@ -196,7 +256,12 @@ public sealed class SafetyTests
             int primary = view.Mapping.ActingPrimary.Value;
             if (primary >= 0)
             {
-                _stats.Record(world.Map, new OsdStat { Osd = primary, UpFrom = world.Osd(primary).UpFrom.Value }, [stat], world.NowMs);
+                _stats.Record(
+                    world.Map,
+                    new OsdStat { Osd = primary, UpFrom = world.Osd(primary).UpFrom.Value },
+                    [stat],
+                    world.NowMs
+                );
             }
         }
     }

@@ -34,12 +34,18 @@ public sealed class ScheduleTests
             AdvanceTime(Hour);
         }
 
-        // Ten days later, on Thursday at 9:30, three hourly, two daily and two weekly snapshots remain. The second weekly one is from the
-        // start of the schedule's second week.
+        // Ten days later, on Thursday at 9:30, three hourly, two daily and two weekly snapshots remain. The second
+        // weekly one is from the start of the schedule's second week.
         Assert.Equal(
             ["01-05 10:30", "01-12 00:30", "01-14 00:30", "01-15 00:30", "01-15 07:30", "01-15 08:30", "01-15 09:30"],
-            _world.Map.GetSnapshots(1, "a").All.Select(static s =>
-                DateTimeOffset.FromUnixTimeMilliseconds(s.CreatedUnixMs).ToString("MM-dd HH:mm", CultureInfo.InvariantCulture)));
+            _world
+                .Map.GetSnapshots(1, "a")
+                .All.Select(static s =>
+                    DateTimeOffset
+                        .FromUnixTimeMilliseconds(s.CreatedUnixMs)
+                        .ToString("MM-dd HH:mm", CultureInfo.InvariantCulture)
+                )
+        );
     }
 
     [Fact]
@@ -47,7 +53,10 @@ public sealed class ScheduleTests
     {
         SetSchedule("a", "hourly=3");
         SetSchedule("b", "hourly=3");
-        _world.Apply(new Change { SnapshotsDue = new SnapshotsDue() }, new Change { SnapshotsDue = new SnapshotsDue() });
+        _world.Apply(
+            new Change { SnapshotsDue = new SnapshotsDue() },
+            new Change { SnapshotsDue = new SnapshotsDue() }
+        );
         Assert.Equal(1ul, Assert.Single(_world.Map.GetSnapshots(1, "a").All).Id);
         Assert.Equal(1ul, Assert.Single(_world.Map.GetSnapshots(1, "b").All).Id);
         _world.NowMs += Minute;
@@ -61,13 +70,26 @@ public sealed class ScheduleTests
         AdvanceTime(0);
         ulong first = Schedule.SnapshotIds[0];
         Assert.Equal(CommandStatus.Ok, Detach("a", first).Status);
-        ulong own = _world.Command(new Command
-        {
-            SnapshotCreate = new SnapshotCreate { Namespaces = { new NamespaceName { Pool = 1, Namespace = "a" } } },
-        }).Snapshot;
+        ulong own = _world
+            .Command(
+                new Command
+                {
+                    SnapshotCreate = new SnapshotCreate
+                    {
+                        Namespaces =
+                        {
+                            new NamespaceName { Pool = 1, Namespace = "a" },
+                        },
+                    },
+                }
+            )
+            .Snapshot;
         AdvanceTime(Hour);
         AdvanceTime(Hour);
-        Assert.Equal([first, own, Schedule.SnapshotIds[0]], _world.Map.GetSnapshots(1, "a").All.Select(static s => s.Id));
+        Assert.Equal(
+            [first, own, Schedule.SnapshotIds[0]],
+            _world.Map.GetSnapshots(1, "a").All.Select(static s => s.Id)
+        );
         Assert.Equal(CommandStatus.NotFound, Detach("a", 999).Status);
     }
 
@@ -140,7 +162,11 @@ public sealed class ScheduleTests
     private void AdvanceTime(long ms)
     {
         _world.NowMs += ms;
-        if (SnapshotScheduleEvaluator.FindDueSchedules(_world.Map, _world.State.Volumes, _world.NowMs + _world.WallAheadMs).Any())
+        if (
+            SnapshotScheduleEvaluator
+                .FindDueSchedules(_world.Map, _world.State.Volumes, _world.NowMs + _world.WallAheadMs)
+                .Any()
+        )
         {
             _world.Apply(new Change { SnapshotsDue = new SnapshotsDue() });
         }
@@ -148,17 +174,29 @@ public sealed class ScheduleTests
 
     private void SetSchedule(string ns, params string[] rules)
     {
-        var command = new SnapshotScheduleSet { Namespace = new NamespaceName { Pool = 1, Namespace = ns } };
-        command.Rules.AddRange(rules.Select(static text =>
+        var command = new SnapshotScheduleSet
         {
-            Assert.True(RetentionRule.TryParse(text, out RetentionRule rule));
-            return SnapshotScheduleCodec.ToWire(rule);
-        }));
+            Namespace = new NamespaceName { Pool = 1, Namespace = ns },
+        };
+        command.Rules.AddRange(
+            rules.Select(static text =>
+            {
+                Assert.True(RetentionRule.TryParse(text, out RetentionRule rule));
+                return SnapshotScheduleCodec.ToWire(rule);
+            })
+        );
         Assert.Equal(CommandStatus.Ok, _world.Command(new Command { SnapshotScheduleSet = command }).Status);
     }
 
-    private ChangeResult Detach(string ns, ulong snapshot) => _world.Command(new Command
-    {
-        SnapshotDetach = new SnapshotDetach { Namespace = new NamespaceName { Pool = 1, Namespace = ns }, Snapshot = snapshot },
-    });
+    private ChangeResult Detach(string ns, ulong snapshot) =>
+        _world.Command(
+            new Command
+            {
+                SnapshotDetach = new SnapshotDetach
+                {
+                    Namespace = new NamespaceName { Pool = 1, Namespace = ns },
+                    Snapshot = snapshot,
+                },
+            }
+        );
 }

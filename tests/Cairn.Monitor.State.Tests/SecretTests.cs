@@ -25,8 +25,11 @@ public sealed class SecretTests
     }
 
     [Fact]
-    public void A_secret_is_refused_until_a_backup_could_be_encrypted() => ResultAssert.Is(
-        ErrorCode.RecoveryKeyRequired, new World().Command(new() { SecretPut = Create("client.admin", "name", "value") }));
+    public void A_secret_is_refused_until_a_backup_could_be_encrypted() =>
+        ResultAssert.Is(
+            ErrorCode.RecoveryKeyRequired,
+            new World().Command(new() { SecretPut = Create("client.admin", "name", "value") })
+        );
 
     [Fact]
     public void A_value_is_in_the_snapshot_but_not_in_the_map_the_log_or_a_result()
@@ -35,7 +38,10 @@ public sealed class SecretTests
 
         MonitorState restored = MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.State));
         Assert.Equal("hunter2", restored.Secrets.Of("client.admin")["name"].Value.ToStringUtf8());
-        Assert.Equal(-1, MonitorStateCodec.Encode(_world.State with { Secrets = SecretStore.Empty }).AsSpan().IndexOf("hunter2"u8));
+        Assert.Equal(
+            -1,
+            MonitorStateCodec.Encode(_world.State with { Secrets = SecretStore.Empty }).AsSpan().IndexOf("hunter2"u8)
+        );
         Assert.DoesNotContain("hunter2", $"{result} {string.Concat(_world.Events)}", StringComparison.Ordinal);
     }
 
@@ -56,7 +62,10 @@ public sealed class SecretTests
         Secret key = PutKey(0);
 
         Assert.Equal(CommandStatus.Ok, _world.Command(new() { SecretPut = key }).Status);
-        Assert.Equal(CommandStatus.Exists, _world.Command(new() { SecretPut = Create(key.Owner, key.Name, "other") }).Status);
+        Assert.Equal(
+            CommandStatus.Exists,
+            _world.Command(new() { SecretPut = Create(key.Owner, key.Name, "other") }).Status
+        );
     }
 
     [Theory]
@@ -67,7 +76,11 @@ public sealed class SecretTests
         Secret key = PutKey(0);
         _world.MarkDown(0);
 
-        _world.Command(isDestroyed ? new() { OsdDestroy = new() { Confirm = true } } : new() { OsdRemove = new() { Confirm = true } });
+        _world.Command(
+            isDestroyed
+                ? new() { OsdDestroy = new() { Confirm = true } }
+                : new() { OsdRemove = new() { Confirm = true } }
+        );
         _world.Command(new() { SecretPut = key });
 
         Assert.Empty(_world.State.Secrets.All);
@@ -90,9 +103,16 @@ public sealed class SecretTests
     public void A_replaced_recovery_key_must_be_confirmed_again_and_rotates_the_disk_keys()
     {
         PutKey(0);
-        ResultAssert.Is(ErrorCode.AlreadyExists, Set(new() { RecoveryKey = ByteString.CopyFromUtf8("next") }), "--replace");
+        ResultAssert.Is(
+            ErrorCode.AlreadyExists,
+            Set(new() { RecoveryKey = ByteString.CopyFromUtf8("next") }),
+            "--replace"
+        );
         Set(new() { RecoveryKey = ByteString.CopyFromUtf8("next"), ReplacedKey = RecoveryKey });
-        ResultAssert.Is(ErrorCode.AlreadyExists, Set(new() { RecoveryKey = ByteString.CopyFromUtf8("rival"), ReplacedKey = RecoveryKey }));
+        ResultAssert.Is(
+            ErrorCode.AlreadyExists,
+            Set(new() { RecoveryKey = ByteString.CopyFromUtf8("rival"), ReplacedKey = RecoveryKey })
+        );
 
         ResultAssert.Is(ErrorCode.WrongKey, Set(new() { ConfirmedRecoveryKey = RecoveryKey }));
         Assert.Equal(["OSD_KEY_ROTATION_PENDING", "RECOVERY_KEY_UNCONFIRMED"], GetChecks());
@@ -130,7 +150,12 @@ public sealed class SecretTests
         MonitorState backup = _world.State;
         _world.MarkDown(0);
         _world.Command(new() { OsdDestroy = new() { Confirm = true } });
-        _world.Command(new() { OsdCreate = new() { Id = 0, Uuid = WireGuid.Write(World.GetUuid(9)) } });
+        _world.Command(
+            new()
+            {
+                OsdCreate = new() { Id = 0, Uuid = WireGuid.Write(World.GetUuid(9)) },
+            }
+        );
 
         Rebuild(backup);
 
@@ -142,7 +167,11 @@ public sealed class SecretTests
     [InlineData(true, 0)]
     public void A_restored_secret_goes_only_to_the_client_that_stored_it(bool isRecreated, int restored)
     {
-        AuthAdd add = new() { Entity = "client.app", Caps = new() { Mon = "allow rw" } };
+        AuthAdd add = new()
+        {
+            Entity = "client.app",
+            Caps = new() { Mon = "allow rw" },
+        };
         _world.Command(new() { AuthAdd = add });
         _world.Command(new() { SecretPut = Create(add.Entity, "old", "value") });
         MonitorState backup = _world.State;
@@ -150,7 +179,12 @@ public sealed class SecretTests
         _world.Command(new() { SecretRemove = Create(add.Entity, "old", "") });
         if (isRecreated)
         {
-            _world.Command(new() { AuthRemove = new() { Entity = add.Entity, Confirm = true } });
+            _world.Command(
+                new()
+                {
+                    AuthRemove = new() { Entity = add.Entity, Confirm = true },
+                }
+            );
             _world.Command(new() { AuthAdd = add });
         }
 
@@ -168,11 +202,16 @@ public sealed class SecretTests
     {
         _world.Command(new() { SecretPut = Create("client.admin", "old", "value") });
         MonitorState backup = _world.State;
-        _world.Command(name is null ? new() { OsdOut = new() { Osds = { 0 } } } : new() { SecretPut = Create("client.admin", name, "v") });
+        _world.Command(
+            name is null
+                ? new() { OsdOut = new() { Osds = { 0 } } }
+                : new() { SecretPut = Create("client.admin", name, "v") }
+        );
 
         Assert.Equal(
             isLost ? ["client.admin"] : [],
-            MonitorRecoveryPlan.Create(backup, new RecoveredMaps("osd.2", [_world.Map]), [])!.ClientsWithLostSecrets);
+            MonitorRecoveryPlan.Create(backup, new RecoveredMaps("osd.2", [_world.Map]), [])!.ClientsWithLostSecrets
+        );
     }
 
     [Fact]
@@ -180,8 +219,22 @@ public sealed class SecretTests
     {
         HostRevoke revoke = new() { Host = "stolen", Confirm = true };
         ResultAssert.Is(ErrorCode.HostNotFound, _world.Command(new() { HostRevoke = revoke }));
-        _world.Command(new() { AuthAdd = new() { Entity = "client.stolen", Caps = new() { Mon = "allow r" } } });
-        _world.Command(new() { AuthRemove = new() { Entity = "client.stolen", Confirm = true } });
+        _world.Command(
+            new()
+            {
+                AuthAdd = new()
+                {
+                    Entity = "client.stolen",
+                    Caps = new() { Mon = "allow r" },
+                },
+            }
+        );
+        _world.Command(
+            new()
+            {
+                AuthRemove = new() { Entity = "client.stolen", Confirm = true },
+            }
+        );
 
         _world.Command(new() { HostRevoke = revoke });
 
@@ -192,10 +245,22 @@ public sealed class SecretTests
     public void Two_revocations_that_were_checked_at_the_same_time_do_not_break_the_quorum()
     {
         string[] names = ["a", "b", "c"];
-        var monitors = Maps.Monitors.MonitorMap.Create(names.Select(static n => new Maps.Monitors.MonitorEntry(n, "", "")));
+        var monitors = Maps.Monitors.MonitorMap.Create(
+            names.Select(static n => new Maps.Monitors.MonitorEntry(n, "", ""))
+        );
         _world.State = _world.State with { Map = _world.Map with { Monitors = monitors } };
         ChangeResult Revoke(string host) =>
-            _world.Command(new() { HostRevoke = new() { Host = host, Confirm = true, ReachableMonitors = { names } } });
+            _world.Command(
+                new()
+                {
+                    HostRevoke = new()
+                    {
+                        Host = host,
+                        Confirm = true,
+                        ReachableMonitors = { names },
+                    },
+                }
+            );
 
         Assert.Equal(CommandStatus.Ok, Revoke("a").Status);
         ResultAssert.Is(ErrorCode.QuorumAtRisk, Revoke("b"));
@@ -204,49 +269,87 @@ public sealed class SecretTests
     [Fact]
     public void Removing_a_client_that_has_secrets_needs_confirmation()
     {
-        _world.Command(new() { AuthAdd = new() { Entity = "client.app", Caps = new() { Mon = "allow rw" } } });
+        _world.Command(
+            new()
+            {
+                AuthAdd = new()
+                {
+                    Entity = "client.app",
+                    Caps = new() { Mon = "allow rw" },
+                },
+            }
+        );
         _world.Command(new() { SecretPut = Create("client.app", "name", "value") });
 
-        ResultAssert.Is(ErrorCode.ConfirmationRequired, _world.Command(new() { AuthRemove = new() { Entity = "client.app" } }), "secret");
+        ResultAssert.Is(
+            ErrorCode.ConfirmationRequired,
+            _world.Command(new() { AuthRemove = new() { Entity = "client.app" } }),
+            "secret"
+        );
     }
 
     [Fact]
     public void Replacing_the_recovery_key_with_itself_is_an_error() =>
-        ResultAssert.Is(ErrorCode.AlreadyExists, Set(new() { RecoveryKey = RecoveryKey, ReplacedKey = RecoveryKey }), "not replaced");
+        ResultAssert.Is(
+            ErrorCode.AlreadyExists,
+            Set(new() { RecoveryKey = RecoveryKey, ReplacedKey = RecoveryKey }),
+            "not replaced"
+        );
 
     [Theory]
     [InlineData("10.0.0.1:1", "10.0.0.2:1", ConnectionMode.Crc, true)]
     [InlineData("10.0.0.1:1", "10.0.0.2:1", ConnectionMode.Secure, false)]
     [InlineData("10.0.0.1:1", "10.0.0.1:2", ConnectionMode.Crc, false)]
     [InlineData("127.0.0.1:1", "127.0.0.2:1", ConnectionMode.Crc, false)]
-    public void Health_warns_of_unencrypted_traffic_only_between_hosts(string first, string second, ConnectionMode mode, bool warns)
+    public void Health_warns_of_unencrypted_traffic_only_between_hosts(
+        string first,
+        string second,
+        ConnectionMode mode,
+        bool warns
+    )
     {
         Set(new() { Mode = mode });
         OsdState[] osds = [_world.Osd(0) with { DataAddress = first }, _world.Osd(1) with { DataAddress = second }];
-        _world.State = _world.State with { Map = _world.Map with { Osds = [.. osds], Monitors = Maps.Monitors.MonitorMap.None } };
+        _world.State = _world.State with
+        {
+            Map = _world.Map with { Osds = [.. osds], Monitors = Maps.Monitors.MonitorMap.None },
+        };
 
         Assert.Equal(warns ? ["NETWORK_UNENCRYPTED"] : [], GetChecks());
     }
 
     private static Secret Create(string owner, string name, string value) =>
-        new() { Owner = owner, Name = name, Value = ByteString.CopyFromUtf8(value) };
+        new()
+        {
+            Owner = owner,
+            Name = name,
+            Value = ByteString.CopyFromUtf8(value),
+        };
 
     private ChangeResult Set(EncryptionSet set) => _world.Command(new() { EncryptionSet = set });
 
     private Secret PutKey(int osd)
     {
-        Secret key = Create($"osd.{osd}", $"{new DiskKeyName(World.GetUuid(osd), _world.Map.Encryption.KeyEpoch)}", "key");
+        Secret key = Create(
+            $"osd.{osd}",
+            $"{new DiskKeyName(World.GetUuid(osd), _world.Map.Encryption.KeyEpoch)}",
+            "key"
+        );
         Assert.Equal(CommandStatus.Ok, _world.Command(new() { SecretPut = key }).Status);
         return key;
     }
 
-    private void Rebuild(MonitorState saved, params ByteString[] recoveryKeys) => _world.State = MonitorRecoveryPlan
-        .Create(saved, new RecoveredMaps("osd.2", [_world.Map]), [])!
-        .BuildState(new Maps.Monitors.MonitorEntry("a", "127.0.0.1:1", "127.0.0.1:2"), recoveryKeys);
+    private void Rebuild(MonitorState saved, params ByteString[] recoveryKeys) =>
+        _world.State = MonitorRecoveryPlan
+            .Create(saved, new RecoveredMaps("osd.2", [_world.Map]), [])!
+            .BuildState(new Maps.Monitors.MonitorEntry("a", "127.0.0.1:1", "127.0.0.1:2"), recoveryKeys);
 
     private string[] GetChecks() =>
-    [
-        .. HealthEvaluator.Evaluate(new HealthInput(_world.State, _world.Map, [], new ClusterStats(), ["a"], ["a"], 1, 0)).Checks
-            .Select(static c => c.Code).Where(static code => code.Contains("KEY") || code.Contains("NETWORK")).Order(),
-    ];
+        [
+            .. HealthEvaluator
+                .Evaluate(new HealthInput(_world.State, _world.Map, [], new ClusterStats(), ["a"], ["a"], 1, 0))
+                .Checks.Select(static c => c.Code)
+                .Where(static code => code.Contains("KEY") || code.Contains("NETWORK"))
+                .Order(),
+        ];
 }

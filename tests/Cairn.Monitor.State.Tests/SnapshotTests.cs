@@ -33,7 +33,9 @@ public sealed class SnapshotTests
         Assert.True(Create("a").Snapshot > first.Snapshot);
     }
 
-    /// <summary>The default namespace holds plain objects, and its stripes namespace holds the stripes of large files.</summary>
+    /// <summary>
+    /// The default namespace holds plain objects, and its stripes namespace holds the stripes of large files.
+    /// </summary>
     [Fact]
     public void The_default_namespace_supports_snapshots_like_any_other()
     {
@@ -47,7 +49,9 @@ public sealed class SnapshotTests
     public void Two_concurrent_requests_create_two_snapshots()
     {
         IReadOnlyList<ChangeResult> results = _world.Apply(
-            _world.Change(CreateSnapshotCommand("a")), _world.Change(CreateSnapshotCommand("a")));
+            _world.Change(CreateSnapshotCommand("a")),
+            _world.Change(CreateSnapshotCommand("a"))
+        );
         Assert.Equal([1ul, 2ul], results.Select(static r => r.Snapshot));
         Assert.Equal([1ul, 2ul], _world.Map.GetSnapshots(1, "a").All.Select(static s => s.Id));
     }
@@ -80,13 +84,20 @@ public sealed class SnapshotTests
         PgView[] pgs = [.. Enumerable.Range(0, 8).Select(i => CreateView((uint)i, since))];
         Assert.Empty(TrimCompletionDetector.Evaluate(_world.Map, () => [.. pgs[1..], CreateView(0, since - 1)]));
         Assert.Empty(TrimCompletionDetector.Evaluate(_world.Map, () => [.. pgs[1..], CreateView(0, null)]));
-        Assert.Empty(TrimCompletionDetector.Evaluate(_world.Map with { Pools = _world.Map.Pools.Clear() }, static () => []));
+        Assert.Empty(
+            TrimCompletionDetector.Evaluate(_world.Map with { Pools = _world.Map.Pools.Clear() }, static () => [])
+        );
         SnapshotsTrimmed done = Assert.Single(TrimCompletionDetector.Evaluate(_world.Map, () => pgs));
         ulong other = Create("a").Snapshot;
         Remove("a", other);
         _world.Apply(new Change { SnapshotsTrimmed = done });
         Assert.NotEmpty(_world.Map.SnapshotTrims); // Another snapshot was removed in the meantime.
-        _world.Apply(new Change { SnapshotsTrimmed = new SnapshotsTrimmed { Pool = 1, Through = _world.Map.Epoch.Value } });
+        _world.Apply(
+            new Change
+            {
+                SnapshotsTrimmed = new SnapshotsTrimmed { Pool = 1, Through = _world.Map.Epoch.Value },
+            }
+        );
         Assert.Empty(_world.Map.SnapshotTrims);
     }
 
@@ -97,12 +108,22 @@ public sealed class SnapshotTests
         _world.StartPurge(new(1, "a"));
         Assert.Equal(CommandStatus.Refused, Create("a").Status);
         Assert.False(_world.Map.GetSnapshots(1, "a").IsEmpty);
-        _world.Apply(new Change { NamespacesRemoved = new NamespacesRemoved { Pool = 1, Through = _world.Map.Epoch.Value } });
+        _world.Apply(
+            new Change
+            {
+                NamespacesRemoved = new NamespacesRemoved { Pool = 1, Through = _world.Map.Epoch.Value },
+            }
+        );
         Assert.Empty(_world.Map.Snapshots);
 
         Create("b");
         Remove("b", Create("b").Snapshot);
-        _world.Command(new Command { PoolRemove = new PoolRemove { Name = "vms", ConfirmName = "vms" } });
+        _world.Command(
+            new Command
+            {
+                PoolRemove = new PoolRemove { Name = "vms", ConfirmName = "vms" },
+            }
+        );
         Assert.Empty(_world.Map.Snapshots);
         Assert.Empty(_world.Map.SnapshotTrims);
     }
@@ -113,11 +134,27 @@ public sealed class SnapshotTests
         OsdMap before = _world.Map;
         Assert.Equal(CommandStatus.Invalid, Create().Status);
         Assert.Equal(CommandStatus.Invalid, Create("a", new string('n', 257)).Status);
-        Assert.Equal(CommandStatus.NotFound, _world.Command(new Command
-        {
-            SnapshotCreate = new SnapshotCreate { Namespaces = { new NamespaceName { Pool = 9, Namespace = "a" } } },
-        }).Status);
-        Assert.Equal(CommandStatus.Invalid, _world.Command(new Command { SnapshotRemove = new SnapshotRemove() }).Status);
+        Assert.Equal(
+            CommandStatus.NotFound,
+            _world
+                .Command(
+                    new Command
+                    {
+                        SnapshotCreate = new SnapshotCreate
+                        {
+                            Namespaces =
+                            {
+                                new NamespaceName { Pool = 9, Namespace = "a" },
+                            },
+                        },
+                    }
+                )
+                .Status
+        );
+        Assert.Equal(
+            CommandStatus.Invalid,
+            _world.Command(new Command { SnapshotRemove = new SnapshotRemove() }).Status
+        );
         Assert.Same(before, _world.Map);
     }
 
@@ -133,28 +170,48 @@ public sealed class SnapshotTests
         }
 
         OsdMap map = _world.Map with { Snapshots = _world.Map.Snapshots.Add(id, set), NewestSnapshot = 60_000 };
-        OsdMap next = (map with { Snapshots = map.Snapshots.SetItem(id, set.With(new Snapshot(60_001, 1))) }).AsSuccessorOf(map);
+        OsdMap next = (
+            map with
+            {
+                Snapshots = map.Snapshots.SetItem(id, set.With(new Snapshot(60_001, 1))),
+            }
+        ).AsSuccessorOf(map);
         Assert.InRange(OsdMapIncremental.FromDiff(map, next).Encode().Length, 1, 150);
     }
 
     private static PgView CreateView(uint seed, uint? trimmedThrough)
     {
         PgStat? stat = trimmedThrough is { } through ? new PgStat { SnapshotsTrimmedThrough = through } : null;
-        return new PgView(new PgId(1, seed), stat, "", default, new PgMapping([], OsdId.NoPrimary, [], OsdId.NoPrimary));
+        return new PgView(
+            new PgId(1, seed),
+            stat,
+            "",
+            default,
+            new PgMapping([], OsdId.NoPrimary, [], OsdId.NoPrimary)
+        );
     }
 
-    private static Command CreateSnapshotCommand(params string[] namespaces) => new()
-    {
-        SnapshotCreate =
-            new SnapshotCreate { Namespaces = { namespaces.Select(static n => new NamespaceName { Pool = 1, Namespace = n }) } },
-    };
+    private static Command CreateSnapshotCommand(params string[] namespaces) =>
+        new()
+        {
+            SnapshotCreate = new SnapshotCreate
+            {
+                Namespaces = { namespaces.Select(static n => new NamespaceName { Pool = 1, Namespace = n }) },
+            },
+        };
 
-    private static Command CreateRemoveCommand(string ns, ulong id) => new()
-    {
-        SnapshotRemove = new SnapshotRemove { Namespace = new NamespaceName { Pool = 1, Namespace = ns }, Snapshots = { id } },
-    };
+    private static Command CreateRemoveCommand(string ns, ulong id) =>
+        new()
+        {
+            SnapshotRemove = new SnapshotRemove
+            {
+                Namespace = new NamespaceName { Pool = 1, Namespace = ns },
+                Snapshots = { id },
+            },
+        };
 
     private ChangeResult Create(params string[] namespaces) => _world.Command(CreateSnapshotCommand(namespaces));
 
-    private void Remove(string ns, ulong id) => Assert.Equal(CommandStatus.Ok, _world.Command(CreateRemoveCommand(ns, id)).Status);
+    private void Remove(string ns, ulong id) =>
+        Assert.Equal(CommandStatus.Ok, _world.Command(CreateRemoveCommand(ns, id)).Status);
 }

@@ -15,8 +15,17 @@ public sealed class UpmapTests
     public UpmapTests()
     {
         _world.CreatePool("data", size: 3, pgNum: Pgs);
-        Assert.Equal(CommandStatus.Ok, _world.Command(
-            new Command { UpmapPlan = UpmapBalancer.ComputePlan(_world.Map, [1], maxMoves: 1000).ToCommand(_world.Map) }).Status);
+        Assert.Equal(
+            CommandStatus.Ok,
+            _world
+                .Command(
+                    new Command
+                    {
+                        UpmapPlan = UpmapBalancer.ComputePlan(_world.Map, [1], maxMoves: 1000).ToCommand(_world.Map),
+                    }
+                )
+                .Status
+        );
         Assert.NotEmpty(_world.Map.PgUpmapItems);
     }
 
@@ -26,7 +35,12 @@ public sealed class UpmapTests
         for (int osd = 0; osd < 12; osd++)
         {
             _world.MarkDown(osd);
-            _world.Apply(new Change { OsdMarkOut = new OsdMarkOut { Osd = osd, DownAt = _world.Osd(osd).DownAt.Value } });
+            _world.Apply(
+                new Change
+                {
+                    OsdMarkOut = new OsdMarkOut { Osd = osd, DownAt = _world.Osd(osd).DownAt.Value },
+                }
+            );
             Assert.False(_world.Osd(osd).In);
             AssertDistinctHosts();
         }
@@ -37,8 +51,14 @@ public sealed class UpmapTests
     {
         for (int osd = 0; osd < 12; osd += 2)
         {
-            CrushMove move =
-                new() { Item = $"osd.{osd}", Location = { new CrushLocation { Type = "host", Name = $"host{(osd + 2) % 12 / 2}" } } };
+            CrushMove move = new()
+            {
+                Item = $"osd.{osd}",
+                Location =
+                {
+                    new CrushLocation { Type = "host", Name = $"host{(osd + 2) % 12 / 2}" },
+                },
+            };
             Assert.Equal(CommandStatus.Ok, _world.Command(new Command { CrushMove = move }).Status);
             AssertDistinctHosts();
         }
@@ -49,7 +69,16 @@ public sealed class UpmapTests
     {
         int osd = _world.Map.PgUpmapItems.First().Value[0].To.Value;
         Assert.Equal(
-            CommandStatus.Ok, _world.Command(new Command { CrushReweight = new CrushReweight { Item = $"osd.{osd}", Weight = 0 } }).Status);
+            CommandStatus.Ok,
+            _world
+                .Command(
+                    new Command
+                    {
+                        CrushReweight = new CrushReweight { Item = $"osd.{osd}", Weight = 0 },
+                    }
+                )
+                .Status
+        );
         Assert.All(GetUpSets(), up => Assert.DoesNotContain(new OsdId(osd), up));
     }
 
@@ -58,7 +87,12 @@ public sealed class UpmapTests
     [InlineData(new[] { -5, 9999, 0 }, "osd.-5")]
     public void A_pg_upmap_must_match_the_pool_size_and_list_only_existing_OSDs(int[] osds, params string[] mentions)
     {
-        ChangeResult result = _world.Command(new Command { UpmapSet = new UpmapSet { Pg = "1.0", Osds = { osds } } });
+        ChangeResult result = _world.Command(
+            new Command
+            {
+                UpmapSet = new UpmapSet { Pg = "1.0", Osds = { osds } },
+            }
+        );
         ResultAssert.Is(ErrorCode.InvalidArgument, result, mentions);
         Assert.Equal(CommandStatus.Invalid, result.Status);
     }
@@ -66,14 +100,39 @@ public sealed class UpmapTests
     [Fact]
     public void A_pg_upmap_is_removed_when_the_pool_size_changes()
     {
-        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { UpmapSet = new UpmapSet { Pg = "1.0", Osds = { 0, 2, 4 } } }).Status);
+        Assert.Equal(
+            CommandStatus.Ok,
+            _world
+                .Command(
+                    new Command
+                    {
+                        UpmapSet = new UpmapSet { Pg = "1.0", Osds = { 0, 2, 4 } },
+                    }
+                )
+                .Status
+        );
         Assert.Single(_world.Map.PgUpmap);
-        Assert.Equal(CommandStatus.Ok, _world.Command(
-            new Command { PoolSet = new PoolSet { Pool = "data", Variable = "size", Value = "4" } }).Status);
+        Assert.Equal(
+            CommandStatus.Ok,
+            _world
+                .Command(
+                    new Command
+                    {
+                        PoolSet = new PoolSet
+                        {
+                            Pool = "data",
+                            Variable = "size",
+                            Value = "4",
+                        },
+                    }
+                )
+                .Status
+        );
         Assert.Empty(_world.Map.PgUpmap);
     }
 
-    private void AssertDistinctHosts() => Assert.All(GetUpSets(), up => Assert.Equal(up.Length, up.Select(GetHost).Distinct().Count()));
+    private void AssertDistinctHosts() =>
+        Assert.All(GetUpSets(), up => Assert.Equal(up.Length, up.Select(GetHost).Distinct().Count()));
 
     private IEnumerable<ImmutableArray<OsdId>> GetUpSets() =>
         Enumerable.Range(0, (int)Pgs).Select(seed => _world.Map.MapPg(new PgId(1, (uint)seed)).Up);

@@ -14,18 +14,37 @@ public sealed class WeightSetCommandTests
     public void A_pool_can_have_a_positional_weight_set_that_is_removed_with_the_pool()
     {
         _world.CreatePool("data");
-        AssertOk(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "data", Positional = true } });
         AssertOk(
             new Command
             {
-                CrushWeightSetReweight = new CrushWeightSetReweight { Pool = "data", Item = "osd.1", Weights = { 0.5, 0.25, 1 } },
-            });
+                CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "data", Positional = true },
+            }
+        );
+        AssertOk(
+            new Command
+            {
+                CrushWeightSetReweight = new CrushWeightSetReweight
+                {
+                    Pool = "data",
+                    Item = "osd.1",
+                    Weights = { 0.5, 0.25, 1 },
+                },
+            }
+        );
 
         long pool = _world.Map.FindPool("data")!.Id;
         int host = _world.Map.Crush.Tree.FindItem("host1")!.Value;
-        Assert.Equal([0x8000u, 0x4000u, 0x10000u], _world.Map.Crush.ChooseArgs[pool].Buckets[host].WeightSet.Select(w => w[0]));
+        Assert.Equal(
+            [0x8000u, 0x4000u, 0x10000u],
+            _world.Map.Crush.ChooseArgs[pool].Buckets[host].WeightSet.Select(w => w[0])
+        );
 
-        AssertOk(new Command { PoolRemove = new PoolRemove { Name = "data", ConfirmName = "data" } });
+        AssertOk(
+            new Command
+            {
+                PoolRemove = new PoolRemove { Name = "data", ConfirmName = "data" },
+            }
+        );
         Assert.Empty(_world.Map.Crush.ChooseArgs);
     }
 
@@ -48,7 +67,12 @@ public sealed class WeightSetCommandTests
     {
         _world.CreatePool("data", size: 4);
         AssertOk(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "data" } });
-        CrushWeightSetReweight none = new() { Pool = "data", Item = "osd.3", Weights = { 0 } };
+        CrushWeightSetReweight none = new()
+        {
+            Pool = "data",
+            Item = "osd.3",
+            Weights = { 0 },
+        };
 
         ChangeResult refused = _world.Command(new Command { CrushWeightSetReweight = none });
         Assert.Equal(CommandStatus.Refused, refused.Status);
@@ -63,20 +87,36 @@ public sealed class WeightSetCommandTests
     {
         _world.CreatePool("data");
         ResultAssert.Is(
-            ErrorCode.PoolNotFound, GetRefusal(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "none" } }),
-            "'none'");
+            ErrorCode.PoolNotFound,
+            GetRefusal(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "none" } }),
+            "'none'"
+        );
         ResultAssert.Is(
             ErrorCode.InvalidArgument,
             GetRefusal(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Positional = true } }),
-            "compat");
+            "compat"
+        );
         ResultAssert.Is(ErrorCode.WeightSetNotFound, GetRefusal(Reweight("osd.1", 1)));
         AssertOk(new Command { CrushWeightSetCreate = new CrushWeightSetCreate { Pool = "data" } });
         ResultAssert.Is(ErrorCode.CrushItemNotFound, GetRefusal(Reweight("osd.9", 1)), "osd.9");
-        ResultAssert.Is(ErrorCode.InvalidArgument, GetRefusal(Reweight("osd.1", -1)), "0", $"{CrushText.MaxDeviceWeight}");
+        ResultAssert.Is(
+            ErrorCode.InvalidArgument,
+            GetRefusal(Reweight("osd.1", -1)),
+            "0",
+            $"{CrushText.MaxDeviceWeight}"
+        );
         ResultAssert.Is(ErrorCode.InvalidArgument, GetRefusal(Reweight("osd.1", 1, 1)), "1", "2");
 
         static Command Reweight(string item, params double[] weights) =>
-            new() { CrushWeightSetReweight = new CrushWeightSetReweight { Pool = "data", Item = item, Weights = { weights } } };
+            new()
+            {
+                CrushWeightSetReweight = new CrushWeightSetReweight
+                {
+                    Pool = "data",
+                    Item = item,
+                    Weights = { weights },
+                },
+            };
     }
 
     private void AssertOk(Command command)

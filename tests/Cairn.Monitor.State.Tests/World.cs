@@ -20,10 +20,16 @@ internal sealed class World
         Apply(new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Fsid) } });
     }
 
-    public static Limits Limits { get; } = new()
-    {
-        PgsPerOsdMax = 250, FlapDownsMax = 2, FlapPeriodMs = 600_000, FlapDelayMs = 10_000, LogBytesMax = 20_000, LogAgeMaxMs = 86_400_000,
-    };
+    public static Limits Limits { get; } =
+        new()
+        {
+            PgsPerOsdMax = 250,
+            FlapDownsMax = 2,
+            FlapPeriodMs = 600_000,
+            FlapDelayMs = 10_000,
+            LogBytesMax = 20_000,
+            LogAgeMaxMs = 86_400_000,
+        };
 
     public static Guid Fsid { get; } = new(1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11);
 
@@ -46,7 +52,11 @@ internal sealed class World
     /// <param name="featureLevel">The feature level that the OSDs announce.</param>
     /// <param name="logFeatureLevel">The feature level at which the log is written.</param>
     public static World WithOsds(
-        int count, int perHost = 1, uint featureLevel = FeatureLevel.Latest, uint logFeatureLevel = FeatureLevel.Latest)
+        int count,
+        int perHost = 1,
+        uint featureLevel = FeatureLevel.Latest,
+        uint logFeatureLevel = FeatureLevel.Latest
+    )
     {
         World world = new(logFeatureLevel);
         for (int i = 0; i < count; i++)
@@ -54,15 +64,26 @@ internal sealed class World
             world.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(GetUuid(i)) } });
         }
 
-        world.Apply(
-            [.. Enumerable.Range(0, count).Select(
-                i => new Change { OsdBooted = CreateBoot(i, host: $"host{i / perHost}", featureLevel: featureLevel) })]);
+        world.Apply([
+            .. Enumerable
+                .Range(0, count)
+                .Select(i => new Change
+                {
+                    OsdBooted = CreateBoot(i, host: $"host{i / perHost}", featureLevel: featureLevel),
+                }),
+        ]);
         return world;
     }
 
     public IReadOnlyList<ChangeResult> Apply(params Change[] changes)
     {
-        LogEntry entry = new() { StampUnixMs = NowMs + WallAheadMs, ClockMs = NowMs, Limits = Limits, FeatureLevel = LogFeatureLevel };
+        LogEntry entry = new()
+        {
+            StampUnixMs = NowMs + WallAheadMs,
+            ClockMs = NowMs,
+            Limits = Limits,
+            FeatureLevel = LogFeatureLevel,
+        };
         entry.Changes.AddRange(changes);
         Log.Add(entry);
         AppliedEntry applied = State.Apply(entry);
@@ -82,17 +103,48 @@ internal sealed class World
     }
 
     public ChangeResult CreatePool(string name, int size = 3, uint pgNum = 8) =>
-        Command(new Command { PoolCreate = new PoolCreate { Name = name, Size = size, PgNum = pgNum } });
+        Command(
+            new Command
+            {
+                PoolCreate = new PoolCreate
+                {
+                    Name = name,
+                    Size = size,
+                    PgNum = pgNum,
+                },
+            }
+        );
 
     public ChangeResult CreateErasurePool(string name, int k, int m) =>
-        Command(new Command { PoolCreate = new() { Name = name, Kind = PoolKind.Erasure, DataShards = (uint)k, Size = k + m, PgNum = 8 } });
+        Command(
+            new Command
+            {
+                PoolCreate = new()
+                {
+                    Name = name,
+                    Kind = PoolKind.Erasure,
+                    DataShards = (uint)k,
+                    Size = k + m,
+                    PgNum = 8,
+                },
+            }
+        );
 
-    public ChangeResult MarkDown(int osd, DownCause cause = DownCause.ProcessGone) => Apply(new Change
-    {
-        OsdMarkDown = new OsdMarkDown { Osd = osd, UpFrom = Osd(osd).UpFrom.Value, Cause = cause },
-    })[0];
+    public ChangeResult MarkDown(int osd, DownCause cause = DownCause.ProcessGone) =>
+        Apply(
+            new Change
+            {
+                OsdMarkDown = new OsdMarkDown
+                {
+                    Osd = osd,
+                    UpFrom = Osd(osd).UpFrom.Value,
+                    Cause = cause,
+                },
+            }
+        )[0];
 
-    public ChangeResult Reboot(int osd, ulong incarnation = 2) => Apply(new Change { OsdBooted = CreateBoot(osd, incarnation) })[0];
+    public ChangeResult Reboot(int osd, ulong incarnation = 2) =>
+        Apply(new Change { OsdBooted = CreateBoot(osd, incarnation) })[0];
 
     /// <summary>Marks a namespace for removal, as the catalog does with that of a volume.</summary>
     public void StartPurge(NamespaceId id)
@@ -105,22 +157,27 @@ internal sealed class World
     public OsdState Osd(int osd) => Map.GetOsd(new OsdId(osd))!;
 
     public static OsdBooted CreateBoot(
-        int osd, ulong incarnation = 1, string? host = null, uint featureLevel = FeatureLevel.Latest) => new()
-    {
-        Osd = osd,
-        Uuid = WireGuid.Write(GetUuid(osd)),
-        DataAddress = $"10.0.0.{osd}:6800",
-        HeartbeatAddress = $"10.0.0.{osd}:6800",
-        AdminAddress = $"10.0.0.{osd}:6801",
-        Incarnation = incarnation,
-        CrushWeight = 1,
-        FeatureLevel = featureLevel,
-        Location =
+        int osd,
+        ulong incarnation = 1,
+        string? host = null,
+        uint featureLevel = FeatureLevel.Latest
+    ) =>
+        new()
         {
-            new CrushLocation { Type = "host", Name = host ?? $"host{osd}" },
-            new CrushLocation { Type = "root", Name = "default" },
-        },
-    };
+            Osd = osd,
+            Uuid = WireGuid.Write(GetUuid(osd)),
+            DataAddress = $"10.0.0.{osd}:6800",
+            HeartbeatAddress = $"10.0.0.{osd}:6800",
+            AdminAddress = $"10.0.0.{osd}:6801",
+            Incarnation = incarnation,
+            CrushWeight = 1,
+            FeatureLevel = featureLevel,
+            Location =
+            {
+                new CrushLocation { Type = "host", Name = host ?? $"host{osd}" },
+                new CrushLocation { Type = "root", Name = "default" },
+            },
+        };
 
     public static Guid GetUuid(int osd) => new(osd + 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9);
 }

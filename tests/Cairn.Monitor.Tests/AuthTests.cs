@@ -17,7 +17,16 @@ public sealed class AuthTests
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
         string leader = await quorum.WaitForLeaderAsync();
-        await quorum.SubmitAsync(new Command { AuthAdd = new AuthAdd { Entity = "client.ops", Caps = new() { Mon = "allow rw" } } });
+        await quorum.SubmitAsync(
+            new Command
+            {
+                AuthAdd = new AuthAdd
+                {
+                    Entity = "client.ops",
+                    Caps = new() { Mon = "allow rw" },
+                },
+            }
+        );
         Command first = TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid()));
         Command second = new(TestQuorum.CreateOsd(Guid.NewGuid())) { Id = first.Id };
 
@@ -32,30 +41,65 @@ public sealed class AuthTests
         string leader = await quorum.WaitForLeaderAsync();
         string follower = quorum.Names.First(n => n != leader);
 
-        string refused = await GetDenialAsync(() => quorum.GetClient(follower, "client.ops").StatusAsync(new StatusRequest()));
+        string refused = await GetDenialAsync(() =>
+            quorum.GetClient(follower, "client.ops").StatusAsync(new StatusRequest())
+        );
         ErrorAssert.Mentions(refused, "client.ops", "''", "'allow r'");
-        using AsyncServerStreamingCall<MapUpdate> maps = quorum.GetClient(leader, "client.ops").SubscribeMaps(new SubscribeMapsRequest());
-        RpcException noMaps = await Assert.ThrowsAsync<RpcException>(() => maps.ResponseStream.MoveNext(CancellationToken.None));
+        using AsyncServerStreamingCall<MapUpdate> maps = quorum
+            .GetClient(leader, "client.ops")
+            .SubscribeMaps(new SubscribeMapsRequest());
+        RpcException noMaps = await Assert.ThrowsAsync<RpcException>(() =>
+            maps.ResponseStream.MoveNext(CancellationToken.None)
+        );
         Assert.Equal(StatusCode.PermissionDenied, noMaps.StatusCode);
 
         await RunAsync(
-            quorum, leader, new Command { AuthAdd = new AuthAdd { Entity = "client.ops", Caps = new Capabilities { Mon = "allow r" } } });
+            quorum,
+            leader,
+            new Command
+            {
+                AuthAdd = new AuthAdd
+                {
+                    Entity = "client.ops",
+                    Caps = new Capabilities { Mon = "allow r" },
+                },
+            }
+        );
         foreach (string name in quorum.Names)
         {
             await quorum.GetClient(name, "client.ops").StatusAsync(new StatusRequest());
             await quorum.GetClient(name, "client.ops").GetMapsAsync(new GetMapsRequest());
         }
 
-        refused = await GetDenialAsync(() => quorum.GetClient(follower, "client.ops").SubmitCommandAsync(TestQuorum.WithId(NoOut)));
+        refused = await GetDenialAsync(() =>
+            quorum.GetClient(follower, "client.ops").SubmitCommandAsync(TestQuorum.WithId(NoOut))
+        );
         ErrorAssert.Mentions(refused, "client.ops", "'allow r'", "'allow rw'");
 
         await RunAsync(
             quorum,
             leader,
-            new Command { AuthCaps = new AuthCaps { Entity = "client.ops", Caps = new Capabilities { Mon = "allow rw" } } });
+            new Command
+            {
+                AuthCaps = new AuthCaps
+                {
+                    Entity = "client.ops",
+                    Caps = new Capabilities { Mon = "allow rw" },
+                },
+            }
+        );
         await RunAsync(quorum, follower, NoOut, "client.ops");
-        Command escalation = new() { AuthCaps = new AuthCaps { Entity = "client.ops", Caps = new Capabilities { Mon = "allow *" } } };
-        refused = await GetDenialAsync(() => quorum.GetClient(follower, "client.ops").SubmitCommandAsync(TestQuorum.WithId(escalation)));
+        Command escalation = new()
+        {
+            AuthCaps = new AuthCaps
+            {
+                Entity = "client.ops",
+                Caps = new Capabilities { Mon = "allow *" },
+            },
+        };
+        refused = await GetDenialAsync(() =>
+            quorum.GetClient(follower, "client.ops").SubmitCommandAsync(TestQuorum.WithId(escalation))
+        );
         ErrorAssert.Mentions(refused, "client.ops", "'allow rw'", "'allow *'");
     }
 
@@ -64,21 +108,45 @@ public sealed class AuthTests
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(2);
         string leader = await quorum.WaitForLeaderAsync();
-        foreach ((string entity, string caps) in ((string, string)[])
-            [("gw", "allow rw, profile gateway user=client.web-*"), ("web-op", "profile operator"), ("web-view", "profile viewer")])
+        foreach (
+            (string entity, string caps) in ((string, string)[])
+                [
+                    ("gw", "allow rw, profile gateway user=client.web-*"),
+                    ("web-op", "profile operator"),
+                    ("web-view", "profile viewer"),
+                ]
+        )
         {
-            await RunAsync(quorum, leader, new Command { AuthAdd = new() { Entity = $"client.{entity}", Caps = new() { Mon = caps } } });
+            await RunAsync(
+                quorum,
+                leader,
+                new Command
+                {
+                    AuthAdd = new()
+                    {
+                        Entity = $"client.{entity}",
+                        Caps = new() { Mon = caps },
+                    },
+                }
+            );
         }
 
-        MonitorService.MonitorServiceClient gateway = quorum.GetClient(quorum.Names.First(n => n != leader), "client.gw");
+        MonitorService.MonitorServiceClient gateway = quorum.GetClient(
+            quorum.Names.First(n => n != leader),
+            "client.gw"
+        );
         AsyncUnaryCall<CommandResult> SubmitAs(string user) =>
             gateway.SubmitCommandAsync(TestQuorum.WithId(NoOut), default(CallOptions).ForUser(user));
 
         ErrorAssert.Mentions(await GetDenialAsync(() => SubmitAs("client.web-view")), "client.web-view", "'allow rw'");
         ErrorAssert.Mentions(await GetDenialAsync(() => SubmitAs("client.admin")), "profile gateway user=client.admin");
-        await GetDenialAsync(() => gateway.BackupAsync(new BackupRequest(), default(CallOptions).ForUser("client.web-view")));
+        await GetDenialAsync(() =>
+            gateway.BackupAsync(new BackupRequest(), default(CallOptions).ForUser("client.web-view"))
+        );
         Assert.Equal(CommandStatus.Ok, (await SubmitAs("client.web-op")).Status);
-        using AsyncServerStreamingCall<ClusterRecord> log = gateway.ReadLog(new RecordFilter { Sender = "client.web-op" });
+        using AsyncServerStreamingCall<ClusterRecord> log = gateway.ReadLog(
+            new RecordFilter { Sender = "client.web-op" }
+        );
         Assert.True(await log.ResponseStream.MoveNext());
         Assert.Equal("client.gw", log.ResponseStream.Current.Command.Via);
     }
@@ -88,15 +156,25 @@ public sealed class AuthTests
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
         using ClusterCa current = ClusterCa.Open(Path.Combine(quorum.Directory, "tls"));
-        using ClusterCa other = ClusterCa.Create(Path.Combine(quorum.Directory, "other"), Guid.NewGuid(), TimeProvider.System);
+        using ClusterCa other = ClusterCa.Create(
+            Path.Combine(quorum.Directory, "other"),
+            Guid.NewGuid(),
+            TimeProvider.System
+        );
         async Task<bool> TrySetAsync(ClusterCa first, ClusterCa next, ClusterCa signer)
         {
             Maps.Wire.TrustedCaList list = new()
             {
-                Version = 1, Current = ByteString.CopyFrom(first.Certificate.RawData), Next = ByteString.CopyFrom(next.Certificate.RawData),
+                Version = 1,
+                Current = ByteString.CopyFrom(first.Certificate.RawData),
+                Next = ByteString.CopyFrom(next.Certificate.RawData),
             };
-            Command command = new() { AuthSetTrustedCas = new() { TrustedCas = list, Signature = signer.Sign(list) } };
-            return (await quorum.GetClient("a").SubmitCommandAsync(TestQuorum.WithId(command))).Status == CommandStatus.Ok;
+            Command command = new()
+            {
+                AuthSetTrustedCas = new() { TrustedCas = list, Signature = signer.Sign(list) },
+            };
+            return (await quorum.GetClient("a").SubmitCommandAsync(TestQuorum.WithId(command))).Status
+                == CommandStatus.Ok;
         }
 
         Assert.False(await TrySetAsync(current, other, signer: other));
@@ -104,7 +182,12 @@ public sealed class AuthTests
         Assert.True(await TrySetAsync(current, other, signer: current));
     }
 
-    private static async Task RunAsync(TestQuorum quorum, string monitor, Command command, string entity = "client.admin")
+    private static async Task RunAsync(
+        TestQuorum quorum,
+        string monitor,
+        Command command,
+        string entity = "client.admin"
+    )
     {
         CommandResult result = await quorum.GetClient(monitor, entity).SubmitCommandAsync(TestQuorum.WithId(command));
         Assert.True(result.Status == CommandStatus.Ok, result.Message);

@@ -10,7 +10,8 @@ using Cairn.Monitor.State.Liveness;
 namespace Cairn.Monitor.Tests;
 
 /// <summary>
-/// Tests that only elapsed time counts. The wall clock may jump, for example when a host first synchronizes with its time server.
+/// Tests that only elapsed time counts. The wall clock may jump, for example when a host first synchronizes with its
+/// time server.
 /// </summary>
 public sealed class ClockTests
 {
@@ -22,8 +23,15 @@ public sealed class ClockTests
         Epoch = new Epoch(5),
         Osds =
         [
-            .. Enumerable.Range(0, 3).Select(
-                _ => new Maps.OsdState { Uuid = Guid.NewGuid(), Up = true, New = false, Weight = Maps.OsdState.FullWeight }),
+            .. Enumerable
+                .Range(0, 3)
+                .Select(_ => new Maps.OsdState
+                {
+                    Uuid = Guid.NewGuid(),
+                    Up = true,
+                    New = false,
+                    Weight = Maps.OsdState.FullWeight,
+                }),
         ],
     };
 
@@ -40,7 +48,9 @@ public sealed class ClockTests
 
         _time.Jump(TimeSpan.FromHours(1));
         Assert.Empty(leaderState.EvaluateFailures(_map, new LivenessOptions()));
-        _time.Advance(TimeSpan.FromHours(1)); // The monitor was suspended, and the reports sent in the meantime are waiting to be read.
+
+        // The monitor was suspended, and the reports sent in the meantime are waiting to be read.
+        _time.Advance(TimeSpan.FromHours(1));
         Assert.Empty(leaderState.EvaluateFailures(_map, new LivenessOptions()));
         int rounds = 0;
         while (leaderState.EvaluateFailures(_map, new LivenessOptions()).Length < 3)
@@ -51,7 +61,8 @@ public sealed class ClockTests
     }
 
     /// <summary>
-    /// Regression test: a ten-minute blocklist entry expired after five seconds, because the next leader's wall clock was ahead.
+    /// Regression test: a ten-minute blocklist entry expired after five seconds, because the next leader's wall clock
+    /// was ahead.
     /// </summary>
     [Theory]
     [InlineData(700)]

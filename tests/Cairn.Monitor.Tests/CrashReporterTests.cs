@@ -27,8 +27,15 @@ public sealed class CrashReporterTests : IDisposable
 
         using CrashReporter next = StartDaemon();
         CrashReport report = Assert.Single(await SendAsync(next));
-        Assert.Equal(("osd.3", "InvalidOperationException: two and two are five", 1u), (report.Daemon, report.Reason, report.CrashCount));
-        Assert.Contains(nameof(An_unhandled_exception_is_reported_once_with_its_stack_trace), report.Stack, StringComparison.Ordinal);
+        Assert.Equal(
+            ("osd.3", "InvalidOperationException: two and two are five", 1u),
+            (report.Daemon, report.Reason, report.CrashCount)
+        );
+        Assert.Contains(
+            nameof(An_unhandled_exception_is_reported_once_with_its_stack_trace),
+            report.Stack,
+            StringComparison.Ordinal
+        );
         Assert.Empty(await SendAsync(next));
     }
 
@@ -91,7 +98,8 @@ public sealed class CrashReporterTests : IDisposable
         Assert.Equal("InvalidOperationException: second", Assert.Single(await SendAsync(next)).Reason);
     }
 
-    private CrashReporter StartDaemon() => CrashReporter.Start(_directory.FullName, EntityName.Osd(3), TimeProvider.System);
+    private CrashReporter StartDaemon() =>
+        CrashReporter.Start(_directory.FullName, EntityName.Osd(3), TimeProvider.System);
 
     private static async Task<List<CrashReport>> SendAsync(CrashReporter keeper)
     {
@@ -102,7 +110,8 @@ public sealed class CrashReporterTests : IDisposable
                 sent.Add(report);
                 return Task.CompletedTask;
             },
-            TestContext.Current.CancellationToken);
+            TestContext.Current.CancellationToken
+        );
         return sent;
     }
 }

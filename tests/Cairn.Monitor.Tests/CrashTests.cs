@@ -28,8 +28,12 @@ public sealed class CrashTests
             quorum.StartAll();
             string leader = await quorum.WaitForLeaderAsync();
             await quorum.WaitUntilListeningAsync(leader);
-            await quorum.GetClient(leader).GetConfigAsync(new GetConfigRequest()); // The leader has then applied its entire log.
-            using AsyncServerStreamingCall<ClusterRecord> log = quorum.GetClient(leader).ReadLog(new RecordFilter { Text = "config set" });
+
+            // The leader has then applied its entire log.
+            await quorum.GetClient(leader).GetConfigAsync(new GetConfigRequest());
+            using AsyncServerStreamingCall<ClusterRecord> log = quorum
+                .GetClient(leader)
+                .ReadLog(new RecordFilter { Text = "config set" });
             HashSet<string> present = [];
             await foreach (ClusterRecord record in log.ResponseStream.ReadAllAsync())
             {
@@ -75,18 +79,22 @@ public sealed class CrashTests
 
         await quorum.WaitUntilListeningAsync("b");
         RpcException failure = await Assert.ThrowsAsync<RpcException>(async () =>
-            await quorum.GetClient("b").SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid()))));
+            await quorum.GetClient("b").SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())))
+        );
         quorum.Start("a");
 
         Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
-        Assert.NotNull((await quorum.WaitForMapAsync(await quorum.WaitForLeaderAsync(), atLeast: before.Epoch)).GetOsd(
-            new Cairn.Maps.OsdId(before.Osd)));
+        Assert.NotNull(
+            (await quorum.WaitForMapAsync(await quorum.WaitForLeaderAsync(), atLeast: before.Epoch)).GetOsd(
+                new Cairn.Maps.OsdId(before.Osd)
+            )
+        );
     }
 
     /// <summary>
-    /// A change that two of three monitors acknowledged exists only on the dead leader's disk once the other's disk is replaced. mon.a
-    /// missed the change and is always the first to stand for election. It must not prevent the old leader from being elected when that
-    /// returns.
+    /// A change that two of three monitors acknowledged exists only on the dead leader's disk once the other's disk is
+    /// replaced. mon.a missed the change and is always the first to stand for election. It must not prevent the old
+    /// leader from being elected when that returns.
     /// </summary>
     [Fact]
     public async Task A_monitor_that_lost_its_disk_does_not_help_elect_a_leader_that_missed_changes()
@@ -106,12 +114,16 @@ public sealed class CrashTests
 
         await quorum.WaitUntilListeningAsync(behind);
         RpcException failure = await Assert.ThrowsAsync<RpcException>(async () =>
-            await quorum.GetClient(behind).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid()))));
+            await quorum.GetClient(behind).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())))
+        );
         quorum.Start(leader);
 
         Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
-        Assert.NotNull((await quorum.WaitForMapAsync(await quorum.WaitForLeaderAsync(), atLeast: before.Epoch)).GetOsd(
-            new Cairn.Maps.OsdId(before.Osd)));
+        Assert.NotNull(
+            (await quorum.WaitForMapAsync(await quorum.WaitForLeaderAsync(), atLeast: before.Epoch)).GetOsd(
+                new Cairn.Maps.OsdId(before.Osd)
+            )
+        );
     }
 
     [Fact]
@@ -131,9 +143,13 @@ public sealed class CrashTests
         quorum.Start(follower);
         await quorum.WaitForMapAsync(follower, atLeast: last.Epoch);
 
-        MapUpdate maps = await quorum.GetClient(follower).GetMapsAsync(new GetMapsRequest { FirstEpoch = before, LastEpoch = last.Epoch });
+        MapUpdate maps = await quorum
+            .GetClient(follower)
+            .GetMapsAsync(new GetMapsRequest { FirstEpoch = before, LastEpoch = last.Epoch });
         Cairn.Maps.OsdMap map = Cairn.Maps.OsdMap.Decode(maps.Full.Span);
-        map = maps.Incrementals.Aggregate(map, (at, delta) => at.Apply(Cairn.Maps.OsdMapIncremental.Decode(delta.Span)));
+        map = maps.Incrementals.Aggregate(map, (at, delta) =>
+            at.Apply(Cairn.Maps.OsdMapIncremental.Decode(delta.Span))
+        );
         Assert.Equal((last.Epoch, 21), (map.Epoch.Value, map.Osds.Count(o => o is not null)));
     }
 
@@ -147,8 +163,9 @@ public sealed class CrashTests
         quorum.Kill("b");
         quorum.Kill("c");
 
-        using AsyncServerStreamingCall<MapUpdate> maps = quorum.GetClient("a").SubscribeMaps(
-            new SubscribeMapsRequest(), deadline: DateTime.UtcNow + Hang.Limit);
+        using AsyncServerStreamingCall<MapUpdate> maps = quorum
+            .GetClient("a")
+            .SubscribeMaps(new SubscribeMapsRequest(), deadline: DateTime.UtcNow + Hang.Limit);
         RpcException end = await Assert.ThrowsAsync<RpcException>(async () =>
         {
             while (await maps.ResponseStream.MoveNext(CancellationToken.None))
@@ -164,7 +181,8 @@ public sealed class CrashTests
     }
 
     /// <summary>
-    /// Otherwise it would apply no more entries, and its callers would wait forever. After a restart, there may be free space again.
+    /// Otherwise it would apply no more entries, and its callers would wait forever. After a restart, there may be free
+    /// space again.
     /// </summary>
     [Fact]
     [Soak]
@@ -183,7 +201,8 @@ public sealed class CrashTests
         await quorum.WaitUntilListeningAsync(follower);
         Directory.Delete(Path.Combine(quorum.GetDataDirectory(follower), "snapshots"));
 
-        // Now every commit needs the follower. If it could fall behind, it would be sent the leader's snapshot instead of taking its own.
+        // Now every commit needs the follower. If it could fall behind, it would be sent the leader's snapshot instead
+        // of taking its own.
         quorum.KillHard(quorum.Names.Single(n => n != leader && n != follower));
         Task<int> exit = quorum.GetProcess(follower).WaitForExitAsync(Hang.Limit);
         using CancellationTokenSource stop = new();
@@ -197,7 +216,8 @@ public sealed class CrashTests
     }
 
     /// <summary>
-    /// Otherwise it would stay the leader and commit nothing. The hung disk is simulated by a FIFO without a reader, which blocks on open.
+    /// Otherwise it would stay the leader and commit nothing. The hung disk is simulated by a FIFO without a reader,
+    /// which blocks on open.
     /// </summary>
     [Fact]
     [Soak]
@@ -221,7 +241,10 @@ public sealed class CrashTests
     {
         File.Delete(Path.Combine(directory, "new"));
         MonitorStateMachine machine = new(
-            Directory.CreateDirectory(Path.Combine(directory, "snapshots")), static _ => { }, static _ => { });
+            Directory.CreateDirectory(Path.Combine(directory, "snapshots")),
+            static _ => { },
+            static _ => { }
+        );
         await using DurableRaftLog log = new(
             new WriteAheadLog.Options
             {
@@ -229,10 +252,14 @@ public sealed class CrashTests
                 ChunkSize = 1 << 20,
                 HashAlgorithm = WriteAheadLog.IntegrityHashAlgorithm.Crc32,
             },
-            machine);
+            machine
+        );
         LogEntry noChanges = new() { StampUnixMs = 1, FeatureLevel = FeatureLevel.Latest };
         BinaryLogEntry emptyEntry = new() { Term = 0, Content = noChanges.ToByteArray() };
-        await log.AppendAsync(new LogEntryProducer<BinaryLogEntry>([.. Enumerable.Repeat(emptyEntry, entries)]), startIndex: 1);
+        await log.AppendAsync(
+            new LogEntryProducer<BinaryLogEntry>([.. Enumerable.Repeat(emptyEntry, entries)]),
+            startIndex: 1
+        );
         await log.CommitAsync(entries);
     }
 
@@ -242,31 +269,50 @@ public sealed class CrashTests
         ConcurrentBag<string> acknowledged = [];
         using CancellationTokenSource stop = new();
         TaskCompletionSource enough = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task[] writers = [.. Enumerable.Range(0, 16).Select(writer => Task.Run(async () =>
-        {
-            for (int i = 0; !stop.IsCancellationRequested; i++)
-            {
-                string value = $"host=r{round}w{writer}i{i}";
-                try
-                {
-                    CommandResult result = await quorum.GetClient(quorum.Names[writer % 3]).SubmitCommandAsync(
-                        TestQuorum.WithId(
-                            new Command { ConfigSet = new ConfigSet { Section = "osd", Name = "crush_location", Value = value } }),
-                        cancellationToken: stop.Token);
-                    Assert.Equal(CommandStatus.Ok, result.Status);
-                    acknowledged.Add(value);
-                }
-                catch (RpcException)
-                {
-                    // The command was not acknowledged, so it may or may not have been applied.
-                }
+        Task[] writers =
+        [
+            .. Enumerable
+                .Range(0, 16)
+                .Select(writer =>
+                    Task.Run(async () =>
+                    {
+                        for (int i = 0; !stop.IsCancellationRequested; i++)
+                        {
+                            string value = $"host=r{round}w{writer}i{i}";
+                            try
+                            {
+                                CommandResult result = await quorum
+                                    .GetClient(quorum.Names[writer % 3])
+                                    .SubmitCommandAsync(
+                                        TestQuorum.WithId(
+                                            new Command
+                                            {
+                                                ConfigSet = new ConfigSet
+                                                {
+                                                    Section = "osd",
+                                                    Name = "crush_location",
+                                                    Value = value,
+                                                },
+                                            }
+                                        ),
+                                        cancellationToken: stop.Token
+                                    );
+                                Assert.Equal(CommandStatus.Ok, result.Status);
+                                acknowledged.Add(value);
+                            }
+                            catch (RpcException)
+                            {
+                                // The command was not acknowledged, so it may or may not have been applied.
+                            }
 
-                if (acknowledged.Count >= Enough)
-                {
-                    enough.TrySetResult();
-                }
-            }
-        }))];
+                            if (acknowledged.Count >= Enough)
+                            {
+                                enough.TrySetResult();
+                            }
+                        }
+                    })
+                ),
+        ];
         await enough.Task.WaitAsync(Hang.Limit);
         Parallel.ForEach(quorum.Names, quorum.KillHard);
         await stop.CancelAsync();

@@ -6,7 +6,9 @@ using Cairn.Security;
 
 namespace Cairn.Monitor.Tests;
 
-/// <summary>From the second step of a CA rotation on, a monitor's only current certificate is in its data directory.</summary>
+/// <summary>
+/// From the second step of a CA rotation on, a monitor's only current certificate is in its data directory.
+/// </summary>
 public sealed class DataDirectoryReplacerTests : IDisposable
 {
     private readonly DirectoryInfo _root = Directory.CreateTempSubdirectory("cairn-replaced-");
@@ -31,7 +33,9 @@ public sealed class DataDirectoryReplacerTests : IDisposable
         using ClusterCa newCa = ClusterCa.CreateSuccessor(tls, fsid, number: 1, time);
         using EntityIdentity before = EntityIdentity.Load(tls, name, data);
         using X509Certificate2 renewed = newCa.Reissue(before.Certificate, time);
-        TrustedCas trusted = isRotationComplete ? new(3, [newCa.Certificate]) : new(2, [newCa.Certificate, oldCa.Certificate]);
+        TrustedCas trusted = isRotationComplete
+            ? new(3, [newCa.Certificate])
+            : new(2, [newCa.Certificate, oldCa.Certificate]);
         before.Update(renewed, trusted);
 
         string staged = DataDirectoryReplacer.GetScratchPath(data, "made");

@@ -20,7 +20,8 @@ public sealed class DurableRaftLogTests : IDisposable
     public void Dispose() => _directory.Delete(recursive: true);
 
     /// <summary>
-    /// Raft relies on what the log reports, so it must never report an entry that a kill or a power failure at that moment would lose.
+    /// Raft relies on what the log reports, so it must never report an entry that a kill or a power failure at that
+    /// moment would lose.
     /// </summary>
     [Fact]
     public async Task Every_entry_that_the_log_reports_is_on_disk()
@@ -44,13 +45,22 @@ public sealed class DurableRaftLogTests : IDisposable
     {
         MonitorStateMachine machine = new(_directory.CreateSubdirectory("state"), static _ => { }, static _ => { });
         await using DurableRaftLog log = new(
-            new WriteAheadLog.Options { Location = Path.Combine(_directory.FullName, "wal"), ChunkSize = 1 << 16 }, machine);
+            new WriteAheadLog.Options { Location = Path.Combine(_directory.FullName, "wal"), ChunkSize = 1 << 16 },
+            machine
+        );
         StateEntry local = CreateGenesisEntry();
         StateEntry remote = CreateGenesisEntry();
         ProposalBatch batch = new([new Proposal(local.Changes[0])], machine.State, machine.State.Apply(local), term: 1);
 
         IPersistentState raftLog = log;
-        await raftLog.AppendAsync(new BinaryLogEntry { Term = 1, Content = local.ToByteArray(), Context = batch });
+        await raftLog.AppendAsync(
+            new BinaryLogEntry
+            {
+                Term = 1,
+                Content = local.ToByteArray(),
+                Context = batch,
+            }
+        );
         await raftLog.AppendAsync(new BinaryLogEntry { Term = 2, Content = remote.ToByteArray() }, startIndex: 1);
         await raftLog.CommitAsync(1);
         await raftLog.WaitForApplyAsync(1);
@@ -71,12 +81,16 @@ public sealed class DurableRaftLogTests : IDisposable
         Assert.Equal(int.MaxValue, raftLog.Version);
         await raftLog.IncrementTermAsync(self);
         log.CanBecomeLeader = static () => true;
-        Assert.Equal(int.MaxValue, raftLog.Version); // The election that started with the old membership is still in progress.
+
+        // The election that started with the old membership is still in progress.
+        Assert.Equal(int.MaxValue, raftLog.Version);
         await raftLog.IncrementTermAsync(self);
         Assert.Equal(0, raftLog.Version);
     }
 
-    /// <summary>Otherwise a monitor with the lost history would append the entries of restored monitors to its own.</summary>
+    /// <summary>
+    /// Otherwise a monitor with the lost history would append the entries of restored monitors to its own.
+    /// </summary>
     [Fact]
     public async Task Copies_of_a_log_do_not_continue_with_the_same_term()
     {
@@ -84,7 +98,9 @@ public sealed class DurableRaftLogTests : IDisposable
         for (int copy = 0; copy < 3; copy++)
         {
             await using DurableRaftLog log = await OpenAsync(_directory.CreateSubdirectory($"copy{copy}"));
-            terms.Add(await ((IPersistentState)log).IncrementTermAsync(ClusterMemberId.FromEndPoint(new IPEndPoint(0, 1))));
+            terms.Add(
+                await ((IPersistentState)log).IncrementTermAsync(ClusterMemberId.FromEndPoint(new IPEndPoint(0, 1)))
+            );
         }
 
         Assert.InRange(terms.Count, 2, 3);
@@ -99,22 +115,36 @@ public sealed class DurableRaftLogTests : IDisposable
         await using (DurableRaftLog log = await OpenAsync(directory))
         {
             IPersistentState raftLog = log;
-            await raftLog.AppendAsync(new LogEntryProducer<BinaryLogEntry>([CreateEntry(term: 1), CreateEntry(term: 1)]), startIndex: 1);
+            await raftLog.AppendAsync(
+                new LogEntryProducer<BinaryLogEntry>([CreateEntry(term: 1), CreateEntry(term: 1)]),
+                startIndex: 1
+            );
             stopped = CopyDirectory(directory);
             BinaryLogEntry change = CreateEntry(term: 1) with { CommandId = DurableRaftLog.MembershipChangeCommandId };
-            await raftLog.AppendAsync(new LogEntryProducer<BinaryLogEntry>([change, CreateEntry(term: 1)]), startIndex: 3);
+            await raftLog.AppendAsync(
+                new LogEntryProducer<BinaryLogEntry>([change, CreateEntry(term: 1)]),
+                startIndex: 3
+            );
             Assert.Equal(2, log.LastCommittedEntryIndex);
         }
 
         await using DurableRaftLog found = await OpenAsync(stopped);
         await found.CommitUpToLastMembershipChangeAsync(CancellationToken.None);
         Assert.Equal(0, found.LastCommittedEntryIndex);
-        await found.AppendAsync(CreateEntry(term: 1) with { CommandId = DurableRaftLog.MembershipChangeCommandId }, startIndex: 3);
+        await found.AppendAsync(
+            CreateEntry(term: 1) with
+            {
+                CommandId = DurableRaftLog.MembershipChangeCommandId,
+            },
+            startIndex: 3
+        );
         await found.CommitUpToLastMembershipChangeAsync(CancellationToken.None);
         Assert.Equal(2, found.LastCommittedEntryIndex);
     }
 
-    /// <summary>The log is overwritten in place, and its checkpoint temporarily still describes the old entries.</summary>
+    /// <summary>
+    /// The log is overwritten in place, and its checkpoint temporarily still describes the old entries.
+    /// </summary>
     [Fact]
     public async Task An_interrupted_overwrite_truncates_the_log_before_the_overwritten_entries()
     {
@@ -140,13 +170,15 @@ public sealed class DurableRaftLogTests : IDisposable
             await using DurableRaftLog found = await OpenAsync(stopped);
             Assert.Equal(start, found.LastEntryIndex);
             await ((IPersistentState)found).AppendAsync(
-                new LogEntryProducer<BinaryLogEntry>([CreateEntry(term: 2)]), startIndex: start + 1);
+                new LogEntryProducer<BinaryLogEntry>([CreateEntry(term: 2)]),
+                startIndex: start + 1
+            );
         }
     }
 
     /// <summary>
-    /// A leader resends entries whose delivery is unconfirmed. They may already be acknowledged, so a crash during the append must not lose
-    /// them.
+    /// A leader resends entries whose delivery is unconfirmed. They may already be acknowledged, so a crash during the
+    /// append must not lose them.
     /// </summary>
     [Fact]
     public async Task Existing_entries_are_not_overwritten()
@@ -158,7 +190,10 @@ public sealed class DurableRaftLogTests : IDisposable
         await raftLog.AppendAsync(new LogEntryProducer<BinaryLogEntry>(entries), startIndex: 1);
         await raftLog.AppendAsync(new LogEntryProducer<BinaryLogEntry>(entries[..2]), startIndex: 1);
         Assert.Equal(3, log.LastEntryIndex);
-        await raftLog.AppendAsync(new LogEntryProducer<BinaryLogEntry>([.. entries, CreateEntry(term: 2)]), startIndex: 1);
+        await raftLog.AppendAsync(
+            new LogEntryProducer<BinaryLogEntry>([.. entries, CreateEntry(term: 2)]),
+            startIndex: 1
+        );
         Assert.Equal(4, log.LastEntryIndex);
         Assert.False(File.Exists(Path.Combine(directory.FullName, "wal", "overwriting")));
 
@@ -171,8 +206,9 @@ public sealed class DurableRaftLogTests : IDisposable
     {
         await using DurableRaftLog log = await OpenAsync(_directory.CreateSubdirectory("log"));
         IPersistentState raftLog = log;
-        await Assert.ThrowsAsync<IOException>(
-            async () => await raftLog.AppendAsync(new LogEntryProducer<TruncatedEntry>([new TruncatedEntry()]), startIndex: 1));
+        await Assert.ThrowsAsync<IOException>(async () =>
+            await raftLog.AppendAsync(new LogEntryProducer<TruncatedEntry>([new TruncatedEntry()]), startIndex: 1)
+        );
         Assert.Equal(0, log.LastEntryIndex);
     }
 
@@ -185,8 +221,13 @@ public sealed class DurableRaftLogTests : IDisposable
             IPersistentState raftLog = log;
             await Assert.ThrowsAsync<IOException>(async () =>
                 await raftLog.AppendAsync(
-                    new FakeSnapshot(MonitorStateCodec.Encode(MonitorState.Empty.Apply(CreateGenesisEntry()).State), isTruncated: true),
-                    startIndex: 7));
+                    new FakeSnapshot(
+                        MonitorStateCodec.Encode(MonitorState.Empty.Apply(CreateGenesisEntry()).State),
+                        isTruncated: true
+                    ),
+                    startIndex: 7
+                )
+            );
         }
 
         await using DurableRaftLog found = await OpenAsync(directory);
@@ -194,7 +235,8 @@ public sealed class DurableRaftLogTests : IDisposable
     }
 
     /// <summary>
-    /// A follower replies that it has the leader's entries. For a snapshot, that must not count toward committing the entries after it.
+    /// A follower replies that it has the leader's entries. For a snapshot, that must not count toward committing the
+    /// entries after it.
     /// </summary>
     [Fact]
     public async Task Only_replicated_entries_and_not_snapshots_count_toward_the_commit_quorum()
@@ -208,7 +250,10 @@ public sealed class DurableRaftLogTests : IDisposable
         FakeFollower fakeFollower = new();
         Assert.Equal(HeartbeatResult.Replicated, (await raftLog.ReadAsync(fakeFollower, 1, 8)).Value.Result);
         Assert.Equal(7, fakeFollower.SnapshotIndex);
-        Assert.Equal(HeartbeatResult.ReplicatedWithLeaderTerm, (await raftLog.ReadAsync(fakeFollower, 8, 8)).Value.Result);
+        Assert.Equal(
+            HeartbeatResult.ReplicatedWithLeaderTerm,
+            (await raftLog.ReadAsync(fakeFollower, 8, 8)).Value.Result
+        );
         Assert.Null(fakeFollower.SnapshotIndex);
     }
 
@@ -244,24 +289,30 @@ public sealed class DurableRaftLogTests : IDisposable
     }
 
     /// <summary>
-    /// Another version of the library may use a different interface, and the log would no longer recognize a read for a follower.
+    /// Another version of the library may use a different interface, and the log would no longer recognize a read for a
+    /// follower.
     /// </summary>
     [Fact]
     public void The_library_replicates_through_the_interface_that_the_log_expects() =>
-        Assert.Contains(typeof(RaftCluster).Assembly.GetTypes(), static t => t.GetInterfaces().Contains(
-            typeof(ILogEntryConsumer<IRaftLogEntry, Result<ReplicationStatus>>)));
+        Assert.Contains(typeof(RaftCluster).Assembly.GetTypes(), static t =>
+            t.GetInterfaces().Contains(typeof(ILogEntryConsumer<IRaftLogEntry, Result<ReplicationStatus>>))
+        );
 
-    private static StateEntry CreateGenesisEntry() => new()
-    {
-        FeatureLevel = FeatureLevel.Latest,
-        Changes = { new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } } },
-    };
+    private static StateEntry CreateGenesisEntry() =>
+        new()
+        {
+            FeatureLevel = FeatureLevel.Latest,
+            Changes = { new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } } },
+        };
 
     private async Task AssertOnDiskAsync(long reported)
     {
         DirectoryInfo clone = CopyDirectory(_directory.GetDirectories("log")[0]);
         await using DurableRaftLog found = await OpenAsync(clone);
-        Assert.True(found.LastEntryIndex >= reported, $"the log reported {reported} entries, but only {found.LastEntryIndex} were on disk");
+        Assert.True(
+            found.LastEntryIndex >= reported,
+            $"the log reported {reported} entries, but only {found.LastEntryIndex} were on disk"
+        );
     }
 
     private static async Task<DurableRaftLog> OpenAsync(DirectoryInfo directory)
@@ -275,12 +326,15 @@ public sealed class DurableRaftLogTests : IDisposable
                 ChunkSize = 1 << 16,
                 HashAlgorithm = WriteAheadLog.IntegrityHashAlgorithm.Crc32,
             },
-            machine);
+            machine
+        );
         await log.InitializeAsync();
         return log;
     }
 
-    /// <summary>Copies what was on disk at the time of the call, possibly with later data that the checkpoint does not cover.</summary>
+    /// <summary>
+    /// Copies what was on disk at the time of the call, possibly with later data that the checkpoint does not cover.
+    /// </summary>
     private DirectoryInfo CopyDirectory(DirectoryInfo directory)
     {
         byte[] checkpoint = File.ReadAllBytes(Path.Combine(directory.FullName, "wal", "checkpoint"));
@@ -296,7 +350,8 @@ public sealed class DurableRaftLogTests : IDisposable
         return new DirectoryInfo(target);
     }
 
-    private static BinaryLogEntry CreateEntry(long term) => new() { Term = term, Content = CreateGenesisEntry().ToByteArray() };
+    private static BinaryLogEntry CreateEntry(long term) =>
+        new() { Term = term, Content = CreateGenesisEntry().ToByteArray() };
 
     /// <summary>An entry whose connection was closed cleanly halfway through.</summary>
     private sealed class TruncatedEntry : IRaftLogEntry
@@ -315,17 +370,22 @@ public sealed class DurableRaftLogTests : IDisposable
     {
         public long? SnapshotIndex { get; private set; }
 
-        public ValueTask<Result<ReplicationStatus>> ReadAsync<TEntry, TList>(TList entries, long? snapshotIndex, CancellationToken token)
+        public ValueTask<Result<ReplicationStatus>> ReadAsync<TEntry, TList>(
+            TList entries,
+            long? snapshotIndex,
+            CancellationToken token
+        )
             where TEntry : IRaftLogEntry
             where TList : IReadOnlyList<TEntry>
         {
             SnapshotIndex = snapshotIndex;
             return new(
-                new Result<ReplicationStatus> { Term = 1, Value = new ReplicationStatus
+                new Result<ReplicationStatus>
                 {
-                    Result = HeartbeatResult.ReplicatedWithLeaderTerm,
-                    LastIndex = 8,
-                } });
+                    Term = 1,
+                    Value = new ReplicationStatus { Result = HeartbeatResult.ReplicatedWithLeaderTerm, LastIndex = 8 },
+                }
+            );
         }
     }
 

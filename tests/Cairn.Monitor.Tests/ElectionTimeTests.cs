@@ -1,8 +1,9 @@
 namespace Cairn.Monitor.Tests;
 
 /// <summary>
-/// Checks how long a command waits when monitors fail. The limits are constants, so that a slower default fails here. DotNext's Raft uses
-/// the system's timers, so an election is modeled from the timeouts that it is given. <c>scripts/bench limits</c> measures real ones.
+/// Checks how long a command waits when monitors fail. The limits are constants, so that a slower default fails here.
+/// DotNext's Raft uses the system's timers, so an election is modeled from the timeouts that it is given.
+/// <c>scripts/bench limits</c> measures real ones.
 /// </summary>
 public sealed class ElectionTimeTests
 {
@@ -13,7 +14,12 @@ public sealed class ElectionTimeTests
     [InlineData(3, 0, MonitorFault.Hung, 1000)]
     [InlineData(3, 1, MonitorFault.Hung, 1000)]
     [InlineData(5, 0, MonitorFault.Hung, 1000)]
-    public async Task A_command_reaches_the_next_leader_within_a_second(int monitors, int leader, MonitorFault fault, int limitMs)
+    public async Task A_command_reaches_the_next_leader_within_a_second(
+        int monitors,
+        int leader,
+        MonitorFault fault,
+        int limitMs
+    )
     {
         await using SimulatedQuorum quorum = new(monitors, leader);
         Assert.Equal(0, await quorum.MeasureCallAsync());
@@ -28,7 +34,11 @@ public sealed class ElectionTimeTests
     [InlineData(MonitorFault.Killed, true, 0)]
     [InlineData(MonitorFault.Hung, false, 100)]
     [InlineData(MonitorFault.Hung, true, 500)]
-    public async Task A_failed_follower_delays_one_command_by_at_most_half_a_second(MonitorFault fault, bool hasReplied, int limitMs)
+    public async Task A_failed_follower_delays_one_command_by_at_most_half_a_second(
+        MonitorFault fault,
+        bool hasReplied,
+        int limitMs
+    )
     {
         await using SimulatedQuorum quorum = new(count: 3, leader: 2);
         if (hasReplied)

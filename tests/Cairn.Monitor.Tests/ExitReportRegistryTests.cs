@@ -21,21 +21,28 @@ public sealed class ExitReportRegistryTests : IDisposable
     {
         string conf = Path.Combine(_directory.FullName, "cairn.conf");
         File.WriteAllText(
-            conf, $"[global]\nfsid = {Guid.NewGuid()}\n[mon.a]\nmon_addr = 10.0.0.1:3300\nmon_raft_addr = 10.0.0.1:3301\n");
+            conf,
+            $"[global]\nfsid = {Guid.NewGuid()}\n[mon.a]\nmon_addr = 10.0.0.1:3300\nmon_raft_addr = 10.0.0.1:3301\n"
+        );
         StateFeed feed = new();
-        feed.Publish(MonitorState.Empty with
-        {
-            Map = new OsdMap
+        feed.Publish(
+            MonitorState.Empty with
             {
-                Fsid = Guid.Empty,
-                Crush = Crush.CrushMap.CreateDefault(),
-                Epoch = new Epoch(1),
-                Monitors = MonitorMap.Create([CreateEntry("a", host: 1), CreateEntry("b", host: 2)]),
-            },
-        });
+                Map = new OsdMap
+                {
+                    Fsid = Guid.Empty,
+                    Crush = Crush.CrushMap.CreateDefault(),
+                    Epoch = new Epoch(1),
+                    Monitors = MonitorMap.Create([CreateEntry("a", host: 1), CreateEntry("b", host: 2)]),
+                },
+            }
+        );
         FakeClock time = new();
         ExitReportRegistry registry = new(
-            feed, new MonitorMembership(MonitorSettings.From(KnownOptions.LoadConfig(conf, "mon.a")), feed), time);
+            feed,
+            new MonitorMembership(MonitorSettings.From(KnownOptions.LoadConfig(conf, "mon.a")), feed),
+            time
+        );
 
         registry.Add(EntityName.Monitor("b"), "its disk is full");
         registry.ClearMonitorReports(); // The monitor is not out of quorum yet.
@@ -45,7 +52,8 @@ public sealed class ExitReportRegistryTests : IDisposable
         Assert.Empty(registry.Reports);
     }
 
-    private static MonitorEntry CreateEntry(string name, int host) => new(name, $"10.0.0.{host}:3300", $"10.0.0.{host}:3301");
+    private static MonitorEntry CreateEntry(string name, int host) =>
+        new(name, $"10.0.0.{host}:3300", $"10.0.0.{host}:3301");
 
     private sealed class FakeClock : TimeProvider
     {

@@ -8,8 +8,9 @@ using Cairn.Monitor.State.Applying;
 namespace Cairn.Monitor.Tests;
 
 /// <summary>
-/// Opens data directories that the executable of release 0.1 wrote. Each comes with the output of <c>cairn mon backup</c> from just before
-/// its monitor was killed. The archive must never be recreated with a later release.
+/// Opens data directories that the executable of release 0.1 wrote. Each comes with the output of
+/// <c>cairn mon backup</c> from just before its monitor was killed. The archive must never be recreated with a later
+/// release.
 /// </summary>
 public sealed class GoldenDirectoryTests : IDisposable
 {
@@ -17,7 +18,9 @@ public sealed class GoldenDirectoryTests : IDisposable
 
     public GoldenDirectoryTests()
     {
-        using FileStream archive = File.OpenRead(Path.Combine(AppContext.BaseDirectory, "Golden", "monitors-0.1.tar.gz"));
+        using FileStream archive = File.OpenRead(
+            Path.Combine(AppContext.BaseDirectory, "Golden", "monitors-0.1.tar.gz")
+        );
         using GZipStream tar = new(archive, CompressionMode.Decompress);
         TarFile.ExtractToDirectory(tar, _root.FullName, overwriteFiles: false);
     }
@@ -34,7 +37,9 @@ public sealed class GoldenDirectoryTests : IDisposable
 
         byte[] backup = await File.ReadAllBytesAsync(Path.Combine(_root.FullName, name, "backup"));
         Assert.Equal(firstLevel, states[0].ActiveFeatureLevel);
-        Assert.Contains(states, state => SkipHeader(BackupFile.Encode(state, default)).SequenceEqual(SkipHeader(backup)));
+        Assert.Contains(states, state =>
+            SkipHeader(BackupFile.Encode(state, default)).SequenceEqual(SkipHeader(backup))
+        );
     }
 
     [Fact]
@@ -54,7 +59,8 @@ public sealed class GoldenDirectoryTests : IDisposable
     private static ReadOnlySpan<byte> SkipHeader(ReadOnlySpan<byte> backup) => backup[backup.IndexOf((byte)'\n')..];
 
     private Dictionary<string, byte[]> ReadFiles(string name) =>
-        Directory.GetFiles(Path.Combine(_root.FullName, name), "*", SearchOption.AllDirectories)
+        Directory
+            .GetFiles(Path.Combine(_root.FullName, name), "*", SearchOption.AllDirectories)
             .ToDictionary(static file => file, File.ReadAllBytes);
 
     private async Task<List<MonitorState>> ReplayAsync(string name)

@@ -26,7 +26,9 @@ public sealed class LargeReplyLimiterTests
             return Task.CompletedTask;
         });
 
-        RpcException refusal = Assert.Throws<RpcException>(() => limiter.Reserve(new DefaultHttpContext(), slow, Large));
+        RpcException refusal = Assert.Throws<RpcException>(() =>
+            limiter.Reserve(new DefaultHttpContext(), slow, Large)
+        );
         Assert.Equal(StatusCode.Unavailable, refusal.StatusCode);
         limiter.Reserve(new DefaultHttpContext(), slow, 1000);
         limiter.Reserve(new DefaultHttpContext(), other, Large);

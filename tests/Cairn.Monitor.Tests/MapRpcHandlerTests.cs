@@ -12,8 +12,8 @@ namespace Cairn.Monitor.Tests;
 
 public sealed class MapRpcHandlerTests
 {
-    // In production, each epoch could change the CRUSH map of thousands of OSDs. Here a pool with an equal amount of options stands in for
-    // that.
+    // In production, each epoch could change the CRUSH map of thousands of OSDs. Here a pool with an equal amount of
+    // options stands in for that.
     private const int OptionsPerPool = 1000;
     private const int Epochs = 70;
 
@@ -23,7 +23,20 @@ public sealed class MapRpcHandlerTests
     public void Map_updates_fit_the_message_size_limit_even_when_incrementals_are_large()
     {
         Apply(new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } });
-        Apply(CreateChange(new Command { PoolCreate = new PoolCreate { Name = "p", Size = 1, PgNum = 1, Force = true } }));
+        Apply(
+            CreateChange(
+                new Command
+                {
+                    PoolCreate = new PoolCreate
+                    {
+                        Name = "p",
+                        Size = 1,
+                        PgNum = 1,
+                        Force = true,
+                    },
+                }
+            )
+        );
         Apply([.. Enumerable.Range(0, OptionsPerPool).Select(i => CreatePoolSet($"option{i}", new string('x', 1000)))]);
         for (int i = 0; i < Epochs; i++)
         {
@@ -37,7 +50,13 @@ public sealed class MapRpcHandlerTests
         while (have < _state.Epoch.Value)
         {
             MapUpdate update = maps.GetMaps(
-                new GetMapsRequest { FirstEpoch = have + 1, LastEpoch = _state.Epoch.Value, IncrementalsOnly = true });
+                new GetMapsRequest
+                {
+                    FirstEpoch = have + 1,
+                    LastEpoch = _state.Epoch.Value,
+                    IncrementalsOnly = true,
+                }
+            );
             Assert.InRange(update.CalculateSize(), 1, GrpcChannelFactory.MaxMessageBytes);
             Assert.Equal(have + (uint)update.Incrementals.Count, update.LastEpoch);
             have = update.LastEpoch;
@@ -45,7 +64,8 @@ public sealed class MapRpcHandlerTests
     }
 
     /// <summary>
-    /// An OSD that mistook a lagging monitor's reply for "no longer available" would continue without maps that a PG needs.
+    /// An OSD that mistook a lagging monitor's reply for "no longer available" would continue without maps that a PG
+    /// needs.
     /// </summary>
     [Fact]
     public void A_lagging_monitor_redirects_the_caller_to_another_monitor()
@@ -54,12 +74,24 @@ public sealed class MapRpcHandlerTests
         StateFeed feed = new();
         feed.Publish(_state);
         MapRpcHandler maps = new(feed, null!);
-        RpcException behind = Assert.Throws<RpcException>(() => maps.GetMaps(new GetMapsRequest { FirstEpoch = _state.Epoch.Value + 1 }));
+        RpcException behind = Assert.Throws<RpcException>(() =>
+            maps.GetMaps(new GetMapsRequest { FirstEpoch = _state.Epoch.Value + 1 })
+        );
         Assert.Equal(StatusCode.Unavailable, behind.StatusCode);
     }
 
     private static Change CreatePoolSet(string option, string value) =>
-        CreateChange(new Command { PoolSet = new PoolSet { Pool = "p", Variable = option, Value = value } });
+        CreateChange(
+            new Command
+            {
+                PoolSet = new PoolSet
+                {
+                    Pool = "p",
+                    Variable = option,
+                    Value = value,
+                },
+            }
+        );
 
     private static Change CreateChange(Command request)
     {
@@ -68,5 +100,14 @@ public sealed class MapRpcHandlerTests
     }
 
     private void Apply(params Change[] changes) =>
-        _state = _state.Apply(new LogEntry { StampUnixMs = 1, FeatureLevel = FeatureLevel.Latest, Changes = { changes } }).State;
+        _state = _state
+            .Apply(
+                new LogEntry
+                {
+                    StampUnixMs = 1,
+                    FeatureLevel = FeatureLevel.Latest,
+                    Changes = { changes },
+                }
+            )
+            .State;
 }

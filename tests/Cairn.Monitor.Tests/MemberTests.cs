@@ -43,7 +43,12 @@ public sealed class MemberTests
 
             MonitorProcess removedProcess = quorum.GetProcess(leader);
             Assert.Equal(NoRestartExitCode, await removedProcess.WaitForExitAsync(Hang.Limit));
-            ErrorAssert.Printed(ErrorCode.MonitorRemoved, removedProcess.Errors, $"mon.{leader}", string.Join(", ", members));
+            ErrorAssert.Printed(
+                ErrorCode.MonitorRemoved,
+                removedProcess.Errors,
+                $"mon.{leader}",
+                string.Join(", ", members)
+            );
             quorum.Kill(leader);
             quorum.Start(leader);
             Assert.Equal(NoRestartExitCode, await quorum.GetProcess(leader).WaitForExitAsync(Hang.Limit));
@@ -55,7 +60,9 @@ public sealed class MemberTests
         Assert.Equal(osds, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Osd);
     }
 
-    /// <summary>Simulates a host with an outdated file: the other monitors have moved, and only mon_host was kept up to date.</summary>
+    /// <summary>
+    /// Simulates a host with an outdated file: the other monitors have moved, and only mon_host was kept up to date.
+    /// </summary>
     [Fact]
     [Soak]
     public async Task A_joining_monitor_finds_the_others_through_mon_host_if_the_monitor_sections_are_outdated()
@@ -63,10 +70,21 @@ public sealed class MemberTests
         using TestQuorum quorum = await TestQuorum.StartSubsetAsync(first: 2, count: 3);
         Assert.Equal(CommandStatus.Ok, (await quorum.AddAsync("c")).Status);
         string old = Path.Combine(quorum.Directory, "old.conf");
-        File.WriteAllText(old, File.ReadAllText(quorum.ConfPath)
-            .Replace($"mon_addr = {quorum.GetMember("a").Address}", "mon_addr = 127.0.0.1:1", StringComparison.Ordinal)
-            .Replace($"mon_addr = {quorum.GetMember("b").Address}", "mon_addr = 127.0.0.1:2", StringComparison.Ordinal)
-            .Replace("[global]", $"[global]\nmon_host = {quorum.GetMember("b").Address}", StringComparison.Ordinal));
+        File.WriteAllText(
+            old,
+            File.ReadAllText(quorum.ConfPath)
+                .Replace(
+                    $"mon_addr = {quorum.GetMember("a").Address}",
+                    "mon_addr = 127.0.0.1:1",
+                    StringComparison.Ordinal
+                )
+                .Replace(
+                    $"mon_addr = {quorum.GetMember("b").Address}",
+                    "mon_addr = 127.0.0.1:2",
+                    StringComparison.Ordinal
+                )
+                .Replace("[global]", $"[global]\nmon_host = {quorum.GetMember("b").Address}", StringComparison.Ordinal)
+        );
         quorum.Start("c", old);
         await quorum.WaitForMembersAsync("a", "b", "c");
     }
@@ -84,7 +102,9 @@ public sealed class MemberTests
         quorum.Kill("a");
 
         Assert.Equal(1, await SetAsync("a", $"b={host}")); // The list contradicts the file.
-        Assert.All(await Task.WhenAll(quorum.Names.Select(n => SetAsync(n, $"a={host},b={host}"))), static code => Assert.Equal(0, code));
+        Assert.All(await Task.WhenAll(quorum.Names.Select(n => SetAsync(n, $"a={host},b={host}"))), static code =>
+            Assert.Equal(0, code)
+        );
         quorum.StartAll();
         Assert.Equal(1, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Osd);
         OsdMap map = await quorum.WaitForMapAsync("a");
@@ -93,11 +113,20 @@ public sealed class MemberTests
             map = await quorum.WaitForMapAsync("a", atLeast: map.Epoch.Value + 1);
         }
 
-        Assert.All(map.Monitors.Members, m => Assert.Equal(quorum.GetMember(m.Name).RaftAddress.ToString(), m.RaftAddress));
+        Assert.All(map.Monitors.Members, m =>
+            Assert.Equal(quorum.GetMember(m.Name).RaftAddress.ToString(), m.RaftAddress)
+        );
 
         async Task<int> SetAsync(string name, string hosts)
         {
-            using MonitorProcess set = MonitorProcess.Start("set-addresses", "--id", name, "--conf", quorum.ConfPath, hosts);
+            using MonitorProcess set = MonitorProcess.Start(
+                "set-addresses",
+                "--id",
+                name,
+                "--conf",
+                quorum.ConfPath,
+                hosts
+            );
             return await set.WaitForExitAsync(Hang.Limit);
         }
     }
@@ -107,12 +136,21 @@ public sealed class MemberTests
     {
         using TestQuorum quorum = TestQuorum.Create(2);
         MonitorSettings settings = MonitorSettings.From(KnownOptions.LoadConfig(quorum.ConfPath, "mon.b"));
-        MonitorMap canceled = MonitorMap.Create([settings.Members[0].ToEntry()]), joining = canceled.WithJoining(settings.Self.ToEntry());
+        MonitorMap canceled = MonitorMap.Create([settings.Members[0].ToEntry()]),
+            joining = canceled.WithJoining(settings.Self.ToEntry());
         StateFeed feed = new();
-        feed.Publish(new MonitorState
-        {
-            Map = new OsdMap { Fsid = quorum.Fsid, Epoch = new Epoch(5), Crush = Crush.CrushMap.CreateDefault(), Monitors = joining },
-        });
+        feed.Publish(
+            new MonitorState
+            {
+                Map = new OsdMap
+                {
+                    Fsid = quorum.Fsid,
+                    Epoch = new Epoch(5),
+                    Crush = Crush.CrushMap.CreateDefault(),
+                    Monitors = joining,
+                },
+            }
+        );
         MonitorMembership members = new(settings, feed);
         members.UpdateFromProbe(new ProbeReply { Epoch = 4, Monitors = canceled.ToWire() }); // From before the join.
         Assert.Single(members.Newest.Joining);
@@ -125,8 +163,15 @@ public sealed class MemberTests
     public async Task A_new_cluster_refuses_two_monitors_with_one_address()
     {
         using TestQuorum quorum = TestQuorum.Create(2);
-        File.WriteAllText(quorum.ConfPath, File.ReadAllText(quorum.ConfPath)
-            .Replace($"{quorum.GetMember("b").Address}", $"{quorum.GetMember("a").Address}", StringComparison.Ordinal));
+        File.WriteAllText(
+            quorum.ConfPath,
+            File.ReadAllText(quorum.ConfPath)
+                .Replace(
+                    $"{quorum.GetMember("b").Address}",
+                    $"{quorum.GetMember("a").Address}",
+                    StringComparison.Ordinal
+                )
+        );
         await quorum.MkfsAsync("a", "--new-cluster");
         quorum.Start("a");
         Assert.Equal(1, await quorum.GetProcess("a").WaitForExitAsync(Hang.Limit));

@@ -3,13 +3,17 @@ using System.Diagnostics;
 namespace Cairn.Monitor.Tests;
 
 /// <summary>
-/// A real cairn-mon process. It runs the executable built by <c>scripts/build</c> if CAIRN_PROGRAMS names its directory, as in
-/// <c>scripts/test</c>, and otherwise the one next to the tests.
+/// A real cairn-mon process. It runs the executable built by <c>scripts/build</c> if CAIRN_PROGRAMS names its
+/// directory, as in <c>scripts/test</c>, and otherwise the one next to the tests.
 /// </summary>
 internal sealed class MonitorProcess : IDisposable
 {
     private static readonly string Executable = Path.Combine(
-        Environment.GetEnvironmentVariable("CAIRN_PROGRAMS") is { Length: > 0 } built ? built : AppContext.BaseDirectory, "cairn-mon");
+        Environment.GetEnvironmentVariable("CAIRN_PROGRAMS") is { Length: > 0 } built
+            ? built
+            : AppContext.BaseDirectory,
+        "cairn-mon"
+    );
 
     private readonly Process _process;
     private readonly Lock _gate = new();

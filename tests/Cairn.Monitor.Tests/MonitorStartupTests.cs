@@ -37,7 +37,8 @@ public sealed class MonitorStartupTests
     }
 
     /// <summary>
-    /// All monitors appear to have lost their disks, and an empty cluster would replace the one that the OSDs still store.
+    /// All monitors appear to have lost their disks, and an empty cluster would replace the one that the OSDs still
+    /// store.
     /// </summary>
     [Theory]
     [InlineData(1)]
@@ -57,8 +58,9 @@ public sealed class MonitorStartupTests
             await quorum.GetProcess(name).WaitForLogAsync($"'cairn-mon rebuild --id {name}'").WaitAsync(Hang.Limit);
         }
 
-        RpcException refused = await Assert.ThrowsAsync<RpcException>(
-            async () => await quorum.GetClient("a").StatusAsync(new StatusRequest()));
+        RpcException refused = await Assert.ThrowsAsync<RpcException>(async () =>
+            await quorum.GetClient("a").StatusAsync(new StatusRequest())
+        );
         Assert.Contains("'cairn-mon rebuild --id a'", refused.Status.Detail, StringComparison.Ordinal);
         Assert.Equal(0u, (await quorum.GetClient("a").MonStatAsync(new MonStatRequest())).Epoch);
         Assert.Equal((0, ""), await quorum.MkfsAsync("a", "--new-cluster"));
@@ -97,7 +99,12 @@ public sealed class MonitorStartupTests
         Guid other = Guid.NewGuid();
         await File.WriteAllTextAsync(Path.Combine(quorum.GetDataDirectory("a"), "fsid"), $"{other}\n");
         ErrorAssert.Printed(
-            ErrorCode.WrongCluster, await GetStartupErrorAsync(quorum), quorum.GetDataDirectory("a"), $"{other}", $"{quorum.Fsid}");
+            ErrorCode.WrongCluster,
+            await GetStartupErrorAsync(quorum),
+            quorum.GetDataDirectory("a"),
+            $"{other}",
+            $"{quorum.Fsid}"
+        );
     }
 
     [Fact]

@@ -24,15 +24,19 @@ public sealed class OsdServiceTests
 
         // These subscriptions start first, so that the changes reach them as incremental maps.
         Task<OsdMap> markedDown = quorum.WaitForMapAsync(follower, m => !m.IsUp(new OsdId(0)));
-        Task<OsdMap> markedOut = quorum.WaitForMapAsync(follower, m => m.GetOsd(new OsdId(0)) is { In: false, AutoOut: true });
+        Task<OsdMap> markedOut = quorum.WaitForMapAsync(follower, m =>
+            m.GetOsd(new OsdId(0)) is { In: false, AutoOut: true }
+        );
 
         OsdFailureRequest report = new() { Reporter = 1, ReporterUpFrom = map.GetOsd(new OsdId(1))!.UpFrom.Value };
-        report.Failures.Add(new OsdFailureRequest.Types.Failure
-        {
-            Osd = 0,
-            UpFrom = map.GetOsd(new OsdId(0))!.UpFrom.Value,
-            Kind = FailureKind.ProcessGone,
-        });
+        report.Failures.Add(
+            new OsdFailureRequest.Types.Failure
+            {
+                Osd = 0,
+                UpFrom = map.GetOsd(new OsdId(0))!.UpFrom.Value,
+                Kind = FailureKind.ProcessGone,
+            }
+        );
         await quorum.GetClient(follower, "osd.1").OsdFailureAsync(report);
         await markedDown;
         await markedOut;
@@ -46,12 +50,15 @@ public sealed class OsdServiceTests
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
         await quorum.BootOsdAsync(0);
-        RpcException boot = await Assert.ThrowsAsync<RpcException>(
-            async () => await quorum.GetClient("a", "osd.1").OsdBootAsync(quorum.CreateBootRequest(0, 2)));
+        RpcException boot = await Assert.ThrowsAsync<RpcException>(async () =>
+            await quorum.GetClient("a", "osd.1").OsdBootAsync(quorum.CreateBootRequest(0, 2))
+        );
         Assert.Equal(StatusCode.PermissionDenied, boot.StatusCode);
         RpcException command = await Assert.ThrowsAsync<RpcException>(async () =>
-            await quorum.GetClient("a", "osd.0").SubmitCommandAsync(
-                TestQuorum.WithId(new Command { OsdOut = new OsdOut { Osds = { 0 } } })));
+            await quorum
+                .GetClient("a", "osd.0")
+                .SubmitCommandAsync(TestQuorum.WithId(new Command { OsdOut = new OsdOut { Osds = { 0 } } }))
+        );
         Assert.Equal(StatusCode.PermissionDenied, command.StatusCode);
     }
 
@@ -61,12 +68,18 @@ public sealed class OsdServiceTests
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
         await quorum.BootOsdAsync(0);
         ByteString other = ByteString.CopyFrom(Guid.NewGuid().ToByteArray(bigEndian: true));
-        using AsyncServerStreamingCall<MapUpdate> stream = quorum.GetClient("a").SubscribeMaps(new SubscribeMapsRequest { Fsid = other });
-        RpcException refused = await Assert.ThrowsAsync<RpcException>(() => stream.ResponseStream.MoveNext(CancellationToken.None));
+        using AsyncServerStreamingCall<MapUpdate> stream = quorum
+            .GetClient("a")
+            .SubscribeMaps(new SubscribeMapsRequest { Fsid = other });
+        RpcException refused = await Assert.ThrowsAsync<RpcException>(() =>
+            stream.ResponseStream.MoveNext(CancellationToken.None)
+        );
         Assert.Equal(StatusCode.FailedPrecondition, refused.StatusCode);
         OsdBootRequest boot = quorum.CreateBootRequest(0, 2);
         boot.Fsid = other;
-        refused = await Assert.ThrowsAsync<RpcException>(async () => await quorum.GetClient("a", "osd.0").OsdBootAsync(boot));
+        refused = await Assert.ThrowsAsync<RpcException>(async () =>
+            await quorum.GetClient("a", "osd.0").OsdBootAsync(boot)
+        );
         Assert.Equal(StatusCode.FailedPrecondition, refused.StatusCode);
     }
 
@@ -75,8 +88,17 @@ public sealed class OsdServiceTests
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         uint upFrom = await quorum.BootOsdAsync(0);
-        ReportStatsRequest report =
-            new() { Osd = new OsdStat { Osd = 0, UpFrom = upFrom, CapacityBytes = 1000, UsedBytes = 10, AvailableBytes = 990 } };
+        ReportStatsRequest report = new()
+        {
+            Osd = new OsdStat
+            {
+                Osd = 0,
+                UpFrom = upFrom,
+                CapacityBytes = 1000,
+                UsedBytes = 10,
+                AvailableBytes = 990,
+            },
+        };
         ReportStatsReply first = await ReportAsync(quorum, report);
         Assert.True(first.ResendAll);
         report.LeaderTerm = first.LeaderTerm;
@@ -95,7 +117,9 @@ public sealed class OsdServiceTests
     public async Task Watchers_receive_cluster_events()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
-        using AsyncServerStreamingCall<ClusterEvent> watch = quorum.GetClient("b").Watch(new WatchRequest { ReplayCount = 1000 });
+        using AsyncServerStreamingCall<ClusterEvent> watch = quorum
+            .GetClient("b")
+            .Watch(new WatchRequest { ReplayCount = 1000 });
         await quorum.BootOsdAsync(0);
         using CancellationTokenSource limit = new(Hang.Limit);
         List<EventKind> kinds = [];
@@ -113,12 +137,44 @@ public sealed class OsdServiceTests
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         uint upFrom = await quorum.BootOsdAsync(0);
-        await quorum.SubmitAsync(new Command { PoolCreate = new PoolCreate { Name = "p", Size = 1, PgNum = 1 } });
+        await quorum.SubmitAsync(
+            new Command
+            {
+                PoolCreate = new PoolCreate
+                {
+                    Name = "p",
+                    Size = 1,
+                    PgNum = 1,
+                },
+            }
+        );
         CommandResult set = await quorum.SubmitAsync(
-            new Command { PoolSet = new PoolSet { Pool = "p", Variable = "quota_max_objects", Value = "5" } });
+            new Command
+            {
+                PoolSet = new PoolSet
+                {
+                    Pool = "p",
+                    Variable = "quota_max_objects",
+                    Value = "5",
+                },
+            }
+        );
 
-        PgStat pg = new() { Pool = set.Pool, Objects = 5, ReportedEpoch = set.Epoch, ReportedSequence = 1 };
-        await ReportAsync(quorum, new ReportStatsRequest { Osd = new OsdStat { Osd = 0, UpFrom = upFrom }, Pgs = { pg } });
+        PgStat pg = new()
+        {
+            Pool = set.Pool,
+            Objects = 5,
+            ReportedEpoch = set.Epoch,
+            ReportedSequence = 1,
+        };
+        await ReportAsync(
+            quorum,
+            new ReportStatsRequest
+            {
+                Osd = new OsdStat { Osd = 0, UpFrom = upFrom },
+                Pgs = { pg },
+            }
+        );
 
         await quorum.WaitForMapAsync("a", m => m.FindPool("p") is { } pool && pool.Flags.HasFlag(PoolFlags.Full));
     }
@@ -129,7 +185,10 @@ public sealed class OsdServiceTests
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         Command mute = new() { HealthMute = new HealthMute { Code = "OSDMAP_FLAGS" } };
-        Command sticky = new() { HealthMute = new HealthMute { Code = "OSD_DOWN", Sticky = true } };
+        Command sticky = new()
+        {
+            HealthMute = new HealthMute { Code = "OSD_DOWN", Sticky = true },
+        };
         Assert.Equal(CommandStatus.Refused, (await quorum.SubmitAsync(mute)).Status);
         Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(sticky)).Status);
         await quorum.SubmitAsync(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } });
@@ -145,13 +204,42 @@ public sealed class OsdServiceTests
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         uint upFrom = await quorum.BootOsdAsync(0);
         await quorum.BootOsdAsync(1);
-        CommandResult pool = await quorum.SubmitAsync(new Command { PoolCreate = new PoolCreate { Name = "p", Size = 1, PgNum = 1 } });
-        await quorum.SubmitAsync(new Command { OsdDown = new OsdDown { Osds = { 1 }, Force = true } });
+        CommandResult pool = await quorum.SubmitAsync(
+            new Command
+            {
+                PoolCreate = new PoolCreate
+                {
+                    Name = "p",
+                    Size = 1,
+                    PgNum = 1,
+                },
+            }
+        );
+        await quorum.SubmitAsync(
+            new Command
+            {
+                OsdDown = new OsdDown { Osds = { 1 }, Force = true },
+            }
+        );
         CommandResult last = await quorum.SubmitAsync(new Command { OsdOut = new OsdOut { Osds = { 1 } } });
         Command remove = new() { OsdRemove = new OsdRemove { Osd = 1 } };
-        PgStat pg =
-            new() { Pool = pool.Pool, Acting = { 0 }, Up = { 0 }, ReportedEpoch = last.Epoch, ReportedSequence = 1, State = "down" };
-        await ReportAsync(quorum, new ReportStatsRequest { Osd = new OsdStat { Osd = 0, UpFrom = upFrom }, Pgs = { pg } });
+        PgStat pg = new()
+        {
+            Pool = pool.Pool,
+            Acting = { 0 },
+            Up = { 0 },
+            ReportedEpoch = last.Epoch,
+            ReportedSequence = 1,
+            State = "down",
+        };
+        await ReportAsync(
+            quorum,
+            new ReportStatsRequest
+            {
+                Osd = new OsdStat { Osd = 0, UpFrom = upFrom },
+                Pgs = { pg },
+            }
+        );
 
         CommandResult refused = await quorum.SubmitAsync(remove);
         Assert.Equal(CommandStatus.Refused, refused.Status);
@@ -159,7 +247,14 @@ public sealed class OsdServiceTests
 
         pg.ReportedSequence = 2;
         pg.State = "active+clean";
-        await ReportAsync(quorum, new ReportStatsRequest { Osd = new OsdStat { Osd = 0, UpFrom = upFrom }, Pgs = { pg } });
+        await ReportAsync(
+            quorum,
+            new ReportStatsRequest
+            {
+                Osd = new OsdStat { Osd = 0, UpFrom = upFrom },
+                Pgs = { pg },
+            }
+        );
         Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(remove)).Status);
     }
 
@@ -169,10 +264,12 @@ public sealed class OsdServiceTests
         {
             try
             {
-                return await quorum.GetClient(quorum.Names[i % 3], "osd.0").ReportStatsAsync(
-                    report, deadline: DateTime.UtcNow + Hang.Limit);
+                return await quorum
+                    .GetClient(quorum.Names[i % 3], "osd.0")
+                    .ReportStatsAsync(report, deadline: DateTime.UtcNow + Hang.Limit);
             }
-            catch (RpcException e) when (i < 20 && e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
+            catch (RpcException e)
+                when (i < 20 && e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
             {
                 // That monitor was killed.
             }

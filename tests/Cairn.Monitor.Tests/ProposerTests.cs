@@ -27,7 +27,11 @@ public sealed class ProposerTests
         Change broken = new() { OsdBooted = new OsdBooted { Uuid = ByteString.CopyFrom(1, 2, 3) } };
         Change valid = new() { Command = TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())) };
         Task<ChangeResult>[] results =
-            [.. new[] { valid, broken, valid.Clone() }.Select(change => proposer.ProposeAsync(change, CancellationToken.None))];
+        [
+            .. new[] { valid, broken, valid.Clone() }.Select(change =>
+                proposer.ProposeAsync(change, CancellationToken.None)
+            ),
+        ];
         using CancellationTokenSource stop = new();
         Task running = proposer.RunAsync(stop.Token);
 
@@ -44,9 +48,19 @@ public sealed class ProposerTests
     {
         Proposer proposer = CreateProposer().Proposer;
         VolumeCommand group = new() { SnapshotCreate = new(), Volumes = { Enumerable.Repeat(new VolumeTarget(), 50) } };
-        Task<ChangeResult> Propose(string entity, Command command) => proposer.ProposeAsync(
-            new Change { Command = TestQuorum.WithId(command), Sender = new Sender { Entity = entity } }, CancellationToken.None);
-        Task<ChangeResult>[] flood = [.. Enumerable.Range(0, 3).Select(_ => Propose("client.reader", new Command { Volume = group }))];
+        Task<ChangeResult> Propose(string entity, Command command) =>
+            proposer.ProposeAsync(
+                new Change
+                {
+                    Command = TestQuorum.WithId(command),
+                    Sender = new Sender { Entity = entity },
+                },
+                CancellationToken.None
+            );
+        Task<ChangeResult>[] flood =
+        [
+            .. Enumerable.Range(0, 3).Select(_ => Propose("client.reader", new Command { Volume = group })),
+        ];
         Task<ChangeResult> other = Propose("client.admin", TestQuorum.CreateOsd(Guid.NewGuid()));
         using CancellationTokenSource stop = new();
         Task running = proposer.RunAsync(stop.Token);
@@ -62,8 +76,15 @@ public sealed class ProposerTests
     {
         Proposer proposer = CreateProposer().Proposer;
         Command large = new() { PoolSet = new PoolSet { Value = new string('x', 600 << 10) } };
-        Task<ChangeResult> Propose(int sender) => proposer.ProposeAsync(
-            new Change { Command = TestQuorum.WithId(large.Clone()), Sender = new Sender { Entity = $"client.{sender}" } }, default);
+        Task<ChangeResult> Propose(int sender) =>
+            proposer.ProposeAsync(
+                new Change
+                {
+                    Command = TestQuorum.WithId(large.Clone()),
+                    Sender = new Sender { Entity = $"client.{sender}" },
+                },
+                default
+            );
         Task<ChangeResult>[] results = [.. Enumerable.Range(0, 5).Select(Propose)];
         using CancellationTokenSource stop = new();
         Task running = proposer.RunAsync(stop.Token);
@@ -77,12 +98,17 @@ public sealed class ProposerTests
     private (Proposer Proposer, StateFeed Feed) CreateProposer()
     {
         StateFeed feed = new();
-        feed.Publish(MonitorState.Empty.Apply(
-            new LogEntry
-            {
-                FeatureLevel = FeatureLevel.Latest,
-                Changes = { new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } } },
-            }).State);
+        feed.Publish(
+            MonitorState
+                .Empty.Apply(
+                    new LogEntry
+                    {
+                        FeatureLevel = FeatureLevel.Latest,
+                        Changes = { new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } } },
+                    }
+                )
+                .State
+        );
         IRaftCluster cluster = DispatchProxy.Create<IRaftCluster, AlwaysCommittingCluster>();
         ((AlwaysCommittingCluster)(object)cluster).Feed = feed;
         ((AlwaysCommittingCluster)(object)cluster).Entries = _entries;
@@ -94,7 +120,8 @@ public sealed class ProposerTests
             static () => FeatureLevel.Latest,
             Hang.Limit,
             new ClusterClock(feed, TimeProvider.System),
-            NullLogger.Instance);
+            NullLogger.Instance
+        );
         return (proposer, feed);
     }
 
@@ -122,7 +149,8 @@ public sealed class ProposerTests
             }
 
             return method.Name == "get_AuditTrail" ? _log
-                : method.ReturnType.IsValueType ? Activator.CreateInstance(method.ReturnType) : Task.CompletedTask;
+                : method.ReturnType.IsValueType ? Activator.CreateInstance(method.ReturnType)
+                : Task.CompletedTask;
         }
     }
 }

@@ -22,7 +22,9 @@ public sealed class QuorumTests
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         foreach (string name in quorum.Names)
         {
-            CommandResult result = await quorum.GetClient(name).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())));
+            CommandResult result = await quorum
+                .GetClient(name)
+                .SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())));
             Assert.Equal(CommandStatus.Ok, result.Status);
             OsdMap map = await quorum.WaitForMapAsync(name);
             Assert.True(map.Epoch.Value >= result.Epoch);
@@ -53,7 +55,9 @@ public sealed class QuorumTests
         await quorum.GetClient(follower).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())));
 
         quorum.GetProcess(hung).Signal("STOP");
-        CommandResult result = await quorum.GetClient(follower).SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())));
+        CommandResult result = await quorum
+            .GetClient(follower)
+            .SubmitCommandAsync(TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())));
 
         Assert.Equal((CommandStatus.Ok, 1), (result.Status, result.Osd));
     }
@@ -68,12 +72,16 @@ public sealed class QuorumTests
         await quorum.WaitForMapAsync(follower);
 
         quorum.Kill(killed);
-        MonStatReply stat = await quorum.GetClient(follower).MonStatAsync(new MonStatRequest(), deadline: DateTime.UtcNow + Hang.Limit);
+        MonStatReply stat = await quorum
+            .GetClient(follower)
+            .MonStatAsync(new MonStatRequest(), deadline: DateTime.UtcNow + Hang.Limit);
 
         Assert.NotEqual(killed, stat.Leader);
     }
 
-    /// <summary>If the leader hung, an election would wait much longer for a reply on such a connection than on a new one.</summary>
+    /// <summary>
+    /// If the leader hung, an election would wait much longer for a reply on such a connection than on a new one.
+    /// </summary>
     [Fact]
     [Soak]
     public async Task No_monitor_stays_connected_to_the_leader()
@@ -87,13 +95,13 @@ public sealed class QuorumTests
             foreach (string name in quorum.Names.Where(n => n != stat.Leader))
             {
                 // Before it denies a client, a monitor queries the leader for newer maps.
-                await Assert.ThrowsAsync<RpcException>(
-                    async () => await quorum.GetClient(name, "client.unknown").StatusAsync(new StatusRequest()));
+                await Assert.ThrowsAsync<RpcException>(async () =>
+                    await quorum.GetClient(name, "client.unknown").StatusAsync(new StatusRequest())
+                );
             }
 
             isConnected = TestQuorum.IsLeaderConnectedTo(stat);
-        }
-        while (isConnected && (await quorum.GetClient("a").MonStatAsync(new MonStatRequest())).Term != stat.Term); // There was an election.
+        } while (isConnected && (await quorum.GetClient("a").MonStatAsync(new MonStatRequest())).Term != stat.Term); // There was an election.
 
         Assert.False(isConnected);
     }
@@ -113,8 +121,13 @@ public sealed class QuorumTests
         }
 
         RpcException failure = await Assert.ThrowsAsync<RpcException>(async () =>
-            await quorum.GetClient(survivor).SubmitCommandAsync(
-                TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())), deadline: DateTime.UtcNow + Hang.Limit));
+            await quorum
+                .GetClient(survivor)
+                .SubmitCommandAsync(
+                    TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())),
+                    deadline: DateTime.UtcNow + Hang.Limit
+                )
+        );
 
         Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
         Assert.Contains("quorum", failure.Status.Detail, StringComparison.Ordinal);
@@ -125,12 +138,18 @@ public sealed class QuorumTests
     public async Task Large_commands_of_one_sender_are_proposed_one_at_a_time()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
-        CommandResult[] results = await Task.WhenAll(Enumerable.Range(0, 20).Select(i =>
-        {
-            Command command = TestQuorum.CreateOsd(Guid.NewGuid());
-            command.MergeFrom((byte[])[0xFA, 0x7F, 0x80, 0x40, .. new byte[8192]]); // An unknown field with the number 2047.
-            return quorum.SubmitAsync(command);
-        }));
+        CommandResult[] results = await Task.WhenAll(
+            Enumerable
+                .Range(0, 20)
+                .Select(i =>
+                {
+                    Command command = TestQuorum.CreateOsd(Guid.NewGuid());
+
+                    // An unknown field with the number 2047.
+                    command.MergeFrom((byte[])[0xFA, 0x7F, 0x80, 0x40, .. new byte[8192]]);
+                    return quorum.SubmitAsync(command);
+                })
+        );
         Assert.All(results, static r => Assert.Equal(CommandStatus.Ok, r.Status));
         Assert.Distinct(results.Select(static r => r.Epoch));
     }

@@ -42,7 +42,9 @@ public sealed class RaftNodeTests : IDisposable
     public async Task An_entry_keeps_the_term_of_its_leader_during_a_step_down()
     {
         StateFeed feed = new();
-        await using RaftNode node = await CreateAsync("a", CreatePeers("a"), isNew: false, applied => feed.Publish(applied.State));
+        await using RaftNode node = await CreateAsync("a", CreatePeers("a"), isNew: false, applied =>
+            feed.Publish(applied.State)
+        );
         Proposer proposer = new(
             node.Cluster,
             () => node.LeaderTerm,
@@ -51,7 +53,8 @@ public sealed class RaftNodeTests : IDisposable
             static () => FeatureLevel.Latest,
             Hang.Limit,
             new ClusterClock(feed, TimeProvider.System),
-            NullLogger.Instance);
+            NullLogger.Instance
+        );
         await node.StartAsync(CancellationToken.None);
         using CancellationTokenSource stop = new();
         Task running = proposer.RunAsync(stop.Token);
@@ -83,7 +86,8 @@ public sealed class RaftNodeTests : IDisposable
         {
             await File.WriteAllBytesAsync(
                 Path.Combine(_directory.CreateSubdirectory($"{name}/snapshots").FullName, $"{SnapshotAt}-0"),
-                MonitorStateCodec.Encode(state));
+                MonitorStateCodec.Encode(state)
+            );
             others.Add(await CreateAsync(name, members, isNew: false, static _ => { }));
         }
 
@@ -118,8 +122,11 @@ public sealed class RaftNodeTests : IDisposable
     [Fact]
     public async Task Two_of_three_monitors_elect_a_leader_when_the_host_name_of_the_third_does_not_resolve()
     {
-        MonitorPeer[] members = [.. CreatePeers("a", "b"),
-            new("c", new HostPort("gone.invalid", 3300), new HostPort("gone.invalid", 3301))];
+        MonitorPeer[] members =
+        [
+            .. CreatePeers("a", "b"),
+            new("c", new HostPort("gone.invalid", 3300), new HostPort("gone.invalid", 3301)),
+        ];
         await using RaftNode a = await CreateAsync("a", members, isNew: false, static _ => { });
         await using RaftNode b = await CreateAsync("b", members, isNew: false, static _ => { });
         await Task.WhenAll(a.StartAsync(CancellationToken.None), b.StartAsync(CancellationToken.None));
@@ -128,7 +135,9 @@ public sealed class RaftNodeTests : IDisposable
         Assert.Equal(["c"], a.Unresolved);
     }
 
-    /// <summary>The forwarded call never ends by itself, so only the change of leader can release the request.</summary>
+    /// <summary>
+    /// The forwarded call never ends by itself, so only the change of leader can release the request.
+    /// </summary>
     [Fact]
     public async Task A_request_forwarded_to_a_hung_leader_is_retried_when_the_leader_changes()
     {
@@ -150,10 +159,13 @@ public sealed class RaftNodeTests : IDisposable
                 follower = nodes.Last(static node => !node.Value.IsLeader).Key;
                 request = RequestAsync(follower, nodes[follower], forwarded);
                 await await Task.WhenAny(request, forwarded.Task);
-            }
-            while (!forwarded.Task.IsCompleted); // That monitor won the election, and answered itself.
+            } while (!forwarded.Task.IsCompleted); // That monitor won the election, and answered itself.
 
-            if (nodes[follower].Leader is { } leader && leader.Name != follower && nodes.Remove(leader.Name, out RaftNode? hung))
+            if (
+                nodes[follower].Leader is { } leader
+                && leader.Name != follower
+                && nodes.Remove(leader.Name, out RaftNode? hung)
+            )
             {
                 await hung.DisposeAsync();
             }
@@ -176,7 +188,13 @@ public sealed class RaftNodeTests : IDisposable
         int previous = 300;
         foreach (MonitorPeer peer in peers)
         {
-            (int lower, int upper) = new RaftSettings(peer, "", peers, ElectionTimeoutMs: 300, IsNew: false).GetElectionTimeoutRange(peers);
+            (int lower, int upper) = new RaftSettings(
+                peer,
+                "",
+                peers,
+                ElectionTimeoutMs: 300,
+                IsNew: false
+            ).GetElectionTimeoutRange(peers);
             Assert.InRange(lower, previous + 1, upper);
             previous = upper;
         }
@@ -184,21 +202,32 @@ public sealed class RaftNodeTests : IDisposable
         Assert.True(previous < 600);
     }
 
-    /// <summary>Sends a request through a monitor's gateway. The first attempt to forward it hangs until it is cancelled.</summary>
+    /// <summary>
+    /// Sends a request through a monitor's gateway. The first attempt to forward it hangs until it is cancelled.
+    /// </summary>
     private async Task<string> RequestAsync(string name, RaftNode node, TaskCompletionSource forwarded)
     {
         string conf = Path.Combine(_directory.FullName, "cairn.conf");
         await File.WriteAllTextAsync(
             conf,
             $"[global]\nfsid = {Guid.NewGuid()}\nmon_client_timeout = 4m\n"
-                + $"[mon.{name}]\nmon_addr = {_address}:1\nmon_raft_addr = {_address}:2\n");
+                + $"[mon.{name}]\nmon_addr = {_address}:1\nmon_raft_addr = {_address}:2\n"
+        );
         MonitorSettings settings = MonitorSettings.From(KnownOptions.LoadConfig(conf, $"mon.{name}"));
         using EntityIdentity identity = EntityIdentity.Load(Tls, EntityName.Monitor(name));
-        using LeaderGateway gateway = new(node, identity, settings, new MonitorMembership(settings, new StateFeed()), TimeProvider.System);
+        using LeaderGateway gateway = new(
+            node,
+            identity,
+            settings,
+            new MonitorMembership(settings, new StateFeed()),
+            TimeProvider.System
+        );
         return await gateway.RouteToLeaderAsync(
             new FakeCallContext(),
             static _ => Task.FromResult("answered"),
-            (_, options) => new AsyncUnaryCall<string>(ForwardAsync(options.CancellationToken), null!, null!, null!, null!));
+            (_, options) =>
+                new AsyncUnaryCall<string>(ForwardAsync(options.CancellationToken), null!, null!, null!, null!)
+        );
 
         async Task<string> ForwardAsync(CancellationToken cancellationToken)
         {
@@ -207,7 +236,8 @@ public sealed class RaftNodeTests : IDisposable
                 return "answered";
             }
 
-            await Task.Delay(Timeout.Infinite, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(Timeout.Infinite, cancellationToken)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw new RpcException(new Status(StatusCode.Cancelled, ""));
         }
     }
@@ -215,25 +245,39 @@ public sealed class RaftNodeTests : IDisposable
     private static Change CreateGenesis() => new() { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } };
 
     private static void Disconnect(RaftNode node) =>
-        Task.WaitAll([.. node.Cluster.Members.Where(m => m.IsRemote).Select(m => m.CancelPendingRequestsAsync().AsTask())]);
+        Task.WaitAll([
+            .. node.Cluster.Members.Where(m => m.IsRemote).Select(m => m.CancelPendingRequestsAsync().AsTask()),
+        ]);
 
     private MonitorPeer[] CreatePeers(params string[] names) =>
         [
             .. from name in names
-               let address = new HostPort(_address, TestQuorum.PortOf(name))
-               select new MonitorPeer(name, address, address),
+            let address = new HostPort(_address, TestQuorum.PortOf(name))
+            select new MonitorPeer(name, address, address),
         ];
 
-    private async Task<RaftNode> CreateAsync(string name, MonitorPeer[] members, bool isNew, Action<AppliedEntry> applied)
+    private async Task<RaftNode> CreateAsync(
+        string name,
+        MonitorPeer[] members,
+        bool isNew,
+        Action<AppliedEntry> applied
+    )
     {
         EntityName entity = EntityName.Monitor(name);
         _ca.Issue(Tls, entity, TimeProvider.System);
         DirectoryInfo nodeDirectory = _directory.CreateSubdirectory(name);
         return await RaftNode.CreateAsync(
-            new RaftSettings(members.Single(p => p.Name == name), nodeDirectory.FullName, members, ElectionTimeoutMs: 1000, isNew),
+            new RaftSettings(
+                members.Single(p => p.Name == name),
+                nodeDirectory.FullName,
+                members,
+                ElectionTimeoutMs: 1000,
+                isNew
+            ),
             EntityIdentity.Load(Tls, entity),
             new MonitorStateMachine(nodeDirectory.CreateSubdirectory("snapshots"), applied, static _ => { }),
             NullLoggerFactory.Instance,
-            CancellationToken.None);
+            CancellationToken.None
+        );
     }
 }

@@ -19,7 +19,11 @@ public sealed class ServiceProblemRegistryTests
         await ReportAsync("a");
         Assert.Empty(GetProblems());
 
-        await Task.WhenAll(Enumerable.Range(0, 1000).Select(i => ReportAsync($"{i}", [.. Enumerable.Repeat(new string('x', 9999), 99)])));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 1000)
+                .Select(i => ReportAsync($"{i}", [.. Enumerable.Repeat(new string('x', 9999), 99)]))
+        );
         Assert.InRange(GetProblems().Sum(static problem => problem.Length), 1, 2 << 20);
         await registry.AddAsync(EntityName.Parse("client.other"), new());
         Assert.Contains(registry.GetReports(), static report => report.Client == "client.other");

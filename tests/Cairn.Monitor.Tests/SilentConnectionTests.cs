@@ -31,7 +31,11 @@ public sealed class SilentConnectionTests : IDisposable
         ca.Issue(_directory.FullName, EntityName.Monitor("a"), TimeProvider.System);
         using EntityIdentity identity = EntityIdentity.Load(_directory.FullName, EntityName.Monitor("a"));
         StoppedClock time = new(); // No handshake times out.
-        RaftTransport transport = new(new RaftTls(identity, static _ => true), new HandshakeLog("Raft", time, NullLogger.Instance), time);
+        RaftTransport transport = new(
+            new RaftTls(identity, static _ => true),
+            new HandshakeLog("Raft", time, NullLogger.Instance),
+            time
+        );
         IPEndPoint address = new(IPAddress.Parse(LoopbackAddress.Reserve()), TestQuorum.PortOf("a"));
         await using IConnectionListener listener = await transport.BindAsync(address);
 
@@ -46,8 +50,12 @@ public sealed class SilentConnectionTests : IDisposable
     {
         using CancellationTokenSource stop = new();
         MetricsEndpoint metrics = new(
-            "127.0.0.1", static () => new HostPort("127.0.0.1", 0), new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>>(),
-            TimeProvider.System, NullLogger.Instance);
+            "127.0.0.1",
+            static () => new HostPort("127.0.0.1", 0),
+            new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>>(),
+            TimeProvider.System,
+            NullLogger.Instance
+        );
         Task running = metrics.RunAsync(stop.Token);
         await Hang.UntilAsync(() => Task.FromResult(metrics.Address.Length > 0));
 
@@ -56,7 +64,9 @@ public sealed class SilentConnectionTests : IDisposable
         using HttpResponseMessage response = await client.GetAsync(new Uri($"http://{metrics.Address}/"));
         Assert.Equal(HttpStatusCode.NotFound, response.StatusCode);
         await stop.CancelAsync();
-        await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        await running.ConfigureAwait(
+            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+        );
     }
 
     /// <summary>Opens more connections than the limit, and waits until the server closes one of them.</summary>
@@ -68,7 +78,9 @@ public sealed class SilentConnectionTests : IDisposable
             await _silent[i].ConnectAsync(address);
         }
 
-        await Hang.UntilAsync(() => Task.FromResult(_silent.Any(static socket => socket.Poll(0, SelectMode.SelectRead))));
+        await Hang.UntilAsync(() =>
+            Task.FromResult(_silent.Any(static socket => socket.Poll(0, SelectMode.SelectRead)))
+        );
     }
 
     private sealed class StoppedClock : TimeProvider

@@ -24,8 +24,8 @@ public enum MonitorFault
 }
 
 /// <summary>
-/// A real client session and the monitors' real gateways, with the default options, in simulated time. Raft and the network are modeled.
-/// The monitors are numbered in the order in which the session tries them.
+/// A real client session and the monitors' real gateways, with the default options, in simulated time. Raft and the
+/// network are modeled. The monitors are numbered in the order in which the session tries them.
 /// </summary>
 internal sealed class SimulatedQuorum : IAsyncDisposable
 {
@@ -52,7 +52,8 @@ internal sealed class SimulatedQuorum : IAsyncDisposable
         _identity = EntityIdentity.Load(_directory.FullName, admin, time: _time);
 
         string conf = Path.Combine(_directory.FullName, "cairn.conf");
-        IEnumerable<string> sections = Enumerable.Range(0, count)
+        IEnumerable<string> sections = Enumerable
+            .Range(0, count)
             .Select(static i => $"[mon.m{i}]\nmon_addr = 127.0.0.{i + 1}:1\nmon_raft_addr = 127.0.0.{i + 1}:2");
         File.WriteAllLines(conf, ["[global]", $"fsid = {fsid}", .. sections]);
         CairnConfig[] configs = [.. Enumerable.Range(0, count).Select(i => KnownOptions.LoadConfig(conf, $"mon.m{i}"))];
@@ -60,12 +61,20 @@ internal sealed class SimulatedQuorum : IAsyncDisposable
         _gateways = [.. _settings.Select(CreateGateway)];
 
         HostPort[] addresses = [.. _settings.Select(static settings => settings.Self.Address)];
-        _session = new MonitorSession(addresses, _identity, fsid, configs[0].GetDuration("rados_mon_op_timeout"), NullLogger.Instance);
+        _session = new MonitorSession(
+            addresses,
+            _identity,
+            fsid,
+            configs[0].GetDuration("rados_mon_op_timeout"),
+            NullLogger.Instance
+        );
     }
 
     public MonitorFault[] Faults { get; }
 
-    /// <summary>Fails the leader just after a heartbeat. The successor wins as late as the timeouts of one election allow.</summary>
+    /// <summary>
+    /// Fails the leader just after a heartbeat. The successor wins as late as the timeouts of one election allow.
+    /// </summary>
     public void FailLeader(MonitorFault fault, int successor)
     {
         Faults[_leader] = fault;
@@ -85,22 +94,25 @@ internal sealed class SimulatedQuorum : IAsyncDisposable
         _timers.Add(_time.CreateTimer(_ => action(), null, delay, Timeout.InfiniteTimeSpan));
 
     /// <summary>Returns the simulated milliseconds until the leader has answered a call.</summary>
-    /// <remarks>Without the test's synchronization context, every continuation runs inside the step of the clock that causes it.</remarks>
-    public Task<int> MeasureCallAsync() => Task.Run(async () =>
-    {
-        const int LimitMs = 60_000;
-        Task<int> call = _session.CallAsync((client, _) => ToCall(ReceiveAsync(client)), CancellationToken.None);
-        int elapsedMs = 0;
-        while (!call.IsCompleted)
+    /// <remarks>
+    /// Without the test's synchronization context, every continuation runs inside the step of the clock that causes it.
+    /// </remarks>
+    public Task<int> MeasureCallAsync() =>
+        Task.Run(async () =>
         {
-            Assert.True(elapsedMs < LimitMs, "the call never ended");
-            _time.Advance(TimeSpan.FromMilliseconds(1));
-            elapsedMs++;
-        }
+            const int LimitMs = 60_000;
+            Task<int> call = _session.CallAsync((client, _) => ToCall(ReceiveAsync(client)), CancellationToken.None);
+            int elapsedMs = 0;
+            while (!call.IsCompleted)
+            {
+                Assert.True(elapsedMs < LimitMs, "the call never ended");
+                _time.Advance(TimeSpan.FromMilliseconds(1));
+                elapsedMs++;
+            }
 
-        Assert.Equal(_leader, await call);
-        return elapsedMs;
-    });
+            Assert.Equal(_leader, await call);
+            return elapsedMs;
+        });
 
     public async ValueTask DisposeAsync()
     {
@@ -135,7 +147,13 @@ internal sealed class SimulatedQuorum : IAsyncDisposable
     }
 
     private LeaderGateway CreateGateway(MonitorSettings settings, int monitor) =>
-        new(new LeaderView(this, monitor), _identity, settings, new MonitorMembership(settings, new StateFeed()), _time);
+        new(
+            new LeaderView(this, monitor),
+            _identity,
+            settings,
+            new MonitorMembership(settings, new StateFeed()),
+            _time
+        );
 
     private void Elect(int leader)
     {
@@ -158,8 +176,12 @@ internal sealed class SimulatedQuorum : IAsyncDisposable
             return FailAsync(Faults[monitor], CancellationToken.None);
         }
 
-        return _gateways[monitor].RouteToLeaderAsync(
-            new FakeCallContext(), _ => Task.FromResult(monitor), (_, options) => ToCall(ForwardAsync(options.CancellationToken)));
+        return _gateways[monitor]
+            .RouteToLeaderAsync(
+                new FakeCallContext(),
+                _ => Task.FromResult(monitor),
+                (_, options) => ToCall(ForwardAsync(options.CancellationToken))
+            );
     }
 
     private Task<int> ForwardAsync(CancellationToken cancellationToken) =>

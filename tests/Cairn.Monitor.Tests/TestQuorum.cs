@@ -15,7 +15,9 @@ using Grpc.Net.Client;
 
 namespace Cairn.Monitor.Tests;
 
-/// <summary>Runs monitors as child processes on loopback, with their own CA and configuration, and provides clients for them.</summary>
+/// <summary>
+/// Runs monitors as child processes on loopback, with their own CA and configuration, and provides clients for them.
+/// </summary>
 internal sealed class TestQuorum : IDisposable
 {
     private readonly Dictionary<string, MonitorProcess> _running = [];
@@ -51,7 +53,10 @@ internal sealed class TestQuorum : IDisposable
         string tls = Path.Combine(directory, "tls");
         Guid fsid = Guid.NewGuid();
         ClusterCa ca = ClusterCa.Create(tls, fsid, TimeProvider.System);
-        TestQuorum quorum = new(directory, fsid, ca) { Names = [.. Enumerable.Range(0, count).Select(i => $"{(char)('a' + i)}")] };
+        TestQuorum quorum = new(directory, fsid, ca)
+        {
+            Names = [.. Enumerable.Range(0, count).Select(i => $"{(char)('a' + i)}")],
+        };
         ca.Issue(tls, EntityName.Client("admin"), TimeProvider.System);
         using StringWriter conf = new();
         conf.WriteLine($"[global]\nfsid = {fsid}");
@@ -64,7 +69,8 @@ internal sealed class TestQuorum : IDisposable
         {
             ca.Issue(tls, EntityName.Monitor(name), TimeProvider.System);
             conf.WriteLine(
-                $"[mon.{name}]\nmon_addr = {quorum.Address}:{PortOf(name)}\nmon_raft_addr = {quorum.Address}:{PortOf(name) + 1}");
+                $"[mon.{name}]\nmon_addr = {quorum.Address}:{PortOf(name)}\nmon_raft_addr = {quorum.Address}:{PortOf(name) + 1}"
+            );
         }
 
         File.WriteAllText(quorum.ConfPath, conf.ToString());
@@ -100,7 +106,8 @@ internal sealed class TestQuorum : IDisposable
                 await quorum.WaitUntilListeningAsync(name);
             }
 
-            // The leader enables the volume catalog by itself, which would otherwise add an epoch in the middle of a test.
+            // The leader enables the volume catalog by itself, which would otherwise add an epoch in the middle of a
+            // test.
             OsdMap map = await quorum.WaitForMapAsync(quorum.Names[0]);
             while (map.VolumeFences is null)
             {
@@ -121,7 +128,10 @@ internal sealed class TestQuorum : IDisposable
     {
         string old = Address;
         Address = LoopbackAddress.Reserve();
-        File.WriteAllText(ConfPath, File.ReadAllText(ConfPath).Replace($"{old}:", $"{Address}:", StringComparison.Ordinal));
+        File.WriteAllText(
+            ConfPath,
+            File.ReadAllText(ConfPath).Replace($"{old}:", $"{Address}:", StringComparison.Ordinal)
+        );
         using Lock.Scope locked = _channelsGate.EnterScope();
         _channels.Values.ToList().ForEach(static c => c.Dispose());
         _channels.Clear();
@@ -139,8 +149,13 @@ internal sealed class TestQuorum : IDisposable
     /// <param name="confPath">A configuration file to use instead of the shared one.</param>
     /// <param name="options">Options for this monitor only, as <c>NAME=VALUE</c>.</param>
     public void Start(string name, string? confPath = null, params string[] options) =>
-        _running[name] = MonitorProcess.Start(
-            ["--id", name, "--conf", confPath ?? ConfPath, .. options.SelectMany(static o => new[] { "--set", o })]);
+        _running[name] = MonitorProcess.Start([
+            "--id",
+            name,
+            "--conf",
+            confPath ?? ConfPath,
+            .. options.SelectMany(static o => new[] { "--set", o }),
+        ]);
 
     /// <summary>Starts a cluster of only the first monitors. The others can join later.</summary>
     public static async Task<TestQuorum> StartSubsetAsync(int first, int count, string options = "")
@@ -165,15 +180,22 @@ internal sealed class TestQuorum : IDisposable
     public MonitorMember GetMember(string name) =>
         KnownOptions.LoadConfig(ConfPath, $"mon.{name}").InitialMembers.Single(m => m.Name == name);
 
-    public Task<CommandResult> AddAsync(string name, bool moves = false) => SubmitAsync(new Command
-    {
-        MonAdd = new MonAdd
-        {
-            Name = name, Address = $"{GetMember(name).Address}", RaftAddress = $"{GetMember(name).RaftAddress}", IsMove = moves,
-        },
-    });
+    public Task<CommandResult> AddAsync(string name, bool moves = false) =>
+        SubmitAsync(
+            new Command
+            {
+                MonAdd = new MonAdd
+                {
+                    Name = name,
+                    Address = $"{GetMember(name).Address}",
+                    RaftAddress = $"{GetMember(name).RaftAddress}",
+                    IsMove = moves,
+                },
+            }
+        );
 
-    public Task<CommandResult> RemoveAsync(string name) => SubmitAsync(new Command { MonRemove = new MonRemove { Name = name } });
+    public Task<CommandResult> RemoveAsync(string name) =>
+        SubmitAsync(new Command { MonRemove = new MonRemove { Name = name } });
 
     /// <summary>Waits until these are the members, and all of them agree on that and have a leader.</summary>
     public async Task WaitForMembersAsync(params string[] names)
@@ -189,8 +211,12 @@ internal sealed class TestQuorum : IDisposable
                 {
                     try
                     {
-                        ProbeReply reply = await GetClient(name).ProbeAsync(new ProbeRequest(), deadline: DateTime.UtcNow.AddSeconds(1));
-                        all &= reply.HasLeader && !reply.IsNew && reply.Monitors.Members.Select(static m => m.Name).SequenceEqual(names);
+                        ProbeReply reply = await GetClient(name)
+                            .ProbeAsync(new ProbeRequest(), deadline: DateTime.UtcNow.AddSeconds(1));
+                        all &=
+                            reply.HasLeader
+                            && !reply.IsNew
+                            && reply.Monitors.Members.Select(static m => m.Name).SequenceEqual(names);
                         last = all ? last : $"{name}: {reply}";
                     }
                     catch (RpcException e)
@@ -212,7 +238,8 @@ internal sealed class TestQuorum : IDisposable
         {
             Assert.Fail(
                 $"{string.Join(", ", names)} did not agree on the membership: "
-                + $"{last}\n{string.Join("\n\n", names.Select(n => _running[n].Errors))}");
+                    + $"{last}\n{string.Join("\n\n", names.Select(n => _running[n].Errors))}"
+            );
         }
     }
 
@@ -221,7 +248,10 @@ internal sealed class TestQuorum : IDisposable
     {
         string path = Path.Combine(Directory, $"{monitors}.conf");
         string all = File.ReadAllText(ConfPath);
-        File.WriteAllText(path, monitors < Names.Count ? all[..all.IndexOf($"[mon.{Names[monitors]}]", StringComparison.Ordinal)] : all);
+        File.WriteAllText(
+            path,
+            monitors < Names.Count ? all[..all.IndexOf($"[mon.{Names[monitors]}]", StringComparison.Ordinal)] : all
+        );
         return path;
     }
 
@@ -229,8 +259,15 @@ internal sealed class TestQuorum : IDisposable
     public string WriteConfigWithout(string name)
     {
         string path = Path.Combine(Directory, $"without-{name}.conf");
-        File.WriteAllText(path, string.Join(
-            "\n[", File.ReadAllText(ConfPath).Split("\n[").Where(s => !s.StartsWith($"mon.{name}]", StringComparison.Ordinal))));
+        File.WriteAllText(
+            path,
+            string.Join(
+                "\n[",
+                File.ReadAllText(ConfPath)
+                    .Split("\n[")
+                    .Where(s => !s.StartsWith($"mon.{name}]", StringComparison.Ordinal))
+            )
+        );
         return path;
     }
 
@@ -241,14 +278,16 @@ internal sealed class TestQuorum : IDisposable
     }
 
     /// <summary>
-    /// Sends SIGKILL and does nothing else, so it can be called for several monitors concurrently. Restart the monitor afterward.
+    /// Sends SIGKILL and does nothing else, so it can be called for several monitors concurrently. Restart the monitor
+    /// afterward.
     /// </summary>
     public void KillHard(string name) => _running[name].Kill();
 
     public MonitorProcess GetProcess(string name) => _running[name];
 
     /// <summary>Waits until a starting monitor is listening.</summary>
-    public Task WaitUntilListeningAsync(string name) => _running[name].WaitForLogAsync(" is listening on ").WaitAsync(Hang.Limit);
+    public Task WaitUntilListeningAsync(string name) =>
+        _running[name].WaitForLogAsync(" is listening on ").WaitAsync(Hang.Limit);
 
     public string GetDataDirectory(string name) => Path.Combine(Directory, $"mon.{name}");
 
@@ -267,14 +306,19 @@ internal sealed class TestQuorum : IDisposable
             }
 
             channel = GrpcChannelFactory.Create(
-                new HostPort(Address, PortOf(name)), EntityIdentity.Load(tls, entityName), EntityType.Monitor);
+                new HostPort(Address, PortOf(name)),
+                EntityIdentity.Load(tls, entityName),
+                EntityType.Monitor
+            );
             _channels[key] = channel;
         }
 
         return new MonitorService.MonitorServiceClient(channel);
     }
 
-    /// <summary>Waits until a running monitor reports a leader that has created the cluster map, and returns the leader's name.</summary>
+    /// <summary>
+    /// Waits until a running monitor reports a leader that has created the cluster map, and returns the leader's name.
+    /// </summary>
     public async Task<string> WaitForLeaderAsync()
     {
         using CancellationTokenSource limit = new(Hang.Limit);
@@ -284,7 +328,8 @@ internal sealed class TestQuorum : IDisposable
             {
                 try
                 {
-                    MonStatReply stat = await GetClient(name).MonStatAsync(new MonStatRequest(), deadline: DateTime.UtcNow.AddSeconds(1));
+                    MonStatReply stat = await GetClient(name)
+                        .MonStatAsync(new MonStatRequest(), deadline: DateTime.UtcNow.AddSeconds(1));
                     if (_running.ContainsKey(stat.Leader) && stat.Epoch > 0)
                     {
                         return stat.Leader;
@@ -301,7 +346,8 @@ internal sealed class TestQuorum : IDisposable
     }
 
     /// <summary>
-    /// Waits until no monitor is connected to the leader, and returns the monitor status. An election leaves connections open for a while.
+    /// Waits until no monitor is connected to the leader, and returns the monitor status. An election leaves
+    /// connections open for a while.
     /// </summary>
     public async Task<MonStatReply> WaitForUnconnectedLeaderAsync()
     {
@@ -321,13 +367,21 @@ internal sealed class TestQuorum : IDisposable
     public static bool IsLeaderConnectedTo(MonStatReply stat)
     {
         IPEndPoint leader = IPEndPoint.Parse(stat.Monitors.Single(m => m.Name == stat.Leader).RaftAddress);
-        return IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpConnections().Any(
-            c => c.State == TcpState.Established && c.RemoteEndPoint.Port == leader.Port
-                && c.RemoteEndPoint.Address.MapToIPv4().Equals(leader.Address));
+        return IPGlobalProperties
+            .GetIPGlobalProperties()
+            .GetActiveTcpConnections()
+            .Any(c =>
+                c.State == TcpState.Established
+                && c.RemoteEndPoint.Port == leader.Port
+                && c.RemoteEndPoint.Address.MapToIPv4().Equals(leader.Address)
+            );
     }
 
     private string GetLogTails() =>
-        string.Join('\n', _running.Select(static m => $"mon.{m.Key}:\n{string.Join('\n', m.Value.Errors.Split('\n').TakeLast(12))}"));
+        string.Join(
+            '\n',
+            _running.Select(static m => $"mon.{m.Key}:\n{string.Join('\n', m.Value.Errors.Split('\n').TakeLast(12))}")
+        );
 
     /// <summary>Submits a command, retrying on each monitor in turn until one replies.</summary>
     public async Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken = default)
@@ -340,7 +394,8 @@ internal sealed class TestQuorum : IDisposable
         {
             try
             {
-                return await GetClient(Names[i % Names.Count]).SubmitCommandAsync(command, cancellationToken: limit.Token);
+                return await GetClient(Names[i % Names.Count])
+                    .SubmitCommandAsync(command, cancellationToken: limit.Token);
             }
             catch (RpcException e) when (e.StatusCode == StatusCode.Unavailable)
             {
@@ -349,7 +404,9 @@ internal sealed class TestQuorum : IDisposable
             }
             catch (RpcException) when (limit.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
             {
-                throw new TimeoutException($"no monitor accepted the command; last error: {last?.Status.Detail}\n{GetLogTails()}");
+                throw new TimeoutException(
+                    $"no monitor accepted the command; last error: {last?.Status.Detail}\n{GetLogTails()}"
+                );
             }
         }
     }
@@ -374,23 +431,29 @@ internal sealed class TestQuorum : IDisposable
         return reply.Epoch;
     }
 
-    public OsdBootRequest CreateBootRequest(int id, ulong incarnation) => new()
-    {
-        Osd = id,
-        Fsid = ByteString.CopyFrom(Fsid.ToByteArray(bigEndian: true)),
-        Uuid = ByteString.CopyFrom(GetUuid(id).ToByteArray(bigEndian: true)),
-        DataAddress = $"{Address}:{7000 + id}",
-        HeartbeatAddress = $"{Address}:{7000 + id}",
-        AdminAddress = $"{Address}:{8000 + id}",
-        Incarnation = incarnation,
-        FeatureLevel = FeatureLevel.Latest,
-        UpdateCrush = true,
-        CrushWeight = 1,
-        Location = { new CrushLocation { Type = "host", Name = $"host{id}" }, new CrushLocation { Type = "root", Name = "default" } },
-    };
+    public OsdBootRequest CreateBootRequest(int id, ulong incarnation) =>
+        new()
+        {
+            Osd = id,
+            Fsid = ByteString.CopyFrom(Fsid.ToByteArray(bigEndian: true)),
+            Uuid = ByteString.CopyFrom(GetUuid(id).ToByteArray(bigEndian: true)),
+            DataAddress = $"{Address}:{7000 + id}",
+            HeartbeatAddress = $"{Address}:{7000 + id}",
+            AdminAddress = $"{Address}:{8000 + id}",
+            Incarnation = incarnation,
+            FeatureLevel = FeatureLevel.Latest,
+            UpdateCrush = true,
+            CrushWeight = 1,
+            Location =
+            {
+                new CrushLocation { Type = "host", Name = $"host{id}" },
+                new CrushLocation { Type = "root", Name = "default" },
+            },
+        };
 
     /// <summary>Waits until a monitor has a map of this epoch or later, and returns its latest map.</summary>
-    public Task<OsdMap> WaitForMapAsync(string name, uint atLeast = 0) => WaitForMapAsync(name, map => map.Epoch.Value >= atLeast);
+    public Task<OsdMap> WaitForMapAsync(string name, uint atLeast = 0) =>
+        WaitForMapAsync(name, map => map.Epoch.Value >= atLeast);
 
     /// <summary>Waits until a monitor's latest map meets a condition, and returns that map.</summary>
     public async Task<OsdMap> WaitForMapAsync(string name, Func<OsdMap, bool> condition)
@@ -405,21 +468,25 @@ internal sealed class TestQuorum : IDisposable
             }
             catch (RpcException e) when (e.Status.Detail.Contains("out of quorum", StringComparison.Ordinal))
             {
-                // A monitor ends its subscriptions every few seconds while it has no leader. A real client subscribes again, too.
+                // A monitor ends its subscriptions every few seconds while it has no leader. A real client subscribes
+                // again, too.
             }
         }
     }
 
     private async Task<OsdMap> SubscribeUntilAsync(string name, Func<OsdMap, bool> condition, DateTime deadline)
     {
-        using AsyncServerStreamingCall<MapUpdate> maps = GetClient(name).SubscribeMaps(new SubscribeMapsRequest(), deadline: deadline);
+        using AsyncServerStreamingCall<MapUpdate> maps = GetClient(name)
+            .SubscribeMaps(new SubscribeMapsRequest(), deadline: deadline);
         OsdMap? map = null;
         while (map is null || !condition(map))
         {
             Assert.True(await maps.ResponseStream.MoveNext(CancellationToken.None));
             MapUpdate update = maps.ResponseStream.Current;
             map = update.Full.IsEmpty ? map : OsdMap.Decode(update.Full.Span);
-            map = update.Incrementals.Aggregate(map!, static (at, delta) => at.Apply(OsdMapIncremental.Decode(delta.Span)));
+            map = update.Incrementals.Aggregate(map!, static (at, delta) =>
+                at.Apply(OsdMapIncremental.Decode(delta.Span))
+            );
         }
 
         return map;

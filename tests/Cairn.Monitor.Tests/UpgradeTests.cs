@@ -3,7 +3,9 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Monitor.Tests;
 
-/// <summary>Tests monitors of which some announce the test-only feature level, like a newer release during an upgrade.</summary>
+/// <summary>
+/// Tests monitors of which some announce the test-only feature level, like a newer release during an upgrade.
+/// </summary>
 public sealed class UpgradeTests
 {
     private const int NoRestartExitCode = 78; // RestartPreventExitStatus in the systemd unit.
@@ -41,8 +43,9 @@ public sealed class UpgradeTests
 
         Assert.Contains(leaders, name => name != "c");
         Assert.Equal(6, (await quorum.WaitForMapAsync("c", atLeast: lastEpoch)).Osds.Length);
-        Assert.All(
-            quorum.Names, name => Assert.DoesNotContain("is now active", quorum.GetProcess(name).Errors, StringComparison.Ordinal));
+        Assert.All(quorum.Names, name =>
+            Assert.DoesNotContain("is now active", quorum.GetProcess(name).Errors, StringComparison.Ordinal)
+        );
     }
 
     [Fact]
@@ -81,8 +84,12 @@ public sealed class UpgradeTests
         int code = await old.WaitForExitAsync(Hang.Limit);
 
         Assert.True(code == NoRestartExitCode, $"{code}: {old.Errors}");
-        IEnumerable<string> own = old.Errors.Split('\n').Where(static line => !line.Contains(" DotNext.", StringComparison.Ordinal));
-        string reason = Assert.Single(own, static line => line.Contains(ErrorCode.UpgradeRequired.GetName(), StringComparison.Ordinal));
+        IEnumerable<string> own = old
+            .Errors.Split('\n')
+            .Where(static line => !line.Contains(" DotNext.", StringComparison.Ordinal));
+        string reason = Assert.Single(own, static line =>
+            line.Contains(ErrorCode.UpgradeRequired.GetName(), StringComparison.Ordinal)
+        );
         ErrorAssert.Mentions(reason, $"{FeatureLevel.TestOnly}");
         Assert.DoesNotContain(own, static line => line.Contains("Exception", StringComparison.Ordinal));
     }

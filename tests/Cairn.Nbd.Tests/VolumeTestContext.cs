@@ -22,8 +22,9 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Nbd.Tests;
 
 /// <summary>
-/// Real volumes on real threads, which the server needs and the simulator does not allow. The monitors' state machine is real, and maps
-/// arrive at once. Objects are in memory and are not fenced, and no handle expires: Cairn.Volumes.Tests covers that.
+/// Real volumes on real threads, which the server needs and the simulator does not allow. The monitors' state machine
+/// is real, and maps arrive at once. Objects are in memory and are not fenced, and no handle expires:
+/// Cairn.Volumes.Tests covers that.
 /// </summary>
 internal sealed class VolumeTestContext : IAsyncDisposable
 {
@@ -71,8 +72,10 @@ internal sealed class VolumeTestContext : IAsyncDisposable
     {
         string limit = $"{Limit.TotalSeconds}s";
         CairnConfig config = CairnConfig.Load(
-            null, ClientCaps.Administrator,
-            [new("fsid", $"{World.Fsid}"), new("mon_host", "mon:3300"), new("client_mount_timeout", limit)]);
+            null,
+            ClientCaps.Administrator,
+            [new("fsid", $"{World.Fsid}"), new("mon_host", "mon:3300"), new("client_mount_timeout", limit)]
+        );
         _clients.Add(new CairnClient(new CairnClientOptions(config) { Simulated = new ClientHost(this) }));
         return _clients[^1];
     }
@@ -82,7 +85,8 @@ internal sealed class VolumeTestContext : IAsyncDisposable
     public async Task<Volume> TakeOverAsync(string endpoint = "")
     {
         VolumePool pool = await VolumePool.OpenAsync(AddClient(), "data").WaitAsync(Limit);
-        Volume volume = await pool.OpenAsync("v", "", VolumeMode.Write, new() { Endpoint = endpoint }, default).WaitAsync(Limit);
+        Volume volume = await pool.OpenAsync("v", "", VolumeMode.Write, new() { Endpoint = endpoint }, default)
+            .WaitAsync(Limit);
         await volume.AcquireLockAsync().WaitAsync(Limit);
         return volume;
     }
@@ -103,7 +107,9 @@ internal sealed class VolumeTestContext : IAsyncDisposable
                 sink.OnMap(_monitors.Map);
             }
 
-            return command.Volume is null ? result : VolumeService.Complete(_monitors.State, "", command.Volume, result);
+            return command.Volume is null
+                ? result
+                : VolumeService.Complete(_monitors.State, "", command.Volume, result);
         }
     }
 
@@ -115,7 +121,9 @@ internal sealed class VolumeTestContext : IAsyncDisposable
         }
     }
 
-    /// <summary>The environment of one client. It is also its clock, which skips the wait for the leases of evicted handles.</summary>
+    /// <summary>
+    /// The environment of one client. It is also its clock, which skips the wait for the leases of evicted handles.
+    /// </summary>
     private sealed class ClientHost(VolumeTestContext cluster) : TimeProvider, IClientEnvironment, IMonitorSession
     {
         public TimeProvider Time => this;
@@ -152,11 +160,13 @@ internal sealed class VolumeTestContext : IAsyncDisposable
         public Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken) =>
             Task.Run(() => cluster.Execute(command), cancellationToken);
 
-        public Task<Epoch> GetLatestEpochAsync(CancellationToken cancellationToken) => Task.FromResult(cluster._monitors.Map.Epoch);
+        public Task<Epoch> GetLatestEpochAsync(CancellationToken cancellationToken) =>
+            Task.FromResult(cluster._monitors.Map.Epoch);
 
         public Task<T> CallAsync<T>(
-            Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken) =>
-            throw new NotSupportedException("these monitors serve only commands and maps");
+            Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call,
+            CancellationToken cancellationToken
+        ) => throw new NotSupportedException("these monitors serve only commands and maps");
 
         public ValueTask DisposeAsync() => ValueTask.CompletedTask;
     }

@@ -54,7 +54,12 @@ public sealed class ChecksummedMemoryTests
             Array,
             Start,
             Length,
-            [.. Enumerable.Range(0, Length / Block).Select(static b => Crc32C.Compute(Array.AsSpan(Start + (b * Block), Block)))]);
+            [
+                .. Enumerable
+                    .Range(0, Length / Block)
+                    .Select(static b => Crc32C.Compute(Array.AsSpan(Start + (b * Block), Block))),
+            ]
+        );
 
     private static byte[] CreateArray()
     {

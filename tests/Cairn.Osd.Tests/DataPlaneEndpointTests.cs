@@ -25,23 +25,52 @@ public sealed class DataPlaneEndpointTests : IDisposable
     [Fact]
     public async Task A_large_request_with_a_future_map_epoch_is_retried_instead_of_denied()
     {
-        OsdMap map = new() { Fsid = _cluster.Fsid, Epoch = new Epoch(5), Crush = CrushMap.CreateDefault() };
+        OsdMap map = new()
+        {
+            Fsid = _cluster.Fsid,
+            Epoch = new Epoch(5),
+            Crush = CrushMap.CreateDefault(),
+        };
         SharedMapCache maps = new();
         maps.Initialize([map]);
         ClientCapsCache clients = new();
         List<Epoch> wanted = [];
-        DataPlaneEndpoint endpoint = new(new OsdId(3), null!, maps, clients, null!, null!, wanted.Add, NullLogger.Instance);
+        DataPlaneEndpoint endpoint = new(
+            new OsdId(3),
+            null!,
+            maps,
+            clients,
+            null!,
+            null!,
+            wanted.Add,
+            NullLogger.Instance
+        );
         await using DataListener listener = new(
-            _cluster.CreateOptions(EntityName.Osd(3)) with { HasCapabilities = entity => !clients.Get(entity).HasNoAccess(maps.Newest) },
+            _cluster.CreateOptions(EntityName.Osd(3)) with
+            {
+                HasCapabilities = entity => !clients.Get(entity).HasNoAccess(maps.Newest),
+            },
             new IPEndPoint(IPAddress.Loopback, 0),
             _ => endpoint,
             _ => new ReceiveBudget(1 << 20, 100, TimeProvider.System),
-            NullLogger.Instance);
+            NullLogger.Instance
+        );
         RecordingHandler client = new();
-        DataConnection connection = await new DataConnector(_cluster.CreateOptions(EntityName.Client("new")))
-            .ConnectAsync(listener.Address, null, client, CancellationToken.None);
-        void Write(uint epoch) => connection.Send(new OsdOpFrame(new OsdOp(
-            new RequestId(7, epoch), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(epoch), [new WriteFullOp(new byte[1 << 20])])));
+        DataConnection connection = await new DataConnector(
+            _cluster.CreateOptions(EntityName.Client("new"))
+        ).ConnectAsync(listener.Address, null, client, CancellationToken.None);
+        void Write(uint epoch) =>
+            connection.Send(
+                new OsdOpFrame(
+                    new OsdOp(
+                        new RequestId(7, epoch),
+                        new PgId(1, 0),
+                        new ObjectId(1, "", "o"),
+                        new Epoch(epoch),
+                        [new WriteFullOp(new byte[1 << 20])]
+                    )
+                )
+            );
 
         Write(epoch: 6);
         OpRejectedFrame rejected = Assert.IsType<OpRejectedFrame>((await client.NextAsync()).Frame);

@@ -31,17 +31,22 @@ public sealed class RepairAfterCaRotationTests : IDisposable
         identity.Update(renewed, trusted);
         await File.WriteAllTextAsync(Path.Combine(tls, TrustedCas.FileName), trusted.ToPem());
         string path = Path.Combine(_root.FullName, "cairn.conf");
-        await File.WriteAllTextAsync(path, $"""
+        await File.WriteAllTextAsync(
+            path,
+            $"""
             [global]
             fsid = {fsid}
             mon_host = 127.0.0.1:1
             rados_mon_op_timeout = 100ms
             tls_dir = {tls}
             osd_data = {data}
-            """);
+            """
+        );
         CairnConfig config = KnownOptions.LoadConfig(path, "osd.0");
 
-        Exception failure = await Assert.ThrowsAnyAsync<Exception>(() => StoreCommands.ThrowIfUnsafeToDiscardAsync(config, default));
+        Exception failure = await Assert.ThrowsAnyAsync<Exception>(() =>
+            StoreCommands.ThrowIfUnsafeToDiscardAsync(config, default)
+        );
 
         // The check has accepted the certificate, and fails only because no monitor is running.
         ErrorAssert.Is(ErrorCode.PgUnavailable, failure);

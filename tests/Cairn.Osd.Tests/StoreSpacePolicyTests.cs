@@ -21,15 +21,16 @@ public sealed class StoreSpacePolicyTests
     {
         IObjectStore store = DispatchProxy.Create<IObjectStore, UsageStub>();
         SharedMapCache maps = new();
-        maps.Initialize(
-            [new OsdMap
+        maps.Initialize([
+            new OsdMap
             {
                 Fsid = Guid.Empty,
                 Crush = CrushMap.CreateDefault(),
                 Epoch = new Epoch(1),
                 FullRatio = 0.95,
                 BackfillfullRatio = 0.90,
-            }]);
+            },
+        ]);
         StoreSpacePolicy space = new(store, maps, new FakeTimeProvider(), NullLogger.Instance);
         List<StoreFullness> seen = [];
         for (int i = 0; i < 10; i++)
@@ -53,7 +54,12 @@ public sealed class StoreSpacePolicyTests
         var stub = (UsageStub)(object)store;
         stub.Capacity = total;
         SharedMapCache maps = new();
-        OsdMap map = new() { Fsid = Guid.Empty, Crush = CrushMap.CreateDefault(), Epoch = new Epoch(1) };
+        OsdMap map = new()
+        {
+            Fsid = Guid.Empty,
+            Crush = CrushMap.CreateDefault(),
+            Epoch = new Epoch(1),
+        };
         maps.Initialize([map with { FullRatio = fullRatio, BackfillfullRatio = fullRatio - 0.05 }]);
         StoreSpacePolicy space = new(store, maps, TimeProvider.System, NullLogger.Instance);
         foreach (StoreFullness state in (StoreFullness[])[StoreFullness.BackfillFull, StoreFullness.Full])
@@ -63,7 +69,11 @@ public sealed class StoreSpacePolicyTests
                 stub.Used += total / 10_000;
             }
 
-            Assert.Equal(state == StoreFullness.Full ? fullRatio : fullRatio - 0.05, space.Usage.UsedRatio, tolerance: 0.001);
+            Assert.Equal(
+                state == StoreFullness.Full ? fullRatio : fullRatio - 0.05,
+                space.Usage.UsedRatio,
+                tolerance: 0.001
+            );
         }
 
         Assert.True(space.HasSpaceFor(150 << 20, isLogged: true)); // The headroom is still free.
@@ -75,7 +85,15 @@ public sealed class StoreSpacePolicyTests
         IObjectStore store = DispatchProxy.Create<IObjectStore, UsageStub>();
         ((UsageStub)(object)store).Used = (long)(Total * 0.95) - (1 << 20);
         SharedMapCache maps = new();
-        maps.Initialize([new OsdMap { Fsid = Guid.Empty, Crush = CrushMap.CreateDefault(), Epoch = new Epoch(1), FullRatio = 0.95 }]);
+        maps.Initialize([
+            new OsdMap
+            {
+                Fsid = Guid.Empty,
+                Crush = CrushMap.CreateDefault(),
+                Epoch = new Epoch(1),
+                FullRatio = 0.95,
+            },
+        ]);
         FakeTimeProvider time = new();
         StoreSpacePolicy space = new(store, maps, time, NullLogger.Instance);
         space.AddPendingBytes(2 << 20);
@@ -91,7 +109,8 @@ public sealed class StoreSpacePolicyTests
         public long Used { get; set; }
 
         protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) =>
-            targetMethod!.Name == "get_Usage" ? new StoreUsage(Capacity, Used, Used, 1)
+            targetMethod!.Name == "get_Usage"
+                ? new StoreUsage(Capacity, Used, Used, 1)
                 : throw new NotSupportedException(targetMethod.Name);
     }
 }

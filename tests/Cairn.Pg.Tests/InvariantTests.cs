@@ -11,7 +11,9 @@ using Cairn.Pg.Tests.Cluster;
 
 namespace Cairn.Pg.Tests;
 
-/// <summary>A PG with invalid state must stop its OSD before it loses data. Each test injects one kind of invalid state.</summary>
+/// <summary>
+/// A PG with invalid state must stop its OSD before it loses data. Each test injects one kind of invalid state.
+/// </summary>
 public sealed class InvariantTests
 {
     private readonly TestCluster _cluster = new(3, 0, 1, 2);
@@ -40,8 +42,9 @@ public sealed class InvariantTests
 
     [Fact]
     public void Only_an_active_primary_can_submit_writes() =>
-        Assert.Throws<InvariantException>(
-            () => Replica.WriteReplicator.Submit(CreateEntry(Replica.Log.Head.Version + 1), new StoreTransaction(), 0, 0));
+        Assert.Throws<InvariantException>(() =>
+            Replica.WriteReplicator.Submit(CreateEntry(Replica.Log.Head.Version + 1), new StoreTransaction(), 0, 0)
+        );
 
     [Fact]
     public void A_write_that_is_not_in_the_log_cannot_be_committed()
@@ -65,7 +68,9 @@ public sealed class InvariantTests
             Pg = _cluster.Pg,
             Epoch = _cluster.Map.Epoch,
         };
-        Assert.Throws<InvariantException>(() => _cluster.Osds[1].Handle(_cluster.Pg, new MessageReceived(new OsdId(0), logOnly)));
+        Assert.Throws<InvariantException>(() =>
+            _cluster.Osds[1].Handle(_cluster.Pg, new MessageReceived(new OsdId(0), logOnly))
+        );
     }
 
     [Fact]
@@ -76,7 +81,11 @@ public sealed class InvariantTests
         {
             for (int osd = 1; osd < 3; osd++)
             {
-                var early = new LeaseAck(_cluster.Now.MonotonicMs + 1000) { Pg = _cluster.Pg, Epoch = _cluster.Map.Epoch };
+                var early = new LeaseAck(_cluster.Now.MonotonicMs + 1000)
+                {
+                    Pg = _cluster.Pg,
+                    Epoch = _cluster.Map.Epoch,
+                };
                 _cluster.Osds[0].Handle(_cluster.Pg, new MessageReceived(new OsdId(osd), early));
             }
         });
@@ -86,9 +95,18 @@ public sealed class InvariantTests
     public void A_PG_rejects_a_message_from_a_future_epoch()
     {
         var query = new PgQuery(QueryKind.Info, Eversion.Zero) { Pg = _cluster.Pg, Epoch = _cluster.Map.Epoch.Next };
-        Assert.Throws<InvariantException>(() => _cluster.Osds[1].Handle(_cluster.Pg, new MessageReceived(new OsdId(0), query)));
+        Assert.Throws<InvariantException>(() =>
+            _cluster.Osds[1].Handle(_cluster.Pg, new MessageReceived(new OsdId(0), query))
+        );
     }
 
     private LogEntry CreateEntry(ulong version) =>
-        new(LogEntryKind.Modify, _cluster.GetObjectId("a"), new Eversion(_cluster.Map.Epoch, version), Eversion.Zero, default, 0);
+        new(
+            LogEntryKind.Modify,
+            _cluster.GetObjectId("a"),
+            new Eversion(_cluster.Map.Epoch, version),
+            Eversion.Zero,
+            default,
+            0
+        );
 }

@@ -9,21 +9,26 @@ public sealed class UserUsageCacheTests
     private readonly UserUsageCache _cache;
 
     public UserUsageCacheTests() => _cache = new(_time, user => _cache!.RefreshAsync(user, "a", () =>
-    {
-        _scans.Add(new());
-        return _scans[^1].Task;
-    }));
+            {
+                _scans.Add(new());
+                return _scans[^1].Task;
+            }));
 
     [Fact]
     public async Task Requests_share_one_scan_and_a_slow_scan_does_not_hide_a_later_commit()
     {
-        Task<BucketUsage>[] requests = [.. Enumerable.Range(0, 100).Select(_ => _cache.GetOthersAsync("alice", "b", default))];
+        Task<BucketUsage>[] requests =
+        [
+            .. Enumerable.Range(0, 100).Select(_ => _cache.GetOthersAsync("alice", "b", default)),
+        ];
         _time.Later += TimeSpan.FromHours(1);
         await _cache.RefreshAsync("alice", "a", static () => Task.FromResult(new BucketUsage(1, 6)));
         Task<BucketUsage> late = _cache.GetOthersAsync("alice", "b", default);
         Assert.Single(_scans).SetResult(default);
 
-        Assert.All(await Task.WhenAll([.. requests, late]).WaitAsync(Hang.Limit), static usage => Assert.Equal(new(1, 6), usage));
+        Assert.All(await Task.WhenAll([.. requests, late]).WaitAsync(Hang.Limit), static usage =>
+            Assert.Equal(new(1, 6), usage)
+        );
     }
 
     [Fact]

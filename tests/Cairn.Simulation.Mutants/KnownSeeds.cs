@@ -3,8 +3,8 @@ using System.Globalization;
 namespace Cairn.Simulation.Mutants;
 
 /// <summary>
-/// The seed that last exposed each mutant. Some mutants survive hundreds of histories, so a search starts at that seed. It succeeds at once
-/// unless the behavior of the product or of the simulator has changed.
+/// The seed that last exposed each mutant. Some mutants survive hundreds of histories, so a search starts at that seed.
+/// It succeeds at once unless the behavior of the product or of the simulator has changed.
 /// </summary>
 public sealed class KnownSeeds
 {

@@ -8,18 +8,20 @@ using Microsoft.CodeAnalysis.CSharp;
 namespace Cairn.Simulation.Mutants;
 
 /// <summary>
-/// A separate simulator instance that uses a copy of one project with a bug injected. The copy is compiled in memory and loaded next
-/// to the real one.
+/// A separate simulator instance that uses a copy of one project with a bug injected. The copy is compiled in memory
+/// and loaded next to the real one.
 /// </summary>
 public sealed partial class MutantCore
 {
-    private const string Generated = """[assembly: System.Runtime.CompilerServices.InternalsVisibleTo("Cairn.Simulation")]""";
+    private const string Generated =
+        """[assembly: System.Runtime.CompilerServices.InternalsVisibleTo("Cairn.Simulation")]""";
 
     private static readonly ConcurrentDictionary<(string File, string Text), SyntaxTree> Trees = new();
 
     private static readonly PortableExecutableReference[] References =
     [
-        .. ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(Path.PathSeparator)
+        .. ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!)
+            .Split(Path.PathSeparator)
             .Select(static path => MetadataReference.CreateFromFile(path)),
     ];
 
@@ -34,7 +36,9 @@ public sealed partial class MutantCore
         _run = run.CreateDelegate<Func<ulong, string[], string?>>();
     }
 
-    /// <exception cref="InvalidOperationException">The patch no longer applies, or the result does not compile.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The patch no longer applies, or the result does not compile.
+    /// </exception>
     public static MutantCore Compile(string root, SourcePatch patch)
     {
         CSharpCompilation compilation = CreateCompilation(root, patch);
@@ -43,17 +47,22 @@ public sealed partial class MutantCore
         return result.Success
             ? new MutantCore(compilation.AssemblyName!, stream.ToArray())
             : throw new InvalidOperationException(
-                $"mutant {patch.Name} does not compile: {result.Diagnostics.First(static d => d.Severity == DiagnosticSeverity.Error)}");
+                $"mutant {patch.Name} does not compile: {result.Diagnostics.First(static d => d.Severity == DiagnosticSeverity.Error)}"
+            );
     }
 
-    /// <summary>Returns the compiler's errors in the patched files. This is much faster than compiling the project.</summary>
+    /// <summary>
+    /// Returns the compiler's errors in the patched files. This is much faster than compiling the project.
+    /// </summary>
     /// <exception cref="InvalidOperationException">The patch no longer applies.</exception>
     public static IEnumerable<string> FindErrors(string root, SourcePatch patch)
     {
         CSharpCompilation compilation = CreateCompilation(root, patch);
-        return compilation.SyntaxTrees.Where(tree => patch.Files.Contains(tree.FilePath))
+        return compilation
+            .SyntaxTrees.Where(tree => patch.Files.Contains(tree.FilePath))
             .SelectMany(tree => compilation.GetSemanticModel(tree).GetDiagnostics())
-            .Where(static d => d.Severity == DiagnosticSeverity.Error).Select(d => $"{patch.Name}: {d}");
+            .Where(static d => d.Severity == DiagnosticSeverity.Error)
+            .Select(d => $"{patch.Name}: {d}");
     }
 
     private static CSharpCompilation CreateCompilation(string root, SourcePatch patch)
@@ -61,35 +70,54 @@ public sealed partial class MutantCore
         string project = Path.GetFileName(GetProjectPath(patch));
         return CSharpCompilation.Create(
             project,
-            ReadSources(root, patch).Prepend((File: "", Text: Generated)).Select(static source => Trees.GetOrAdd(
-                source, static s => CSharpSyntaxTree.ParseText(s.Text, new CSharpParseOptions(LanguageVersion.Latest), s.File))),
+            ReadSources(root, patch)
+                .Prepend((File: "", Text: Generated))
+                .Select(static source =>
+                    Trees.GetOrAdd(source, static s =>
+                        CSharpSyntaxTree.ParseText(s.Text, new CSharpParseOptions(LanguageVersion.Latest), s.File)
+                    )
+                ),
             References.Where(r => Path.GetFileNameWithoutExtension(r.FilePath) != project),
             new CSharpCompilationOptions(
-                OutputKind.DynamicallyLinkedLibrary, optimizationLevel: OptimizationLevel.Release, allowUnsafe: true,
-                nullableContextOptions: NullableContextOptions.Enable));
+                OutputKind.DynamicallyLinkedLibrary,
+                optimizationLevel: OptimizationLevel.Release,
+                allowUnsafe: true,
+                nullableContextOptions: NullableContextOptions.Enable
+            )
+        );
     }
 
     /// <summary>Returns the patched project's path, such as "src/core/Cairn.Pg".</summary>
     private static string GetProjectPath(SourcePatch patch) => string.Join('/', patch.Files.First().Split('/').Take(3));
 
-    /// <summary>Returns the project's source files with the bug applied, and the generated files: protocols and global usings.</summary>
+    /// <summary>
+    /// Returns the project's source files with the bug applied, and the generated files: protocols and global usings.
+    /// </summary>
     /// <exception cref="InvalidOperationException">The patch no longer applies.</exception>
     private static List<(string File, string Text)> ReadSources(string root, SourcePatch patch)
     {
         var unused = patch.Files.ToHashSet(StringComparer.Ordinal);
         var sources = new List<(string, string)>();
         string project = GetProjectPath(patch);
-        foreach (string path in Directory.EnumerateFiles(Path.Combine(root, project), "*.cs", SearchOption.AllDirectories)
-            .Order(StringComparer.Ordinal))
+        foreach (
+            string path in Directory
+                .EnumerateFiles(Path.Combine(root, project), "*.cs", SearchOption.AllDirectories)
+                .Order(StringComparer.Ordinal)
+        )
         {
             string file = Path.GetRelativePath(root, path);
-            bool isBuilt = file.StartsWith($"{project}/obj/", StringComparison.Ordinal)
+            bool isBuilt =
+                file.StartsWith($"{project}/obj/", StringComparison.Ordinal)
                 || file.StartsWith($"{project}/bin/", StringComparison.Ordinal);
-            if (!isBuilt || file.StartsWith($"{project}/obj/Release/net10.0/cairn/", StringComparison.Ordinal)
-                || file == $"{project}/obj/Release/net10.0/{Path.GetFileName(project)}.GlobalUsings.g.cs")
+            if (
+                !isBuilt
+                || file.StartsWith($"{project}/obj/Release/net10.0/cairn/", StringComparison.Ordinal)
+                || file == $"{project}/obj/Release/net10.0/{Path.GetFileName(project)}.GlobalUsings.g.cs"
+            )
             {
                 unused.Remove(file);
-                string text = GeneratedPattern().Replace(patch.Apply(file, File.ReadAllText(path)), "$2 Regex $3() => new($1);");
+                string text = GeneratedPattern()
+                    .Replace(patch.Apply(file, File.ReadAllText(path)), "$2 Regex $3() => new($1);");
                 sources.Add((file, LogMethodPattern().Replace(text, "static $1 { }")));
             }
         }
@@ -97,7 +125,8 @@ public sealed partial class MutantCore
         return unused.Count == 0
             ? sources
             : throw new InvalidOperationException(
-                $"mutant {patch.Name} changes files that are not in {project}: {string.Join(", ", unused)}");
+                $"mutant {patch.Name} changes files that are not in {project}: {string.Join(", ", unused)}"
+            );
     }
 
     /// <summary>Finds the regular expressions that need a source generator, which does not run here.</summary>
@@ -112,8 +141,8 @@ public sealed partial class MutantCore
     public string? Run(ulong seed, SourcePatch patch) => _run(seed, patch.ScenarioOptions);
 
     /// <summary>
-    /// Loads the mutated project, and separate copies of the assemblies that depend on it, so that they do not bind to the real one. All
-    /// mutants share the other assemblies, which are therefore JIT-compiled only once.
+    /// Loads the mutated project, and separate copies of the assemblies that depend on it, so that they do not bind to
+    /// the real one. All mutants share the other assemblies, which are therefore JIT-compiled only once.
     /// </summary>
     private sealed class MutantLoadContext(string project, byte[] core) : AssemblyLoadContext("mutant")
     {

@@ -4,17 +4,26 @@ namespace Cairn.Simulation.Mutants;
 /// <param name="Found">The first line of the violation, or null if the mutant survived.</param>
 public sealed record MutantSearch(SourcePatch Patch, long Histories, ulong Seed, string? Found)
 {
-    public static string GetPatchDirectory(string root) => Path.Combine(root, "tests", "Cairn.Simulation.Mutants", "Patches");
+    public static string GetPatchDirectory(string root) =>
+        Path.Combine(root, "tests", "Cairn.Simulation.Mutants", "Patches");
 
     public static IReadOnlyList<SourcePatch> ReadAll(string root) =>
-        [.. Directory.EnumerateFiles(GetPatchDirectory(root), "*.patch").Order(StringComparer.Ordinal).Select(SourcePatch.Read)];
+        [
+            .. Directory
+                .EnumerateFiles(GetPatchDirectory(root), "*.patch")
+                .Order(StringComparer.Ordinal)
+                .Select(SourcePatch.Read),
+        ];
 
-    /// <exception cref="InvalidOperationException">The patch is out of date, or a seed also fails without it.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The patch is out of date, or a seed also fails without it.
+    /// </exception>
     public static MutantSearch Run(string root, SourcePatch patch, ulong firstSeed, long histories, int threads)
     {
         MutantCore core = MutantCore.Compile(root, patch);
         object gate = new();
-        long started = 0, done = 0;
+        long started = 0,
+            done = 0;
         (ulong Seed, string What)? found = null;
         void Work()
         {
@@ -52,7 +61,9 @@ public sealed record MutantSearch(SourcePatch Patch, long Histories, ulong Seed,
         return new MutantSearch(patch, done, found.Value.Seed, found.Value.What);
     }
 
-    /// <summary>A seed that fails anyway, because of a bug in the product or in a checker, would seem to detect every mutant.</summary>
+    /// <summary>
+    /// A seed that fails anyway, because of a bug in the product or in a checker, would seem to detect every mutant.
+    /// </summary>
     private static void RequirePassesWithoutMutant(SourcePatch patch, ulong seed)
     {
         string? violation = MutantEntryPoint.Run(seed, patch.ScenarioOptions);

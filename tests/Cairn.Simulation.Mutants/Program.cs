@@ -46,8 +46,14 @@ if (names.FirstOrDefault(n => !all.Any(p => p.Name.StartsWith(n, StringCompariso
 }
 
 var knownSeeds = new KnownSeeds(root);
-int hunted = 0, survived = 0, failed = 0;
-foreach (SourcePatch patch in all.Where(p => names.Count == 0 || names.Any(n => p.Name.StartsWith(n, StringComparison.Ordinal))))
+int hunted = 0,
+    survived = 0,
+    failed = 0;
+foreach (
+    SourcePatch patch in all.Where(p =>
+        names.Count == 0 || names.Any(n => p.Name.StartsWith(n, StringComparison.Ordinal))
+    )
+)
 {
     hunted++;
     MutantSearch hunt;
@@ -57,7 +63,7 @@ foreach (SourcePatch patch in all.Where(p => names.Count == 0 || names.Any(n => 
     }
     catch (InvalidOperationException e)
     {
-        Console.WriteLine($"{patch.Name,-34} FAILED: {e.Message}");
+        Console.WriteLine($"{patch.Name, -34} FAILED: {e.Message}");
         failed++;
         continue;
     }
@@ -68,11 +74,17 @@ foreach (SourcePatch patch in all.Where(p => names.Count == 0 || names.Any(n => 
     }
 
     survived += hunt.Found is null ? 1 : 0;
-    Console.WriteLine(hunt.Found is { } found
-        ? string.Create(
-            CultureInfo.InvariantCulture,
-            $"{patch.Name,-34} found after {hunt.Histories,4} runs, seed {hunt.Seed}: {(found.Length > 110 ? found[..110] : found)}")
-        : string.Create(CultureInfo.InvariantCulture, $"{patch.Name,-34} SURVIVED {hunt.Histories} runs: {patch.Bug}"));
+    Console.WriteLine(
+        hunt.Found is { } found
+            ? string.Create(
+                CultureInfo.InvariantCulture,
+                $"{patch.Name, -34} found after {hunt.Histories, 4} runs, seed {hunt.Seed}: {(found.Length > 110 ? found[..110] : found)}"
+            )
+            : string.Create(
+                CultureInfo.InvariantCulture,
+                $"{patch.Name, -34} SURVIVED {hunt.Histories} runs: {patch.Bug}"
+            )
+    );
 }
 
 Console.WriteLine($"{hunted} mutants, {survived} survived, {failed} searches failed");

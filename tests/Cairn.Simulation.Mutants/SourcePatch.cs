@@ -1,8 +1,9 @@
 namespace Cairn.Simulation.Mutants;
 
 /// <summary>
-/// A unified diff in <c>patch -p1</c> format, preceded by a line that describes the bug it introduces, and by a line that selects the
-/// scenarios. A hunk applies wherever its old lines now are. It must match exactly once, or the mutant needs to be updated.
+/// A unified diff in <c>patch -p1</c> format, preceded by a line that describes the bug it introduces, and by a line
+/// that selects the scenarios. A hunk applies wherever its old lines now are. It must match exactly once, or the mutant
+/// needs to be updated.
 /// </summary>
 public sealed class SourcePatch
 {
@@ -21,7 +22,9 @@ public sealed class SourcePatch
 
     public string Bug { get; }
 
-    /// <summary>The options of <c>scripts/soak sim</c> that select the scenarios in which to search for the bug.</summary>
+    /// <summary>
+    /// The options of <c>scripts/soak sim</c> that select the scenarios in which to search for the bug.
+    /// </summary>
     public string[] ScenarioOptions { get; }
 
     public IEnumerable<string> Files => _hunks.Select(static h => h.File).Distinct();
@@ -95,7 +98,8 @@ public sealed class SourcePatch
             if (at < 0 || text.IndexOf(old, at + 1, StringComparison.Ordinal) >= 0)
             {
                 throw new InvalidOperationException(
-                    $"mutant {name} {(at < 0 ? "no longer applies to" : "matches several places in")} {File}:\n{old}");
+                    $"mutant {name} {(at < 0 ? "no longer applies to" : "matches several places in")} {File}:\n{old}"
+                );
             }
 
             return string.Concat(text.AsSpan(0, at), string.Join('\n', New), "\n", text.AsSpan(at + old.Length));

@@ -11,15 +11,20 @@ using Cairn.Simulation.Stores;
 namespace Cairn.Simulation.Tests;
 
 /// <summary>
-/// Checks how long a failover takes with the default options, in simulated time, if the network and the other disks are healthy. The limits
-/// are constants, so that a slower default fails here. <c>scripts/bench limits</c> and <c>failover</c> measure real daemons.
+/// Checks how long a failover takes with the default options, in simulated time, if the network and the other disks are
+/// healthy. The limits are constants, so that a slower default fails here. <c>scripts/bench limits</c> and
+/// <c>failover</c> measure real daemons.
 /// </summary>
 public sealed class FailoverTimeTests
 {
     private const long SecondUs = 1_000_000;
     private const int PgCount = 8;
 
-    private static readonly CairnConfig Defaults = KnownOptions.LoadConfig(null, "osd.0", [new("fsid", SimMonitor.Fsid)]);
+    private static readonly CairnConfig Defaults = KnownOptions.LoadConfig(
+        null,
+        "osd.0",
+        [new("fsid", SimMonitor.Fsid)]
+    );
 
     /// <summary>The time from a heartbeat to the failure, in milliseconds.</summary>
     public static TheoryData<int> Phases => [10, 500, 990];
@@ -130,7 +135,9 @@ public sealed class FailoverTimeTests
         }
     }
 
-    /// <summary>Injects a failure under load, and returns the seconds that the slowest pair of a write and a read took.</summary>
+    /// <summary>
+    /// Injects a failure under load, and returns the seconds that the slowest pair of a write and a read took.
+    /// </summary>
     private static double MeasureStall(SimCluster cluster, Action fail)
     {
         long failureUs = cluster.Events.NowUs + SecondUs;
@@ -163,5 +170,6 @@ public sealed class FailoverTimeTests
         }
     }
 
-    private static void Run(SimCluster cluster, long durationUs) => cluster.Events.RunUntil(cluster.Events.NowUs + durationUs);
+    private static void Run(SimCluster cluster, long durationUs) =>
+        cluster.Events.RunUntil(cluster.Events.NowUs + durationUs);
 }

@@ -2,7 +2,9 @@ using Cairn.Simulation.Mutants;
 
 namespace Cairn.Simulation.Tests;
 
-/// <summary>A simulator that misses an injected bug proves nothing. To run all mutants, use scripts/soak mutants.</summary>
+/// <summary>
+/// A simulator that misses an injected bug proves nothing. To run all mutants, use scripts/soak mutants.
+/// </summary>
 public sealed class MutantTests
 {
     [Fact]
@@ -22,7 +24,11 @@ public sealed class MutantTests
     [Fact]
     [Soak]
     public void Every_mutant_still_applies_to_the_core_and_compiles() =>
-        Assert.Empty(MutantSearch.ReadAll(FindRepositoryRoot()).SelectMany(static p => MutantCore.FindErrors(FindRepositoryRoot(), p)));
+        Assert.Empty(
+            MutantSearch
+                .ReadAll(FindRepositoryRoot())
+                .SelectMany(static p => MutantCore.FindErrors(FindRepositoryRoot(), p))
+        );
 
     [Theory]
     [InlineData("02-ack-before-replicas")]

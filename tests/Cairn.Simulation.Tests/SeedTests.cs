@@ -19,10 +19,13 @@ public sealed class SeedTests
     public void More_runs_with_buckets_violate_no_property() => RunWithBuckets(seeds: 10);
 
     private static void RunWithBuckets(int seeds) => Assert.All(Enumerable.Range(900_000, seeds), static seed =>
-    {
-        SimulationResult result = Simulation.Run((ulong)seed, new ScenarioOverrides { Buckets = true });
-        Assert.True(result.Violations.Count == 0, $"scripts/soak sim --buckets all --seed {seed}: {string.Join('\n', result.Violations)}");
-    });
+        {
+            SimulationResult result = Simulation.Run((ulong)seed, new ScenarioOverrides { Buckets = true });
+            Assert.True(
+                result.Violations.Count == 0,
+                $"scripts/soak sim --buckets all --seed {seed}: {string.Join('\n', result.Violations)}"
+            );
+        });
 
     [Fact]
     public void Short_runs_with_locks_and_watches_violate_no_property() => RunWithLocksAndWatches(seeds: 8);
@@ -32,10 +35,13 @@ public sealed class SeedTests
     public void More_runs_with_locks_and_watches_violate_no_property() => RunWithLocksAndWatches(seeds: 20);
 
     private static void RunWithLocksAndWatches(int seeds) => Assert.All(Enumerable.Range(900_000, seeds), static seed =>
-    {
-        SimulationResult result = Simulation.Run((ulong)seed, new ScenarioOverrides { Leases = true });
-        Assert.True(result.Violations.Count == 0, $"scripts/soak sim --leases all --seed {seed}: {string.Join('\n', result.Violations)}");
-    });
+        {
+            SimulationResult result = Simulation.Run((ulong)seed, new ScenarioOverrides { Leases = true });
+            Assert.True(
+                result.Violations.Count == 0,
+                $"scripts/soak sim --leases all --seed {seed}: {string.Join('\n', result.Violations)}"
+            );
+        });
 
     [Fact]
     [Soak]
@@ -57,19 +63,30 @@ public sealed class SeedTests
     [Fact]
     public void The_same_seed_gives_the_same_trace_even_while_other_runs_are_in_progress()
     {
-        ulong[] seeds = [.. Enumerable.Range(1, 100).Select(static s => (ulong)s).Where(s => Scenario.FromSeed(s).Snapshots is not null)];
+        ulong[] seeds =
+        [
+            .. Enumerable
+                .Range(1, 100)
+                .Select(static s => (ulong)s)
+                .Where(s => Scenario.FromSeed(s).Snapshots is not null),
+        ];
         Assert.All(seeds.Take(2), static seed =>
         {
             var runs = new SimulationResult[2];
-            Parallel.For(0, runs.Length, i => runs[i] = Simulation.Run(seed, Scenario.FromSeed(seed), traceLines: int.MaxValue));
+            Parallel.For(0, runs.Length, i =>
+                runs[i] = Simulation.Run(seed, Scenario.FromSeed(seed), traceLines: int.MaxValue)
+            );
             Assert.Equal(runs[0].Trace.Lines, runs[1].Trace.Lines);
             Assert.Equal(runs[0].Events, runs[1].Events);
         });
     }
 
     [Fact]
-    public void A_different_seed_gives_a_different_run() => Assert.NotEqual(
-        Simulation.Run(7, Scenario.FromSeed(7)).Trace.Checksum, Simulation.Run(8, Scenario.FromSeed(8)).Trace.Checksum);
+    public void A_different_seed_gives_a_different_run() =>
+        Assert.NotEqual(
+            Simulation.Run(7, Scenario.FromSeed(7)).Trace.Checksum,
+            Simulation.Run(8, Scenario.FromSeed(8)).Trace.Checksum
+        );
 
     private static void RunSeeds(ulong firstSeed, int count, CoverageCounts coverage)
     {

@@ -1,7 +1,8 @@
 namespace Cairn.Simulation;
 
 /// <summary>
-/// The entry point of a simulator that was loaded with a mutated core. Only runtime types cross the load context boundary.
+/// The entry point of a simulator that was loaded with a mutated core. Only runtime types cross the load context
+/// boundary.
 /// </summary>
 public static class MutantEntryPoint
 {

@@ -17,7 +17,10 @@ const int RunsPerProgressLine = 250;
 var clock = Stopwatch.StartNew();
 var coverage = new CoverageCounts();
 ulong next = arguments.FirstSeed;
-long histories = 0, operations = 0, failures = 0, simulatedUs = 0;
+long histories = 0,
+    operations = 0,
+    failures = 0,
+    simulatedUs = 0;
 object gate = new();
 
 // If stopped early, still print the results so far.
@@ -35,7 +38,7 @@ if (arguments.WithCoverage)
 {
     foreach (var (kind, name, count) in coverage.Counts)
     {
-        Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{kind,-8} {count,12} {name}"));
+        Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{kind, -8} {count, 12} {name}"));
     }
 
     foreach (string path in ExpectedPaths.FindUncovered(coverage, commonOnly: false))
@@ -44,9 +47,13 @@ if (arguments.WithCoverage)
     }
 }
 
-Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
-    $"{histories} runs, {operations} operations, {simulatedUs / 3.6e9:F1} simulated hours in {minutes:F1} min ({histories / minutes:F0} "
-    + $"runs per minute); {failures} failed"));
+Console.WriteLine(
+    string.Create(
+        CultureInfo.InvariantCulture,
+        $"{histories} runs, {operations} operations, {simulatedUs / 3.6e9:F1} simulated hours in {minutes:F1} min ({histories / minutes:F0} "
+            + $"runs per minute); {failures} failed"
+    )
+);
 return failures == 0 ? 0 : 1;
 
 void Work()
@@ -56,8 +63,12 @@ void Work()
         ulong seed;
         lock (gate)
         {
-            if (isStopped || next - arguments.FirstSeed >= arguments.Seeds || clock.Elapsed.TotalMinutes >= arguments.Minutes
-                || failures >= arguments.FailuresMax)
+            if (
+                isStopped
+                || next - arguments.FirstSeed >= arguments.Seeds
+                || clock.Elapsed.TotalMinutes >= arguments.Minutes
+                || failures >= arguments.FailuresMax
+            )
             {
                 return;
             }

@@ -3,14 +3,19 @@ using System.Text;
 
 namespace Cairn.Simulation;
 
-/// <summary>The parts of a scenario that are specified instead of derived from the seed, for soak runs with a different mix.</summary>
+/// <summary>
+/// The parts of a scenario that are specified instead of derived from the seed, for soak runs with a different mix.
+/// </summary>
 public sealed record ScenarioOverrides
 {
     public static ScenarioOverrides None { get; } = new();
 
     public int? Osds { get; init; }
 
-    /// <summary>The type names of the faults to inject, to the exclusion of all others. If empty, they are derived from the seed.</summary>
+    /// <summary>
+    /// The type names of the faults to inject, to the exclusion of all others. If empty, they are derived from the
+    /// seed.
+    /// </summary>
     public IReadOnlyList<string> Faults { get; init; } = [];
 
     /// <summary>Whether all scenarios are disasters or none is.</summary>
@@ -28,13 +33,17 @@ public sealed record ScenarioOverrides
     /// <summary>Whether to run the scenarios of S3 buckets.</summary>
     public bool Buckets { get; init; }
 
-    /// <summary>Whether to run pairs of destructive commands instead of scenarios. The other overrides do not apply to them.</summary>
+    /// <summary>
+    /// Whether to run pairs of destructive commands instead of scenarios. The other overrides do not apply to them.
+    /// </summary>
     public bool Pairs { get; init; }
 
     /// <summary>Whether all scenarios use an erasure-coded pool or none does.</summary>
     public bool? Erasure { get; init; }
 
-    /// <summary>Whether even seeds write objects and xattrs to an erasure-coded pool, while odd seeds use a replicated pool.</summary>
+    /// <summary>
+    /// Whether even seeds write objects and xattrs to an erasure-coded pool, while odd seeds use a replicated pool.
+    /// </summary>
     public bool IsHalfErasure { get; init; }
 
     /// <summary>The simulated duration of the fault phase, in seconds.</summary>

@@ -13,11 +13,14 @@ public static class SeedReport
         string path = Path.Combine(directory, string.Create(CultureInfo.InvariantCulture, $"seed-{result.Seed}.txt"));
         SimulationResult replay = Simulation.Run(result.Seed, limits, LinesMax);
         File.WriteAllLines(path, replay.Trace.Lines.Concat(replay.Violations.Select(static v => $"VIOLATED {v}")));
-        Console.WriteLine($"seed {result.Seed} FAILED; replay: scripts/soak sim --seed {result.Seed}{limits}; trace: {path}");
+        Console.WriteLine(
+            $"seed {result.Seed} FAILED; replay: scripts/soak sim --seed {result.Seed}{limits}; trace: {path}"
+        );
         if (replay.Violations.Count != result.Violations.Count)
         {
             Console.WriteLine(
-                $"  the replay was not deterministic: {result.Violations.Count} violations at first, then {replay.Violations.Count}");
+                $"  the replay was not deterministic: {result.Violations.Count} violations at first, then {replay.Violations.Count}"
+            );
         }
 
         foreach (var violation in result.Violations.Take(5))

@@ -17,7 +17,9 @@ using Cairn.Simulation.Workloads;
 
 namespace Cairn.Simulation;
 
-/// <summary>Runs one simulated cluster through one scenario and checks the result. The same seed gives the same run.</summary>
+/// <summary>
+/// Runs one simulated cluster through one scenario and checks the result. The same seed gives the same run.
+/// </summary>
 public sealed class Simulation
 {
     /// <summary>The main pool of a simulation.</summary>
@@ -43,9 +45,10 @@ public sealed class Simulation
         _simCluster = new SimCluster(_random.NextULong(), scenario.Cluster, trace);
     }
 
-    public static SimulationResult Run(ulong seed, ScenarioOverrides limits, int traceLines = 0) => limits.Pairs
-        ? PairSimulation.Run(seed, CommandPair.FromSeed(seed), traceLines)
-        : Run(seed, Scenario.FromSeed(seed, limits), traceLines);
+    public static SimulationResult Run(ulong seed, ScenarioOverrides limits, int traceLines = 0) =>
+        limits.Pairs
+            ? PairSimulation.Run(seed, CommandPair.FromSeed(seed), traceLines)
+            : Run(seed, Scenario.FromSeed(seed, limits), traceLines);
 
     /// <param name="traceLines">The number of trace lines to retain. Tracing slows down the run.</param>
     public static SimulationResult Run(ulong seed, Scenario scenario, int traceLines = 0)
@@ -69,10 +72,17 @@ public sealed class Simulation
         simulation._violations.InsertRange(0, volumes?.Violations ?? []);
         SimCluster simCluster = simulation._simCluster;
         return new SimulationResult(
-            seed, simulation._violations,
-            volumes?.Operations ?? (scenario.Workload as LeaseWorkload)?.Operations
-                ?? (scenario.Workload as BucketWorkload)?.Operations ?? simCluster.Operations.Count,
-            simCluster.Events.ProcessedCount, simCluster.Events.NowUs, simCluster.Coverage, trace);
+            seed,
+            simulation._violations,
+            volumes?.Operations
+                ?? (scenario.Workload as LeaseWorkload)?.Operations
+                ?? (scenario.Workload as BucketWorkload)?.Operations
+                ?? simCluster.Operations.Count,
+            simCluster.Events.ProcessedCount,
+            simCluster.Events.NowUs,
+            simCluster.Coverage,
+            trace
+        );
     }
 
     private void Run()
@@ -119,14 +129,17 @@ public sealed class Simulation
             return;
         }
 
-        RunUntil(_simCluster.Events.NowUs + 5_000_000); // Allow time to share PG histories, trim logs and remove strays.
+        // Allow time to share PG histories, trim logs and remove strays.
+        RunUntil(_simCluster.Events.NowUs + 5_000_000);
         foreach (IChecker checker in GetCheckers())
         {
             _violations.AddRange(checker.Check(_simCluster));
         }
     }
 
-    /// <summary>Returns the violations that were observed during the run. They count even if the run has ended early.</summary>
+    /// <summary>
+    /// Returns the violations that were observed during the run. They count even if the run has ended early.
+    /// </summary>
     private List<Violation> CheckInvariants()
     {
         List<IChecker> checkers = [_simCluster.Peering, _simCluster.Durability, _simCluster.Scrubs];
@@ -173,8 +186,11 @@ public sealed class Simulation
     {
         ClusterOptions options = _scenario.Cluster;
         Command command = SimCommands.CreatePool("sim", options.PgCount, options.PoolSize, options.PoolMinSize);
-        (command.PoolCreate.Kind, command.PoolCreate.DataShards, command.PoolCreate.StripeUnitBytes) =
-            (options.DataShards > 0 ? PoolKind.Erasure : PoolKind.Replicated, (uint)options.DataShards, (uint)options.StripeUnitBytes);
+        (command.PoolCreate.Kind, command.PoolCreate.DataShards, command.PoolCreate.StripeUnitBytes) = (
+            options.DataShards > 0 ? PoolKind.Erasure : PoolKind.Replicated,
+            (uint)options.DataShards,
+            (uint)options.StripeUnitBytes
+        );
         _simCluster.Monitor.Submit(command);
         if (_scenario.ReplicatedNeighbor is not null)
         {
@@ -189,9 +205,13 @@ public sealed class Simulation
         while (_simCluster.Events.NowUs < untilUs)
         {
             RunUntil(_simCluster.Events.NowUs + 500_000);
-            bool isStable = _simCluster.IsClean && _simCluster.Clients.All(static c => c.UnfinishedTasks == 0)
+            bool isStable =
+                _simCluster.IsClean
+                && _simCluster.Clients.All(static c => c.UnfinishedTasks == 0)
                 && (_simCluster.Operations.Count > 0 || _scenario.Workload is not ObjectWorkload)
-                && _simCluster.Monitor.Map.Pools.Keys.All(p => _simCluster.Monitor.Map.GetLastTrimEpoch(p) == Epoch.None);
+                && _simCluster.Monitor.Map.Pools.Keys.All(p =>
+                    _simCluster.Monitor.Map.GetLastTrimEpoch(p) == Epoch.None
+                );
             stableChecks = isStable ? stableChecks + 1 : 0;
             if (stableChecks >= 4 && _simCluster.Events.NowUs > _scenario.FaultsUs + 10_000_000)
             {
@@ -199,10 +219,19 @@ public sealed class Simulation
             }
         }
 
-        if (_scenario.IsDisaster && _simCluster.GetUncleanPgs().All(
-            pg => _simCluster.Stats.TryGetValue(pg, out var stats) && stats.State.Contains("incomplete", StringComparison.Ordinal)))
+        if (
+            _scenario.IsDisaster
+            && _simCluster
+                .GetUncleanPgs()
+                .All(pg =>
+                    _simCluster.Stats.TryGetValue(pg, out var stats)
+                    && stats.State.Contains("incomplete", StringComparison.Ordinal)
+                )
+        )
         {
-            return false; // The last complete replica is lost and only partial ones remain, so the PG correctly waits for an administrator.
+            // The last complete replica is lost and only partial ones remain, so the PG correctly waits for an
+            // administrator.
+            return false;
         }
 
         foreach (PgId pg in _simCluster.GetUncleanPgs())
@@ -212,25 +241,37 @@ public sealed class Simulation
                     + $"unfound {stats.Unfound}, waiting {stats.WaitingOps}, blocked by [{string.Join(' ', stats.BlockedBy)}]"
                 : "never reported";
             PgMapping mapping = _simCluster.PlacementCache.Map(_simCluster.Monitor.Map, pg);
-            _violations.Add(new Violation(
-                "the cluster becomes clean",
-                $"pg {pg} did not become clean in time: {state}; "
-                + $"up [{string.Join(' ', mapping.Up)}] acting [{string.Join(' ', mapping.Acting)}]"));
+            _violations.Add(
+                new Violation(
+                    "the cluster becomes clean",
+                    $"pg {pg} did not become clean in time: {state}; "
+                        + $"up [{string.Join(' ', mapping.Up)}] acting [{string.Join(' ', mapping.Acting)}]"
+                )
+            );
         }
 
         foreach (PgStats waiting in _simCluster.Stats.Values.Where(static s => s.WaitingOps > 0))
         {
-            _simCluster.Trace($"pg {waiting.Pg} {waiting.State} on {waiting.ReportedBy}: {waiting.WaitingOps} operations are waiting");
+            _simCluster.Trace(
+                $"pg {waiting.Pg} {waiting.State} on {waiting.ReportedBy}: {waiting.WaitingOps} operations are waiting"
+            );
         }
 
         foreach (ClientProcess client in _simCluster.Clients.Where(static c => c.UnfinishedTasks > 0))
         {
-            IEnumerable<Operation> unanswered =
-                _simCluster.Operations.ByObject.SelectMany(static o => o.Value).Where(o => o.Client == client.Number && !o.IsAnswered);
-            _violations.Add(new Violation("operations are answered", string.Create(
-                CultureInfo.InvariantCulture,
-                $"client.{client.Number} has {client.UnfinishedTasks} unfinished tasks; unanswered operations: "
-                + $"{string.Join("; ", unanswered.Select(OperationFormatter.Format))}")));
+            IEnumerable<Operation> unanswered = _simCluster
+                .Operations.ByObject.SelectMany(static o => o.Value)
+                .Where(o => o.Client == client.Number && !o.IsAnswered);
+            _violations.Add(
+                new Violation(
+                    "operations are answered",
+                    string.Create(
+                        CultureInfo.InvariantCulture,
+                        $"client.{client.Number} has {client.UnfinishedTasks} unfinished tasks; unanswered operations: "
+                            + $"{string.Join("; ", unanswered.Select(OperationFormatter.Format))}"
+                    )
+                )
+            );
         }
 
         return false;
@@ -240,6 +281,8 @@ public sealed class Simulation
     {
         _simCluster.Events.RunUntil(untilUs);
         Invariant.Require(
-            _simCluster.Events.ProcessedCount < EventsMax, "the event limit was exceeded; the cluster is probably livelocked");
+            _simCluster.Events.ProcessedCount < EventsMax,
+            "the event limit was exceeded; the cluster is probably livelocked"
+        );
     }
 }

@@ -6,5 +6,11 @@ namespace Cairn.Simulation;
 
 /// <param name="SimulatedUs">The simulated duration of the run.</param>
 public sealed record SimulationResult(
-    ulong Seed, IReadOnlyList<Violation> Violations, int Operations,
-    long Events, long SimulatedUs, CoverageCounts Coverage, EventTrace Trace);
+    ulong Seed,
+    IReadOnlyList<Violation> Violations,
+    int Operations,
+    long Events,
+    long SimulatedUs,
+    CoverageCounts Coverage,
+    EventTrace Trace
+);

@@ -12,8 +12,12 @@ public sealed record SoakArguments
         + "[--snapshots all|none] [--leases all|none] [--buckets all|none] [--erasure all|half|none] [--seconds N]";
 
     private static readonly IReadOnlyList<string> FaultNames =
-        [.. typeof(IFault).Assembly.GetTypes().Where(static t => t is { IsClass: true, IsAbstract: false }
-            && t.IsAssignableTo(typeof(IFault))).Select(static t => t.Name)];
+    [
+        .. typeof(IFault)
+            .Assembly.GetTypes()
+            .Where(static t => t is { IsClass: true, IsAbstract: false } && t.IsAssignableTo(typeof(IFault)))
+            .Select(static t => t.Name),
+    ];
 
     public ulong FirstSeed { get; init; } = 1;
 
@@ -64,17 +68,26 @@ public sealed record SoakArguments
                     "--threads" => parsed with { Threads = int.Parse(value, CultureInfo.InvariantCulture) },
                     "--failures" => parsed with { FailuresMax = long.Parse(value, CultureInfo.InvariantCulture) },
                     "--reports" => parsed with { ReportDirectory = value },
-                    "--osds" => parsed with { Limits = parsed.Limits with { Osds = int.Parse(value, CultureInfo.InvariantCulture) } },
+                    "--osds" => parsed with
+                    {
+                        Limits = parsed.Limits with { Osds = int.Parse(value, CultureInfo.InvariantCulture) },
+                    },
                     "--faults" => parsed with { Limits = parsed.Limits with { Faults = ParseFaults(value) } },
                     "--disasters" => parsed with { Limits = parsed.Limits with { Disaster = value == "all" } },
                     "--volumes" => parsed with { Limits = parsed.Limits with { Volumes = value == "all" } },
                     "--snapshots" => parsed with { Limits = parsed.Limits with { Snapshots = value == "all" } },
-                    "--erasure" when value == "half" => parsed with { Limits = parsed.Limits with { IsHalfErasure = true } },
+                    "--erasure" when value == "half" => parsed with
+                    {
+                        Limits = parsed.Limits with { IsHalfErasure = true },
+                    },
                     "--erasure" => parsed with { Limits = parsed.Limits with { Erasure = value == "all" } },
                     "--buckets" => parsed with { Limits = parsed.Limits with { Buckets = value == "all" } },
                     "--leases" => parsed with { Limits = parsed.Limits with { Leases = value == "all" } },
                     "--pairs" => parsed with { Limits = parsed.Limits with { Pairs = value == "all" } },
-                    "--seconds" => parsed with { Limits = parsed.Limits with { Seconds = int.Parse(value, CultureInfo.InvariantCulture) } },
+                    "--seconds" => parsed with
+                    {
+                        Limits = parsed.Limits with { Seconds = int.Parse(value, CultureInfo.InvariantCulture) },
+                    },
                     _ => throw new FormatException($"unknown option {args[i]}"),
                 };
             }

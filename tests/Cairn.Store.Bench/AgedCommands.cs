@@ -10,16 +10,26 @@ internal static class AgedCommands
     public static async Task<int> RunAsync(string[] args)
     {
         using AgedStoreBuilder? builder = args is ["store", var directory, ..] ? new(directory) : null;
-        Console.WriteLine(JsonSerializer.Serialize(args switch
-        {
-            ["store", _, "describe"] => builder!.Describe(),
-            ["store", _, "volumes", var fullness] => builder!.AddVolumes(double.Parse(fullness)),
-            ["store", _, "objects", var count] => builder!.AddObjects(long.Parse(count)),
-            ["store", _, "omap", var count] => builder!.AddOmap(long.Parse(count)),
-            ["load", var conf, var work, var items, var bytes, var inFlight, var seconds] =>
-                await LoadAsync(conf, work, long.Parse(items), int.Parse(bytes), int.Parse(inFlight), double.Parse(seconds)),
-            _ => throw new ArgumentException($"unknown command '{string.Join(' ', args)}'"),
-        }));
+        Console.WriteLine(
+            JsonSerializer.Serialize(
+                args switch
+                {
+                    ["store", _, "describe"] => builder!.Describe(),
+                    ["store", _, "volumes", var fullness] => builder!.AddVolumes(double.Parse(fullness)),
+                    ["store", _, "objects", var count] => builder!.AddObjects(long.Parse(count)),
+                    ["store", _, "omap", var count] => builder!.AddOmap(long.Parse(count)),
+                    ["load", var conf, var work, var items, var bytes, var inFlight, var seconds] => await LoadAsync(
+                        conf,
+                        work,
+                        long.Parse(items),
+                        int.Parse(bytes),
+                        int.Parse(inFlight),
+                        double.Parse(seconds)
+                    ),
+                    _ => throw new ArgumentException($"unknown command '{string.Join(' ', args)}'"),
+                }
+            )
+        );
         return 0;
     }
 
@@ -37,51 +47,78 @@ internal static class AgedCommands
         }
     }
 
-    /// <summary>Runs one kind of operation on random objects or omap keys of the pool "bench". A fill writes each object once.</summary>
-    private static async Task<object> LoadAsync(string conf, string work, long items, int bytes, int inFlight, double seconds)
+    /// <summary>
+    /// Runs one kind of operation on random objects or omap keys of the pool "bench". A fill writes each object once.
+    /// </summary>
+    private static async Task<object> LoadAsync(
+        string conf,
+        string work,
+        long items,
+        int bytes,
+        int inFlight,
+        double seconds
+    )
     {
         await using CairnClient client = new(CairnClientOptions.FromFile(conf, "client.admin"));
         PoolContext pool = await client.OpenPoolAsync("bench");
         (Stopwatch clock, long filled) = (Stopwatch.StartNew(), -1);
-        (double End, double Ms)[] done = [.. (await Task.WhenAll(Enumerable.Range(0, inFlight).Select(async _ =>
-        {
-            (List<(double, double)> times, byte[] data) = ([], new byte[bytes]);
-            Random.Shared.NextBytes(data);
-            while ((work == "fill" ? Interlocked.Increment(ref filled) : Random.Shared.NextInt64(items)) is var item && item < items
-                && clock.Elapsed.TotalSeconds is var start && start < seconds)
-            {
-                long offset = (long)Random.Shared.Next(AgedStoreBuilder.ObjectBytes / bytes) * bytes;
-                switch (work)
-                {
-                    case "fill" or "write":
-                        while (!await TryWriteAsync(pool, $"o.{item}", offset, data) && clock.Elapsed.TotalSeconds < seconds)
+        (double End, double Ms)[] done = [.. (
+                await Task.WhenAll(
+                    Enumerable
+                        .Range(0, inFlight)
+                        .Select(async _ =>
                         {
-                            await Task.Delay(100);
-                        }
+                            (List<(double, double)> times, byte[] data) = ([], new byte[bytes]);
+                            Random.Shared.NextBytes(data);
+                            while (
+                                (work == "fill" ? Interlocked.Increment(ref filled) : Random.Shared.NextInt64(items))
+                                    is var item
+                                && item < items
+                                && clock.Elapsed.TotalSeconds is var start
+                                && start < seconds
+                            )
+                            {
+                                long offset = (long)Random.Shared.Next(AgedStoreBuilder.ObjectBytes / bytes) * bytes;
+                                switch (work)
+                                {
+                                    case "fill" or "write":
+                                        while (
+                                            !await TryWriteAsync(pool, $"o.{item}", offset, data)
+                                            && clock.Elapsed.TotalSeconds < seconds
+                                        )
+                                        {
+                                            await Task.Delay(100);
+                                        }
 
-                        break;
-                    case "read" when await pool.ReadAsync($"o.{item}", offset, data.AsMemory()) != bytes:
-                        throw new IOException($"o.{item} is too short");
-                    case "stat":
-                        await pool.StatAsync($"o.{item}");
-                        break;
-                    case "omap":
-                        await pool.SetOmapAsync("o.0", [new(AgedStoreBuilder.GetOmapKey(item), data)]);
-                        break;
-                }
+                                        break;
+                                    case "read"
+                                        when await pool.ReadAsync($"o.{item}", offset, data.AsMemory()) != bytes:
+                                        throw new IOException($"o.{item} is too short");
+                                    case "stat":
+                                        await pool.StatAsync($"o.{item}");
+                                        break;
+                                    case "omap":
+                                        await pool.SetOmapAsync("o.0", [new(AgedStoreBuilder.GetOmapKey(item), data)]);
+                                        break;
+                                }
 
-                times.Add((clock.Elapsed.TotalSeconds, (clock.Elapsed.TotalSeconds - start) * 1e3));
-            }
+                                times.Add((clock.Elapsed.TotalSeconds, (clock.Elapsed.TotalSeconds - start) * 1e3));
+                            }
 
-            return times;
-        }))).SelectMany(static t => t).Order()];
+                            return times;
+                        })
+                )
+            ).SelectMany(static t => t).Order()];
 
         // The first operations include connecting and just-in-time compilation.
         (double End, double Ms)[] warm = done[Math.Min(done.Length / 10, 1000)..];
         double[] ms = [.. warm.Select(static d => d.Ms).Order()];
         return new
         {
-            ops = done.Length, per_s = (warm.Length - 1) / (warm[^1].End - warm[0].End), p99_ms = ms[ms.Length * 99 / 100], max_ms = ms[^1],
+            ops = done.Length,
+            per_s = (warm.Length - 1) / (warm[^1].End - warm[0].End),
+            p99_ms = ms[ms.Length * 99 / 100],
+            max_ms = ms[^1],
             stall_ms = warm.Zip(warm.Skip(1), static (a, b) => b.End - a.End).Max() * 1e3,
             by_second = done.CountBy(static d => (int)d.End).Select(static s => s.Value),
         };

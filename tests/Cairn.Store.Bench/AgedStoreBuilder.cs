@@ -14,8 +14,9 @@ using Cairn.Store.Segments;
 namespace Cairn.Store.Bench;
 
 /// <summary>
-/// Turns the store of a stopped OSD, which has one empty pool, into one that took years to write. It must be on a sparse device: all data
-/// is zeroes, so only the index takes space. The store is valid, with a separate place and a checksum for each block.
+/// Turns the store of a stopped OSD, which has one empty pool, into one that took years to write. It must be on a
+/// sparse device: all data is zeroes, so only the index takes space. The store is valid, with a separate place and a
+/// checksum for each block.
 /// </summary>
 internal sealed class AgedStoreBuilder : IDisposable
 {
@@ -30,43 +31,67 @@ internal sealed class AgedStoreBuilder : IDisposable
 
     public AgedStoreBuilder(string directory)
     {
-        _engine = StoreLoader.Load(BlockStorageFactory.Open(directory), new StoreOptions().WithMemoryTarget(2L << 30), destage: true);
+        _engine = StoreLoader.Load(
+            BlockStorageFactory.Open(directory),
+            new StoreOptions().WithMemoryTarget(2L << 30),
+            destage: true
+        );
         _compactor = new IndexRunCompactor(_engine);
         _pgs = [.. _engine.Catalog.Collections.All.Where(static c => c.Pg.Pool > 0)];
     }
 
     public static string GetOmapKey(long number) => $"photos/2026/{number:x16}/img-{number:d11}.jpg";
 
-    /// <summary>Returns the figures by which a built store is compared with one that has really been overwritten.</summary>
+    /// <summary>
+    /// Returns the figures by which a built store is compared with one that has really been overwritten.
+    /// </summary>
     public object Describe()
     {
         (long chunks, long extents, long bytes) = (0, 0, 0);
-        _engine.Index.ScanBlocking(_key.Begin(RecordKind.Chunk).ToScan((key, value) =>
-        {
-            (chunks, extents, bytes) = (chunks + 1, extents + ChunkCodec.Decode(default, value).Extents.Length, bytes + value.Length);
-            return chunks < 100_000;
-        }));
+        _engine.Index.ScanBlocking(
+            _key.Begin(RecordKind.Chunk)
+                .ToScan(
+                    (key, value) =>
+                    {
+                        (chunks, extents, bytes) = (
+                            chunks + 1,
+                            extents + ChunkCodec.Decode(default, value).Extents.Length,
+                            bytes + value.Length
+                        );
+                        return chunks < 100_000;
+                    }
+                )
+        );
         long[] live = [.. _engine.Segments.All.Select(static s => s.LiveBytes).Where(static b => b > 0).Order()];
         return new
         {
-            extents_per_mib = Math.Round(extents * 8.0 / chunks), bytes_per_extent = Math.Round((double)bytes / extents, 1),
-            live_quartiles = Enumerable.Range(1, 3)
+            extents_per_mib = Math.Round(extents * 8.0 / chunks),
+            bytes_per_extent = Math.Round((double)bytes / extents, 1),
+            live_quartiles = Enumerable
+                .Range(1, 3)
                 .Select(q => Math.Round((double)live[live.Length * q / 4] / _engine.Segments.SegmentBytes, 2)),
         };
     }
 
     /// <summary>
-    /// Adds the objects o.0, o.1 and so on, each of which has been overwritten at random in 4 KiB blocks. As many segments are free as when
-    /// the cleaner starts. With uniform overwrites and greedy cleaning, the live fraction of the others decays exponentially with age.
+    /// Adds the objects o.0, o.1 and so on, each of which has been overwritten at random in 4 KiB blocks. As many
+    /// segments are free as when the cleaner starts. With uniform overwrites and greedy cleaning, the live fraction of
+    /// the others decays exponentially with age.
     /// </summary>
     /// <returns>The number of objects.</returns>
     public long AddVolumes(double fullness)
     {
         SegmentTable segments = _engine.Segments;
         int first = Math.Max(segments.All.Count, segments.FreeSlotsAtStartOfCleaning);
-        (int count, long objects) = (segments.PlannedSlots - first, (long)(_engine.Space.TotalBytes * fullness / ObjectBytes));
+        (int count, long objects) = (
+            segments.PlannedSlots - first,
+            (long)(_engine.Space.TotalBytes * fullness / ObjectBytes)
+        );
         AllocateSegments(first, count);
-        Func<(int Age, int Position)> place = CreatePlacement(count, (double)objects * ObjectBytes / count / segments.SegmentBytes);
+        Func<(int Age, int Position)> place = CreatePlacement(
+            count,
+            (double)objects * ObjectBytes / count / segments.SegmentBytes
+        );
         uint checksum = Crc32C.Compute(new byte[BlockBytes]);
         SegmentOwnerBatch owners = new(_engine, maxExtents: 64 << 20);
         using IndexRunWriter chunks = _engine.CreateRunWriter();
@@ -144,7 +169,11 @@ internal sealed class AgedStoreBuilder : IDisposable
             oldestLive += (oldestLive - 1) / Math.Log(oldestLive) > meanLive ? -step : step;
         }
 
-        (int blocks, int[] taken, Random random) = (_engine.Segments.SegmentBytes / BlockBytes, new int[segments], new Random(1));
+        (int blocks, int[] taken, Random random) = (
+            _engine.Segments.SegmentBytes / BlockBytes,
+            new int[segments],
+            new Random(1)
+        );
         double scale = segments / Math.Log(oldestLive);
         return () =>
         {
@@ -152,8 +181,7 @@ internal sealed class AgedStoreBuilder : IDisposable
             do
             {
                 age = Math.Min(segments - 1, (int)(Math.Log(1 - (random.NextDouble() * (1 - oldestLive))) * scale));
-            }
-            while (taken[age] == blocks);
+            } while (taken[age] == blocks);
             return (age, (int)(taken[age]++ * 5003L % blocks) * BlockBytes);
         };
     }
@@ -161,10 +189,14 @@ internal sealed class AgedStoreBuilder : IDisposable
     private void AllocateSegments(int first, int count)
     {
         // Space that other files have used is not zero, so a temporary file occupies it.
-        _engine.Storage.Open("index/filler", create: true).Allocate(0, Math.Min(1 << 30, _engine.Superblock.CapacityBytes / 64));
+        _engine
+            .Storage.Open("index/filler", create: true)
+            .Allocate(0, Math.Min(1 << 30, _engine.Superblock.CapacityBytes / 64));
         for (int slot = first; slot < first + count; slot++)
         {
-            _engine.Storage.Open(SegmentTable.GetFileName(slot), create: true).Allocate(0, _engine.Segments.SegmentBytes);
+            _engine
+                .Storage.Open(SegmentTable.GetFileName(slot), create: true)
+                .Allocate(0, _engine.Segments.SegmentBytes);
         }
 
         _engine.Storage.Delete("index/filler");
@@ -197,8 +229,6 @@ internal sealed class AgedStoreBuilder : IDisposable
         _engine.Catalog.FreezeForCheckpoint();
         _engine.Catalog.FlushFrozenEntries(int.MaxValue);
         _engine.WriteFrozenRun();
-        while (_compactor.RunStep())
-        {
-        }
+        while (_compactor.RunStep()) { }
     }
 }

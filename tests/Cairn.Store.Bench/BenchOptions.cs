@@ -34,13 +34,19 @@ internal sealed record BenchOptions
         var cases = new List<string>();
         for (int i = 0; i < arguments.Length; i++)
         {
-            string NextValue() => ++i < arguments.Length ? arguments[i] : throw new FormatException($"{arguments[i - 1]} requires a value");
+            string NextValue() =>
+                ++i < arguments.Length
+                    ? arguments[i]
+                    : throw new FormatException($"{arguments[i - 1]} requires a value");
             options = arguments[i] switch
             {
                 "--dir" => options with { Directory = Path.GetFullPath(NextValue()) },
                 "--quick" => options with { Quick = true, Objects = Math.Min(options.Objects ?? 50_000, 50_000) },
                 "--json" => options with { JsonFile = NextValue() },
-                "--objects" => options with { Objects = int.Parse(NextValue(), NumberStyles.None, CultureInfo.InvariantCulture) },
+                "--objects" => options with
+                {
+                    Objects = int.Parse(NextValue(), NumberStyles.None, CultureInfo.InvariantCulture),
+                },
                 string name when AllCases.Contains(name) => Add(name),
                 string other => throw new FormatException($"unknown option or case '{other}'"),
             };

@@ -33,14 +33,23 @@ internal sealed class BenchStore : IAsyncDisposable
 
     public static ObjectId CreateObjectId(int number) => new(1, "", $"rbd_data.1.{number:x16}");
 
-    /// <summary>Returns one of the first few thousand object IDs. They are precomputed, as they would be in a client.</summary>
+    /// <summary>
+    /// Returns one of the first few thousand object IDs. They are precomputed, as they would be in a client.
+    /// </summary>
     public ObjectId GetObjectId(int number) => _ids[number];
 
     public Task WriteAsync(int number, ulong offset, ReadOnlyMemory<byte> data) =>
-        Store.SubmitAsync(Pg, new StoreTransaction().Add(new WriteData(_ids[number], offset, data)), CancellationToken.None).AsTask();
+        Store
+            .SubmitAsync(
+                Pg,
+                new StoreTransaction().Add(new WriteData(_ids[number], offset, data)),
+                CancellationToken.None
+            )
+            .AsTask();
 
     /// <summary>
-    /// Creates block-aligned random data, like the large payloads that an OSD receives, which the store writes without copying.
+    /// Creates block-aligned random data, like the large payloads that an OSD receives, which the store writes without
+    /// copying.
     /// </summary>
     public static unsafe ReadOnlyMemory<byte> CreateAlignedData(int bytes)
     {
@@ -64,7 +73,9 @@ internal sealed class BenchStore : IAsyncDisposable
         static async Task Finish(ValueTask<StoreBuffer?> read) => (await read)!.Dispose();
     }
 
-    /// <summary>Waits until this process stops writing, because a store's idle work would distort the raw disk measurement.</summary>
+    /// <summary>
+    /// Waits until this process stops writing, because a store's idle work would distort the raw disk measurement.
+    /// </summary>
     public static async Task WaitUntilIdleAsync()
     {
         string before;
@@ -72,8 +83,7 @@ internal sealed class BenchStore : IAsyncDisposable
         {
             before = ReadBytesWritten();
             await Task.Delay(new StoreOptions().IdleTimeout * 3 / 2);
-        }
-        while (before != ReadBytesWritten());
+        } while (before != ReadBytesWritten());
 
         static string ReadBytesWritten() =>
             File.ReadLines("/proc/self/io").Single(static l => l.StartsWith("write_bytes", StringComparison.Ordinal));
@@ -102,23 +112,34 @@ internal sealed class BenchStore : IAsyncDisposable
         using Process self = Process.GetCurrentProcess();
         TimeSpan cpu = self.TotalProcessorTime;
         var watch = Stopwatch.StartNew();
-        await Task.WhenAll(Enumerable.Range(0, workers).Select(worker => Task.Run(async () =>
-        {
-            List<float> own = latencies[worker] = new(1 << 16);
-            for (long start = Stopwatch.GetTimestamp(); shouldContinue();)
-            {
-                await work();
-                long end = Stopwatch.GetTimestamp();
-                own.Add((float)Stopwatch.GetElapsedTime(start, end).TotalMicroseconds);
-                start = end;
-            }
-        })));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, workers)
+                .Select(worker =>
+                    Task.Run(async () =>
+                    {
+                        List<float> own = latencies[worker] = new(1 << 16);
+                        for (long start = Stopwatch.GetTimestamp(); shouldContinue(); )
+                        {
+                            await work();
+                            long end = Stopwatch.GetTimestamp();
+                            own.Add((float)Stopwatch.GetElapsedTime(start, end).TotalMicroseconds);
+                            start = end;
+                        }
+                    })
+                )
+        );
         double seconds = watch.Elapsed.TotalSeconds;
         self.Refresh();
         cpu = self.TotalProcessorTime - cpu;
         float[] all = [.. latencies.SelectMany(static l => l).Order()];
         return new BenchmarkResult(
-            all.Length, all.Length / seconds, all[all.Length / 2], all[(int)(all.Length * 0.99)], cpu.TotalMicroseconds / all.Length);
+            all.Length,
+            all.Length / seconds,
+            all[all.Length / 2],
+            all[(int)(all.Length * 0.99)],
+            cpu.TotalMicroseconds / all.Length
+        );
     }
 }
 

@@ -8,7 +8,10 @@ internal static class LargeWriteBenchmark
 
     public static async Task RunAsync(BenchOptions options, Report report)
     {
-        await using BenchStore bench = await BenchStore.CreateAsync(options.Directory, new StoreOptions { CapacityBytes = 4L << 30 });
+        await using BenchStore bench = await BenchStore.CreateAsync(
+            options.Directory,
+            new StoreOptions { CapacityBytes = 4L << 30 }
+        );
         using var raw = new RawDisk(options.Directory);
         ReadOnlyMemory<byte> data = BenchStore.CreateAlignedData(Bytes);
         int next = 0;
@@ -23,18 +26,27 @@ internal static class LargeWriteBenchmark
         {
             await BenchStore.WaitUntilIdleAsync();
             disk.Add(await BenchStore.RunAsync(1, options.RoundDuration, () =>
-            {
-                raw.Write(Bytes);
-                return Task.CompletedTask;
-            }));
+                {
+                    raw.Write(Bytes);
+                    return Task.CompletedTask;
+                }));
             one.Add(await BenchStore.RunAsync(1, options.RoundDuration, Write));
             four.Add(await BenchStore.RunAsync(4, options.RoundDuration, Write));
         }
 
-        report.Add("write 4 MiB: raw, written and synced one by one", disk.Select(static r => r.PerSecond * 4), "MiB/s");
+        report.Add(
+            "write 4 MiB: raw, written and synced one by one",
+            disk.Select(static r => r.PerSecond * 4),
+            "MiB/s"
+        );
         report.Add("write 4 MiB, 1 writer: store", one.Select(static r => r.PerSecond * 4), "MiB/s");
         report.Add("write 4 MiB, 4 writers: store", four.Select(static r => r.PerSecond * 4), "MiB/s");
-        report.Add("write 4 MiB, 4 writers: store / raw rate", four.Zip(disk, static (s, d) => 100 * s.PerSecond / d.PerSecond), "%", 80);
+        report.Add(
+            "write 4 MiB, 4 writers: store / raw rate",
+            four.Zip(disk, static (s, d) => 100 * s.PerSecond / d.PerSecond),
+            "%",
+            80
+        );
         report.Add("write 4 MiB, 4 writers: CPU", four.Select(static r => r.Cpu), "us");
     }
 }

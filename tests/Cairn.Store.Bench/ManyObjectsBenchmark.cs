@@ -5,8 +5,8 @@ using System.Text.Json;
 namespace Cairn.Store.Bench;
 
 /// <summary>
-/// Measures startup time and memory with many small objects, each in a separate process: after kill -9 during writes, and after a clean
-/// stop.
+/// Measures startup time and memory with many small objects, each in a separate process: after kill -9 during writes,
+/// and after a clean stop.
 /// </summary>
 internal static class ManyObjectsBenchmark
 {
@@ -48,13 +48,16 @@ internal static class ManyObjectsBenchmark
     private static async Task<ChildMeasurement> RunChildAsync(string action, string directory, int count, bool kill)
     {
         string assemblyPath = typeof(ManyObjectsBenchmark).Assembly.Location;
-        using Process child =
-            Process.Start(
-                new ProcessStartInfo("dotnet", [assemblyPath, "child", action, directory, count.ToString(CultureInfo.InvariantCulture)])
+        using Process child = Process.Start(
+            new ProcessStartInfo(
+                "dotnet",
+                [assemblyPath, "child", action, directory, count.ToString(CultureInfo.InvariantCulture)]
+            )
             {
                 RedirectStandardOutput = true,
                 RedirectStandardInput = true,
-            })!;
+            }
+        )!;
         string? line = await child.StandardOutput.ReadLineAsync();
         if (kill)
         {
@@ -67,7 +70,8 @@ internal static class ManyObjectsBenchmark
 
         await child.WaitForExitAsync();
         return JsonSerializer.Deserialize<ChildMeasurement>(
-            line ?? throw new InvalidOperationException($"the child process for '{action}' exited early"))!;
+            line ?? throw new InvalidOperationException($"the child process for '{action}' exited early")
+        )!;
     }
 }
 

@@ -6,14 +6,18 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Bench;
 
 /// <summary>
-/// The child process of <see cref="ManyObjectsBenchmark"/>: performs one action on a store, prints its measurements, and waits until its
-/// input is closed or it is killed.
+/// The child process of <see cref="ManyObjectsBenchmark"/>: performs one action on a store, prints its measurements,
+/// and waits until its input is closed or it is killed.
 /// </summary>
 internal static class ManyObjectsChild
 {
     public static async Task<int> RunAsync(string[] arguments)
     {
-        (string action, string directory, int count) = (arguments[0], arguments[1], int.Parse(arguments[2], CultureInfo.InvariantCulture));
+        (string action, string directory, int count) = (
+            arguments[0],
+            arguments[1],
+            int.Parse(arguments[2], CultureInfo.InvariantCulture)
+        );
         var options = new StoreOptions { CapacityBytes = 20L << 30 };
         if (action == "fill")
         {
@@ -30,29 +34,45 @@ internal static class ManyObjectsChild
 
         TimeSpan elapsed = watch.Elapsed;
         using Process self = Process.GetCurrentProcess();
-        Console.WriteLine(JsonSerializer.Serialize(
-            new ChildMeasurement(
-                elapsed.TotalSeconds,
-                self.TotalProcessorTime.TotalSeconds,
-                self.WorkingSet64 / 1048576.0,
-                self.PeakWorkingSet64 / 1048576.0)));
+        Console.WriteLine(
+            JsonSerializer.Serialize(
+                new ChildMeasurement(
+                    elapsed.TotalSeconds,
+                    self.TotalProcessorTime.TotalSeconds,
+                    self.WorkingSet64 / 1048576.0,
+                    self.PeakWorkingSet64 / 1048576.0
+                )
+            )
+        );
         await Console.In.ReadToEndAsync();
         return 0;
     }
 
     private static async Task WriteAsync(ObjectStore store, int count)
     {
-        await store.SubmitAsync(BenchStore.Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
+        await store.SubmitAsync(
+            BenchStore.Pg,
+            new StoreTransaction().Add(new CreateCollection()),
+            CancellationToken.None
+        );
         byte[] data = new byte[512];
         int next = 0;
-        await Task.WhenAll(Enumerable.Range(0, 64).Select(_ => Task.Run(async () =>
-        {
-            for (int o = Interlocked.Increment(ref next); o <= count; o = Interlocked.Increment(ref next))
-            {
-                await store.SubmitAsync(
-                    BenchStore.Pg, new StoreTransaction().Add(new WriteData(BenchStore.CreateObjectId(o), 0, data)),
-                    CancellationToken.None);
-            }
-        })));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 64)
+                .Select(_ =>
+                    Task.Run(async () =>
+                    {
+                        for (int o = Interlocked.Increment(ref next); o <= count; o = Interlocked.Increment(ref next))
+                        {
+                            await store.SubmitAsync(
+                                BenchStore.Pg,
+                                new StoreTransaction().Add(new WriteData(BenchStore.CreateObjectId(o), 0, data)),
+                                CancellationToken.None
+                            );
+                        }
+                    })
+                )
+        );
     }
 }

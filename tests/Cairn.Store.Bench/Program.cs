@@ -26,14 +26,16 @@ catch (FormatException e)
 var report = new Report();
 foreach (string name in options.Cases)
 {
-    await (name switch
-    {
-        "write4k" => SmallWriteBenchmark.RunAsync(options, report),
-        "write4m" => LargeWriteBenchmark.RunAsync(options, report),
-        "read" => ReadBenchmark.RunAsync(options, report),
-        "objects" => ManyObjectsBenchmark.RunAsync(options, report),
-        _ => WriteAmplificationBenchmark.RunAsync(options, report),
-    });
+    await (
+        name switch
+        {
+            "write4k" => SmallWriteBenchmark.RunAsync(options, report),
+            "write4m" => LargeWriteBenchmark.RunAsync(options, report),
+            "read" => ReadBenchmark.RunAsync(options, report),
+            "objects" => ManyObjectsBenchmark.RunAsync(options, report),
+            _ => WriteAmplificationBenchmark.RunAsync(options, report),
+        }
+    );
 }
 
 if (options.JsonFile is { } file)

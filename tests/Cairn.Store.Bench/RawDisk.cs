@@ -5,8 +5,9 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Bench;
 
 /// <summary>
-/// The baseline without a store: O_DIRECT writes to a prewritten file, each followed by fdatasync. Small writes use a minimal log: a
-/// single-threaded group commit of { length, CRC-32C, number } headers and payloads, staged in one buffer.
+/// The baseline without a store: O_DIRECT writes to a prewritten file, each followed by fdatasync. Small writes use a
+/// minimal log: a single-threaded group commit of { length, CRC-32C, number } headers and payloads, staged in one
+/// buffer.
 /// </summary>
 internal sealed class RawDisk : IDisposable
 {
@@ -53,12 +54,13 @@ internal sealed class RawDisk : IDisposable
     }
 
     /// <summary>Reads at a random offset on the thread pool, as a store that does not block its callers must.</summary>
-    public Task ReadAsync(int bytes) => Task.Run(() =>
-    {
-        AlignedBuffer buffer = _readBuffers.Rent(bytes);
-        _file.Read(Random.Shared.Next((FileBytes - bytes) / 4096) * 4096L, buffer.Span[..bytes]);
-        _readBuffers.Return(buffer);
-    });
+    public Task ReadAsync(int bytes) =>
+        Task.Run(() =>
+        {
+            AlignedBuffer buffer = _readBuffers.Rent(bytes);
+            _file.Read(Random.Shared.Next((FileBytes - bytes) / 4096) * 4096L, buffer.Span[..bytes]);
+            _readBuffers.Return(buffer);
+        });
 
     /// <summary>Commits a payload in a group with other queued payloads.</summary>
     public Task Commit(byte[] payload)
@@ -117,7 +119,11 @@ internal sealed class RawDisk : IDisposable
             // Complete them in one work item, as in the measurements that the goals are based on.
             TaskCompletionSource[] done = [.. batch.Select(static b => b.Source)];
             batch.Clear();
-            ThreadPool.UnsafeQueueUserWorkItem(static done => Array.ForEach(done, static d => d.SetResult()), done, preferLocal: false);
+            ThreadPool.UnsafeQueueUserWorkItem(
+                static done => Array.ForEach(done, static d => d.SetResult()),
+                done,
+                preferLocal: false
+            );
         }
     }
 

@@ -11,7 +11,10 @@ internal static class ReadBenchmark
     {
         await using BenchStore bench = await BenchStore.CreateAsync(options.Directory, new StoreOptions());
         using var raw = new RawDisk(options.Directory);
-        await using BenchStore without = await BenchStore.CreateAsync(options.Directory, new StoreOptions { MaxReadaheadBytes = 0 });
+        await using BenchStore without = await BenchStore.CreateAsync(
+            options.Directory,
+            new StoreOptions { MaxReadaheadBytes = 0 }
+        );
         byte[] data = new byte[Bytes];
         Random.Shared.NextBytes(data);
         for (int o = 0; o < Objects; o++)
@@ -36,12 +39,17 @@ internal static class ReadBenchmark
             foreach (int readers in (int[])[1, 16])
             {
                 await Measure($"raw 4k {readers}", readers, () => raw.ReadAsync(4096));
-                await Measure($"4k {readers}", readers, () => bench.ReadAsync(
-                    Random.Shared.Next(Objects), Random.Shared.Next(Bytes / 4096) * 4096L, 4096));
+                await Measure($"4k {readers}", readers, () =>
+                    bench.ReadAsync(Random.Shared.Next(Objects), Random.Shared.Next(Bytes / 4096) * 4096L, 4096)
+                );
             }
 
-            await Measure("warm", 1, () => bench.ReadAsync(Random.Shared.Next(8), Random.Shared.Next(256) * 4096L, 4096));
-            await Measure("cached", 1, () => bench.ReadAsync(Random.Shared.Next(8), Random.Shared.Next(256) * 4096L, 4096));
+            await Measure("warm", 1, () =>
+                bench.ReadAsync(Random.Shared.Next(8), Random.Shared.Next(256) * 4096L, 4096)
+            );
+            await Measure("cached", 1, () =>
+                bench.ReadAsync(Random.Shared.Next(8), Random.Shared.Next(256) * 4096L, 4096)
+            );
             await Measure("raw 64k", 1, () => raw.ReadAsync(SequentialBytes));
             await Measure("one by one", 1, CreateSequentialReader(without));
             await Measure("sequential", 1, CreateSequentialReader(bench));
@@ -55,15 +63,34 @@ internal static class ReadBenchmark
         foreach (int readers in (int[])[1, 16])
         {
             report.Add($"read 4 KiB, {readers} readers: raw", GetRates($"raw 4k {readers}"), "1/s");
-            report.Add($"read 4 KiB, {readers} readers: store / raw rate", GetPercentages($"4k {readers}", $"raw 4k {readers}"), "%", 70);
+            report.Add(
+                $"read 4 KiB, {readers} readers: store / raw rate",
+                GetPercentages($"4k {readers}", $"raw 4k {readers}"),
+                "%",
+                70
+            );
         }
 
-        report.Add("read 4 KiB from cache, 1 reader: CPU", results["cached"].Select(static r => r.Cpu), "us", 2, atMost: true);
+        report.Add(
+            "read 4 KiB from cache, 1 reader: CPU",
+            results["cached"].Select(static r => r.Cpu),
+            "us",
+            2,
+            atMost: true
+        );
         report.Add("read 4 KiB from cache, 1 reader: rate", GetRates("cached"), "1/s", 500_000);
         report.Add("read 64 KiB, 1 reader: raw", GetRates("raw 64k").Select(static r => r / 16), "MiB/s");
-        report.Add("read 64 KiB in sequence, without readahead", GetRates("one by one").Select(static r => r / 16), "MiB/s");
+        report.Add(
+            "read 64 KiB in sequence, without readahead",
+            GetRates("one by one").Select(static r => r / 16),
+            "MiB/s"
+        );
         report.Add("read 64 KiB in sequence", GetRates("sequential").Select(static r => r / 16), "MiB/s");
-        report.Add("read 64 KiB in sequence: CPU without readahead", results["one by one"].Select(static r => r.Cpu), "us");
+        report.Add(
+            "read 64 KiB in sequence: CPU without readahead",
+            results["one by one"].Select(static r => r.Cpu),
+            "us"
+        );
         report.Add("read 64 KiB in sequence: CPU", results["sequential"].Select(static r => r.Cpu), "us");
     }
 

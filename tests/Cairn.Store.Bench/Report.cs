@@ -13,17 +13,31 @@ internal sealed class Report
     public void Add(string name, IEnumerable<double> values, string unit, double? goal = null, bool atMost = false)
     {
         double[] sorted = [.. values.Order()];
-        var measurement = new Measurement(name, Math.Round(sorted[sorted.Length / 2], 3), unit, goal, goal is null ? null
-            : atMost ? "at most"
-            : "at least", sorted.Length);
+        var measurement = new Measurement(
+            name,
+            Math.Round(sorted[sorted.Length / 2], 3),
+            unit,
+            goal,
+            goal is null ? null
+                : atMost ? "at most"
+                : "at least",
+            sorted.Length
+        );
         _measurements.Add(measurement);
-        string verdict = goal is null ? "" : $"  goal {measurement.Bound} {goal:#,0.##}{(measurement.IsMet ? "" : ": MISSED")}";
-        Console.WriteLine($"{name,-52} {measurement.Median,12:#,0.##} {unit,-8}{verdict}");
+        string verdict = goal is null
+            ? ""
+            : $"  goal {measurement.Bound} {goal:#,0.##}{(measurement.IsMet ? "" : ": MISSED")}";
+        Console.WriteLine($"{name, -52} {measurement.Median, 12:#,0.##} {unit, -8}{verdict}");
     }
 
     public void WriteJson(string path) =>
         File.WriteAllText(
-            path, JsonSerializer.Serialize(_measurements, new JsonSerializerOptions(JsonSerializerDefaults.Web) { WriteIndented = true }));
+            path,
+            JsonSerializer.Serialize(
+                _measurements,
+                new JsonSerializerOptions(JsonSerializerDefaults.Web) { WriteIndented = true }
+            )
+        );
 
     /// <param name="Bound">The direction of the goal: "at least" or "at most".</param>
     /// <param name="Rounds">The number of rounds that the median is based on.</param>

@@ -5,8 +5,8 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Bench;
 
 /// <summary>
-/// Adds the extents of many chunks to the records of their segments. It sorts them by segment first: one at a time, each extent of a large
-/// store would cost several CPU cache misses and an index record of its own.
+/// Adds the extents of many chunks to the records of their segments. It sorts them by segment first: one at a time,
+/// each extent of a large store would cost several CPU cache misses and an index record of its own.
 /// </summary>
 /// <param name="maxExtents">The number of extents that are collected in memory.</param>
 internal sealed class SegmentOwnerBatch(EngineContext engine, int maxExtents)

@@ -3,7 +3,9 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Store.Bench;
 
-/// <summary>Measures durable random 4 KiB overwrites as an OSD issues them, with data, a version and a log entry.</summary>
+/// <summary>
+/// Measures durable random 4 KiB overwrites as an OSD issues them, with data, a version and a log entry.
+/// </summary>
 internal static class SmallWriteBenchmark
 {
     private const int Objects = 256;
@@ -57,10 +59,19 @@ internal static class SmallWriteBenchmark
             string name = $"write 4 KiB, {writers} writer{(writers > 1 ? "s" : "")}";
             report.Add($"{name}: raw group commit", disk.Select(static r => r.PerSecond), "1/s");
             report.Add($"{name}: store", store.Select(static r => r.PerSecond), "1/s");
-            report.Add($"{name}: store / raw rate", store.Zip(disk, static (s, d) => 100 * s.PerSecond / d.PerSecond), "%", writers > 1 ? 60
-                : null);
-            report.Add($"{name}: store / raw median latency", store.Zip(disk, static (s, d) => s.P50 / d.P50), "x", writers == 1 ? 1.5
-                : null, atMost: true);
+            report.Add(
+                $"{name}: store / raw rate",
+                store.Zip(disk, static (s, d) => 100 * s.PerSecond / d.PerSecond),
+                "%",
+                writers > 1 ? 60 : null
+            );
+            report.Add(
+                $"{name}: store / raw median latency",
+                store.Zip(disk, static (s, d) => s.P50 / d.P50),
+                "x",
+                writers == 1 ? 1.5 : null,
+                atMost: true
+            );
             report.Add($"{name}: p99", store.Select(static r => r.P99), "us");
             report.Add($"{name}: CPU", store.Select(static r => r.Cpu), "us", writers == 16 ? 25 : null, atMost: true);
             report.Add($"{name}: CPU, raw", disk.Select(static r => r.Cpu), "us");

@@ -3,8 +3,8 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Bench;
 
 /// <summary>
-/// Measures the write amplification (including WAL, destaging, index and cleaning) and latency of continuous random 4 KiB overwrites at
-/// several fill levels.
+/// Measures the write amplification (including WAL, destaging, index and cleaning) and latency of continuous random 4
+/// KiB overwrites at several fill levels.
 /// </summary>
 internal static class WriteAmplificationBenchmark
 {
@@ -21,8 +21,8 @@ internal static class WriteAmplificationBenchmark
             byte[] piece = new byte[4096];
             Task Write() => bench.WriteAsync(Random.Shared.Next(objects), (ulong)Random.Shared.Next(256) * 4096, piece);
 
-            // Warm up until the sequentially written data is fragmented, since only then does the cleaner reach a steady state. Count
-            // writes rather than time, because the cleaner works in bursts.
+            // Warm up until the sequentially written data is fragmented, since only then does the cleaner reach a
+            // steady state. Count writes rather than time, because the cleaner works in bursts.
             long writesPerPass = objects * 256L;
             await BenchStore.RunAsync(Writers, writesPerPass * 3 / 2, Write);
             var latency = new List<double>();
@@ -36,9 +36,20 @@ internal static class WriteAmplificationBenchmark
             }
 
             empty = percent == 5 ? latency.Order().ElementAt(latency.Count / 2) : empty;
-            report.Add($"{percent} % full: bytes written for each", factor, "x", percent == 80 ? 3 : null, atMost: true);
             report.Add(
-                $"{percent} % full: median latency / empty", latency.Select(l => l / empty), "x", percent == 80 ? 2 : null, atMost: true);
+                $"{percent} % full: bytes written for each",
+                factor,
+                "x",
+                percent == 80 ? 3 : null,
+                atMost: true
+            );
+            report.Add(
+                $"{percent} % full: median latency / empty",
+                latency.Select(l => l / empty),
+                "x",
+                percent == 80 ? 2 : null,
+                atMost: true
+            );
         }
     }
 

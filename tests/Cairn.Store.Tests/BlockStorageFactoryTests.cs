@@ -16,7 +16,10 @@ public sealed class BlockStorageFactoryTests : IDisposable
     public void A_store_is_a_single_file_unless_separate_files_are_requested()
     {
         ObjectStore.Create(_directory, TemporaryStore.Identity, TemporaryStore.Small);
-        Assert.Equal([BlockStorageFactory.BlockName], Directory.EnumerateFileSystemEntries(_directory).Select(Path.GetFileName));
+        Assert.Equal(
+            [BlockStorageFactory.BlockName],
+            Directory.EnumerateFileSystemEntries(_directory).Select(Path.GetFileName)
+        );
 
         string several = Path.Combine(_directory, "several");
         ObjectStore.Create(several, TemporaryStore.Identity, TemporaryStore.Small with { SeparateFiles = true });
@@ -30,17 +33,21 @@ public sealed class BlockStorageFactoryTests : IDisposable
     {
         StoreOptions options = TemporaryStore.Small with { SeparateFiles = separateFiles };
         ObjectStore.Create(_directory, TemporaryStore.Identity, options);
-        Assert.Throws<StoreFormatException>(() => ObjectStore.Create(_directory, TemporaryStore.Identity, TemporaryStore.Small));
-        Assert.Throws<StoreFormatException>(
-            () => ObjectStore.Create(_directory, TemporaryStore.Identity, options with { SeparateFiles = true }));
+        Assert.Throws<StoreFormatException>(() =>
+            ObjectStore.Create(_directory, TemporaryStore.Identity, TemporaryStore.Small)
+        );
+        Assert.Throws<StoreFormatException>(() =>
+            ObjectStore.Create(_directory, TemporaryStore.Identity, options with { SeparateFiles = true })
+        );
     }
 
     [Fact]
     public async Task An_interrupted_mkfs_leaves_no_store_and_can_be_rerun()
     {
         BlockStorageFactory.Create(_directory, TemporaryStore.Identity, TemporaryStore.Small).Dispose();
-        await Assert.ThrowsAsync<StoreFormatException>(
-            () => ObjectStore.OpenAsync(_directory, TemporaryStore.Small, CancellationToken.None));
+        await Assert.ThrowsAsync<StoreFormatException>(() =>
+            ObjectStore.OpenAsync(_directory, TemporaryStore.Small, CancellationToken.None)
+        );
 
         ObjectStore.Create(_directory, TemporaryStore.Identity, TemporaryStore.Small);
         await (await ObjectStore.OpenAsync(_directory, TemporaryStore.Small, CancellationToken.None)).DisposeAsync();
@@ -50,22 +57,38 @@ public sealed class BlockStorageFactoryTests : IDisposable
     public async Task A_store_cannot_be_opened_twice()
     {
         ObjectStore.Create(_directory, TemporaryStore.Identity, TemporaryStore.Small);
-        await using ObjectStore first = await ObjectStore.OpenAsync(_directory, TemporaryStore.Small, CancellationToken.None);
-        await Assert.ThrowsAsync<StoreInUseException>(
-            () => ObjectStore.OpenAsync(_directory, TemporaryStore.Small, CancellationToken.None));
+        await using ObjectStore first = await ObjectStore.OpenAsync(
+            _directory,
+            TemporaryStore.Small,
+            CancellationToken.None
+        );
+        await Assert.ThrowsAsync<StoreInUseException>(() =>
+            ObjectStore.OpenAsync(_directory, TemporaryStore.Small, CancellationToken.None)
+        );
     }
 
-    /// <summary>The file is sparse, so a store larger than its disk can be created and works as long as there is space.</summary>
+    /// <summary>
+    /// The file is sparse, so a store larger than its disk can be created and works as long as there is space.
+    /// </summary>
     [Fact]
     public async Task A_store_allocates_only_the_space_that_it_uses()
     {
-        StoreOptions options = TemporaryStore.Small with { CapacityBytes = 1L << 40, SegmentBytes = 1 << 20, MaxWalBytes = 4 << 20 };
+        StoreOptions options = TemporaryStore.Small with
+        {
+            CapacityBytes = 1L << 40,
+            SegmentBytes = 1 << 20,
+            MaxWalBytes = 4 << 20,
+        };
         ObjectStore.Create(_directory, TemporaryStore.Identity, options);
         await using ObjectStore store = await ObjectStore.OpenAsync(_directory, options, CancellationToken.None);
         var pg = new PgId(1, 0);
         await store.SubmitAsync(
-            pg, new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(new ObjectId(1, "", "a"), 0, new byte[100_000])),
-            CancellationToken.None);
+            pg,
+            new StoreTransaction()
+                .Add(new CreateCollection())
+                .Add(new WriteData(new ObjectId(1, "", "a"), 0, new byte[100_000])),
+            CancellationToken.None
+        );
         Assert.True(store.TryStat(pg, new ObjectId(1, "", "a"), out _));
     }
 
@@ -90,7 +113,9 @@ public sealed class BlockStorageFactoryTests : IDisposable
         Assert.Equal(storage.CapacityBytes, file.Length);
     }
 
-    /// <summary>The pieces of a vectored write land at the right offsets even if the file is not contiguous on the device.</summary>
+    /// <summary>
+    /// The pieces of a vectored write land at the right offsets even if the file is not contiguous on the device.
+    /// </summary>
     [Fact]
     public void A_vectored_write_can_span_two_runs_of_units()
     {
@@ -119,7 +144,8 @@ public sealed class BlockStorageFactoryTests : IDisposable
 
     private static unsafe IoBuffer[] CreatePieces(AlignedBuffer data) =>
         [
-            .. Enumerable.Range(0, data.Capacity / IBlockFile.BlockSize).Select(
-                i => new IoBuffer((byte*)data.Pin(i * IBlockFile.BlockSize).Pointer, IBlockFile.BlockSize)),
+            .. Enumerable
+                .Range(0, data.Capacity / IBlockFile.BlockSize)
+                .Select(i => new IoBuffer((byte*)data.Pin(i * IBlockFile.BlockSize).Pointer, IBlockFile.BlockSize)),
         ];
 }

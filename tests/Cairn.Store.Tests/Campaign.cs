@@ -1,6 +1,8 @@
 namespace Cairn.Store.Tests;
 
-/// <summary>The length of the random campaigns. They are short unless CAIRN_STORE_FULL is 1, as in <c>scripts/soak store</c>.</summary>
+/// <summary>
+/// The length of the random campaigns. They are short unless CAIRN_STORE_FULL is 1, as in <c>scripts/soak store</c>.
+/// </summary>
 public static class Campaign
 {
     public static bool IsFull { get; } = Environment.GetEnvironmentVariable("CAIRN_STORE_FULL") == "1";

@@ -21,7 +21,11 @@ public sealed class CheckpointTests
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, TemporaryStore.Small);
         ObjectStore store = ObjectStore.Open(storage, TemporaryStore.Small);
-        await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()).Add(SetNumber(1)), CancellationToken.None);
+        await store.SubmitAsync(
+            Pg,
+            new StoreTransaction().Add(new CreateCollection()).Add(SetNumber(1)),
+            CancellationToken.None
+        );
 
         storage.Fault = static (call, name) =>
         {
@@ -30,9 +34,12 @@ public sealed class CheckpointTests
                 throw new IOException($"{name}: injected");
             }
         };
-        using var committing = new CallBlocker(storage, static (call, name) => call == DiskCall.Write && CallBlocker.IsWal(name));
-        using var beginning = new CallBlocker(
-            storage, static (call, name) => call == DiskCall.Open && name.EndsWith(".run", StringComparison.Ordinal));
+        using var committing = new CallBlocker(storage, static (call, name) =>
+            call == DiskCall.Write && CallBlocker.IsWal(name)
+        );
+        using var beginning = new CallBlocker(storage, static (call, name) =>
+            call == DiskCall.Open && name.EndsWith(".run", StringComparison.Ordinal)
+        );
         Task checkpoint = store.CheckpointAsync();
         await beginning.WaitUntilBlockedAsync(); // The checkpoint is frozen, but nothing has been written yet.
         Task second = store.SubmitAsync(Pg, new StoreTransaction().Add(SetNumber(2)), CancellationToken.None).AsTask();
@@ -55,8 +62,9 @@ public sealed class CheckpointTests
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, options);
         await using ObjectStore store = ObjectStore.Open(storage, options);
-        using var checkpoint = new CallBlocker(
-            storage, static (call, name) => call == DiskCall.Open && name.EndsWith(".run", StringComparison.Ordinal));
+        using var checkpoint = new CallBlocker(storage, static (call, name) =>
+            call == DiskCall.Open && name.EndsWith(".run", StringComparison.Ordinal)
+        );
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         for (byte i = 0; i < 100; i++)
         {
@@ -74,8 +82,19 @@ public sealed class CheckpointTests
         using var directory = new TemporaryStore();
         ObjectStore store = await directory.OpenAsync();
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
-        await Task.WhenAll(Enumerable.Range(0, 4000).Select(i =>
-            store.SubmitAsync(Pg, new StoreTransaction().Add(new SetMeta($"k{i}", GetValue(i))), CancellationToken.None).AsTask()));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 4000)
+                .Select(i =>
+                    store
+                        .SubmitAsync(
+                            Pg,
+                            new StoreTransaction().Add(new SetMeta($"k{i}", GetValue(i))),
+                            CancellationToken.None
+                        )
+                        .AsTask()
+                )
+        );
 
         await store.DisposeAsync();
         store = await directory.OpenAsync();
@@ -97,7 +116,11 @@ public sealed class CheckpointTests
         }
 
         StoreTransaction[] transactions =
-            [many, new StoreTransaction().Add(new RemoveMeta("k7")), new StoreTransaction().Add(SetNumber(1))];
+        [
+            many,
+            new StoreTransaction().Add(new RemoveMeta("k7")),
+            new StoreTransaction().Add(SetNumber(1)),
+        ];
         foreach (StoreTransaction transaction in transactions)
         {
             await store.SubmitAsync(Pg, transaction, CancellationToken.None);

@@ -32,7 +32,9 @@ public sealed class CorruptArchiveTests
 
         async Task AssertRejectedAsync(byte[] archive)
         {
-            await Assert.ThrowsAsync<MalformedDataException>(() => PgArchive.ImportAsync(store, new MemoryStream(archive), default));
+            await Assert.ThrowsAsync<MalformedDataException>(() =>
+                PgArchive.ImportAsync(store, new MemoryStream(archive), default)
+            );
             Assert.False(store.CollectionExists(Exported));
         }
     }
@@ -45,8 +47,9 @@ public sealed class CorruptArchiveTests
         archive.AsSpan(^PreludeBytes).Clear();
         using var directory = new TemporaryStore();
         await using ObjectStore store = await directory.OpenAsync();
-        MalformedDataException refused =
-            await Assert.ThrowsAsync<MalformedDataException>(() => PgArchive.ImportAsync(store, new MemoryStream(archive), default));
+        MalformedDataException refused = await Assert.ThrowsAsync<MalformedDataException>(() =>
+            PgArchive.ImportAsync(store, new MemoryStream(archive), default)
+        );
         Assert.Contains("format version", refused.Message, StringComparison.Ordinal);
         Assert.Empty(store.ListCollections());
     }
@@ -69,8 +72,13 @@ public sealed class CorruptArchiveTests
                 Span<byte> header = frame.Slice(PreludeBytes, BinaryPrimitives.ReadInt32LittleEndian(frame[4..]));
                 header[random.Next(header.Length)] = (byte)random.Next(random.Next(2) == 0 ? 20 : 256);
                 RecomputeChecksums(archive, frames);
-                Exception? failure = await Record.ExceptionAsync(() => PgArchive.ImportAsync(store, new MemoryStream(archive), default));
-                Assert.True(failure is null or MalformedDataException or ArgumentException, $"seed {seed}, input {i}: {failure}");
+                Exception? failure = await Record.ExceptionAsync(() =>
+                    PgArchive.ImportAsync(store, new MemoryStream(archive), default)
+                );
+                Assert.True(
+                    failure is null or MalformedDataException or ArgumentException,
+                    $"seed {seed}, input {i}: {failure}"
+                );
                 Assert.Equal(failure is null, store.CollectionExists(Exported));
                 if (failure is null)
                 {
@@ -85,7 +93,9 @@ public sealed class CorruptArchiveTests
     }
 
     private static int GetSetting(string variable, int defaultValue) =>
-        Environment.GetEnvironmentVariable(variable) is { } text ? int.Parse(text, CultureInfo.InvariantCulture) : defaultValue;
+        Environment.GetEnvironmentVariable(variable) is { } text
+            ? int.Parse(text, CultureInfo.InvariantCulture)
+            : defaultValue;
 
     /// <summary>Exports three objects, each with data, an xattr, an omap entry and two clones.</summary>
     private static async Task<byte[]> ExportAsync()
@@ -95,7 +105,9 @@ public sealed class CorruptArchiveTests
         StoreTransaction all = new StoreTransaction().Add(new CreateCollection()).Add(new SetMeta("info", new byte[3]));
         foreach (ObjectId id in "abc".Select(static name => new ObjectId(1, "", $"{name}")))
         {
-            all.Add(new WriteData(id, 0, new byte[100])).Add(new SetXattr(id, "x", new byte[2])).Add(new SetOmap(id, "k", new byte[2]));
+            all.Add(new WriteData(id, 0, new byte[100]))
+                .Add(new SetXattr(id, "x", new byte[2]))
+                .Add(new SetOmap(id, "k", new byte[2]));
             for (ulong snapshot = 3; snapshot <= 6; snapshot += 3)
             {
                 all.Add(new CloneObject(id, id.AtSnapshot(snapshot))).Add(new SetSnapshotInfo(id, snapshot, false));
@@ -115,7 +127,9 @@ public sealed class CorruptArchiveTests
         List<Range> frames = [];
         for (int at = HeaderBytes; at < archive.Length - PreludeBytes; at = frames[^1].End.Value)
         {
-            frames.Add(at..(at + PreludeBytes + BitConverter.ToInt32(archive, at + 4) + BitConverter.ToInt32(archive, at + 8)));
+            frames.Add(
+                at..(at + PreludeBytes + BitConverter.ToInt32(archive, at + 4) + BitConverter.ToInt32(archive, at + 8))
+            );
         }
 
         return [.. frames];

@@ -38,9 +38,7 @@ public sealed class DataBlockCacheTests
         using var cache = new DataBlockCache(4 * Slab);
         Fill(cache, 4 * UnitsPerSlab + 700); // The clock hand is in the part that will be released.
         cache.MaxBytes = Slab;
-        while (cache.ShrinkByOneSlab())
-        {
-        }
+        while (cache.ShrinkByOneSlab()) { }
 
         Fill(cache, 6 * UnitsPerSlab);
         Assert.Equal(Slab, cache.Bytes);
@@ -91,7 +89,11 @@ public sealed class DataBlockCacheTests
         cache.AddWrittenExtent(CreateExtent(UnitsPerSlab, UnitsPerSlab), 1, CreateContent(UnitsPerSlab, UnitsPerSlab));
         Assert.True(cache.TryGet(GetKey(UnitsPerSlab + 1), markReferenced: true, out _));
 
-        cache.AddWrittenExtent(CreateExtent(2 * UnitsPerSlab, 3 * UnitsPerSlab), 1, CreateContent(2 * UnitsPerSlab, 3 * UnitsPerSlab));
+        cache.AddWrittenExtent(
+            CreateExtent(2 * UnitsPerSlab, 3 * UnitsPerSlab),
+            1,
+            CreateContent(2 * UnitsPerSlab, 3 * UnitsPerSlab)
+        );
         Assert.Equal(UnitsPerSlab, CountCached(cache, UnitsPerSlab));
         Assert.True(cache.Contains(GetKey(UnitsPerSlab + 1)));
         Assert.False(cache.Contains(GetKey(UnitsPerSlab)));

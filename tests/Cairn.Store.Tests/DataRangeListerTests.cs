@@ -5,7 +5,8 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Tests;
 
 /// <summary>
-/// Volumes use this listing to find their data. Unlisted ranges must read as zeroes, and ranges that were never written must not be listed.
+/// Volumes use this listing to find their data. Unlisted ranges must read as zeroes, and ranges that were never written
+/// must not be listed.
 /// </summary>
 public sealed class DataRangeListerTests
 {
@@ -24,7 +25,11 @@ public sealed class DataRangeListerTests
         Assert.Empty(store.ListAllocatedRanges(Pg, Id, 0, ulong.MaxValue));
         var random = new Random(11);
         bool[] written = new bool[Blocks];
-        await store.SubmitAsync(Pg, new StoreTransaction().Add(new TruncateData(Id, Blocks * Block)), CancellationToken.None);
+        await store.SubmitAsync(
+            Pg,
+            new StoreTransaction().Add(new TruncateData(Id, Blocks * Block)),
+            CancellationToken.None
+        );
         for (int i = 0; i < 300; i++)
         {
             int from = random.Next(Blocks);
@@ -49,7 +54,10 @@ public sealed class DataRangeListerTests
         ulong end = 0;
         foreach (StoredRange range in ranges)
         {
-            Assert.True(range.Length > 0 && (end == 0 || range.Offset > end), "ranges must be sorted and separated by gaps");
+            Assert.True(
+                range.Length > 0 && (end == 0 || range.Offset > end),
+                "ranges must be sorted and separated by gaps"
+            );
             end = range.End;
             Array.Fill(found, true, (int)(range.Offset / Block), (int)(range.Length / Block));
         }

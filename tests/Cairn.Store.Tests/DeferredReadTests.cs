@@ -22,14 +22,20 @@ public sealed class DeferredReadTests : IDisposable
         byte[] data = RandomNumberGenerator.GetBytes(Length);
         ObjectStore store = await _directory.OpenAsync();
         await store.SubmitAsync(
-            Pg, new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, 0, data)), CancellationToken.None);
+            Pg,
+            new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, 0, data)),
+            CancellationToken.None
+        );
         using StoreBuffer buffer = await ReadUntilDeferredAsync(store);
 
         // Overwrite several times the store's capacity.
         for (int i = 0; i < 200; i++)
         {
             await store.SubmitAsync(
-                Pg, new StoreTransaction().Add(new WriteData(Id, 0, RandomNumberGenerator.GetBytes(Length))), CancellationToken.None);
+                Pg,
+                new StoreTransaction().Add(new WriteData(Id, 0, RandomNumberGenerator.GetBytes(Length))),
+                CancellationToken.None
+            );
         }
 
         byte[] actual = new byte[Length];
@@ -37,7 +43,10 @@ public sealed class DeferredReadTests : IDisposable
         foreach (FileRange range in ChecksummedMemory.GetDeferredData(buffer.Memory, out _)!.Ranges)
         {
             done += RandomAccess.Read(
-                (Microsoft.Win32.SafeHandles.SafeFileHandle)range.File, actual.AsSpan(done, range.Length), range.Offset);
+                (Microsoft.Win32.SafeHandles.SafeFileHandle)range.File,
+                actual.AsSpan(done, range.Length),
+                range.Offset
+            );
         }
 
         Assert.Equal(data, actual);
@@ -45,7 +54,9 @@ public sealed class DeferredReadTests : IDisposable
         await store.DisposeAsync();
     }
 
-    /// <summary>Reads until a read is deferred. Data that is read only once is usually not added to the page cache.</summary>
+    /// <summary>
+    /// Reads until a read is deferred. Data that is read only once is usually not added to the page cache.
+    /// </summary>
     private static async Task<StoreBuffer> ReadUntilDeferredAsync(ObjectStore store)
     {
         for (int i = 0; i < ReadsMax; i++)

@@ -95,8 +95,9 @@ public sealed class DestagerTests
 
         Assert.True(destager.Run(sequence: 2, static () => false));
         Assert.True(engine.Catalog.FindChunk(onode, 0)!.Extents[1].IsStored);
-        Assert.Contains(
-            storage.GetEventsAfter(events).OfType<WriteEvent>(), static e => e.Data.AsSpan().IndexOf(CreateBytes(4096, 2)) >= 0);
+        Assert.Contains(storage.GetEventsAfter(events).OfType<WriteEvent>(), static e =>
+            e.Data.AsSpan().IndexOf(CreateBytes(4096, 2)) >= 0
+        );
         Assert.Equal(0, engine.Staging.Count);
 
         StagedBlob Stage(byte sequence)
@@ -132,14 +133,23 @@ public sealed class DestagerTests
         Extent extent = Assert.Single(engine.GetFirstExtents(Pg, Id));
         Assert.Equal((true, slot, 4096), (extent.IsStored, extent.Slot, extent.Position));
         Assert.All(engine.GetFirstExtents(Pg, GetObjectId(0)), static e => Assert.True(e.IsStaged));
-        Assert.Equal((4, 2UL, 4UL), (engine.Staging.Count, engine.Staging.OldestSequence, engine.Staging.NextCandidate!.Id.Sequence));
+        Assert.Equal(
+            (4, 2UL, 4UL),
+            (engine.Staging.Count, engine.Staging.OldestSequence, engine.Staging.NextCandidate!.Id.Sequence)
+        );
 
         StagedBlob Write(ulong sequence, ObjectId id, int offset)
         {
-            StagedBlob blob = engine.StagedBlobPool.Rent(new StagedWriteId(sequence, 0), CreateBytes(4096, (byte)sequence));
+            StagedBlob blob = engine.StagedBlobPool.Rent(
+                new StagedWriteId(sequence, 0),
+                CreateBytes(4096, (byte)sequence)
+            );
             engine.Staging.Add(blob);
             engine.Applier.Apply(
-                Pg, new StoreTransaction().Add(new WriteData(id, (ulong)offset, blob.Data.ToArray())), [new WriteDataLocation(blob, [])]);
+                Pg,
+                new StoreTransaction().Add(new WriteData(id, (ulong)offset, blob.Data.ToArray())),
+                [new WriteDataLocation(blob, [])]
+            );
             return blob;
         }
     }
@@ -147,7 +157,9 @@ public sealed class DestagerTests
     private static ObjectId GetObjectId(int number) => new(1, "", $"n{number}");
 
     private static CallBlocker BlockSegmentWrites(FaultStorage storage) =>
-        new(storage, static (call, name) => call == DiskCall.Write && name.StartsWith("data/", StringComparison.Ordinal));
+        new(storage, static (call, name) =>
+            call == DiskCall.Write && name.StartsWith("data/", StringComparison.Ordinal)
+        );
 
     private static async Task Submit(ObjectStore store, params StoreOp[] ops)
     {

@@ -9,7 +9,9 @@ using Cairn.Store.Tools;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Tests a store on a raw device, represented by a regular file or the only file of a simulated disk.</summary>
+/// <summary>
+/// Tests a store on a raw device, represented by a regular file or the only file of a simulated disk.
+/// </summary>
 public sealed class DeviceStorageTests
 {
     /// <param name="loop">Whether to use a block device, if a loop device is available.</param>
@@ -24,7 +26,13 @@ public sealed class DeviceStorageTests
         ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options);
         for (int restart = 0; restart < 4; restart++)
         {
-            await using (ObjectStore store = await ObjectStore.OpenAsync(testDevice.Directory, testDevice.Options, CancellationToken.None))
+            await using (
+                ObjectStore store = await ObjectStore.OpenAsync(
+                    testDevice.Directory,
+                    testDevice.Options,
+                    CancellationToken.None
+                )
+            )
             {
                 Assert.Equal(model.Describe(), await StoreFormatter.Describe(store));
                 for (int i = 0; i < 100; i++)
@@ -71,7 +79,11 @@ public sealed class DeviceStorageTests
         using var testDevice = new TestDevice(24 << 20);
         ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options);
         var pg = new PgId(1, 0);
-        await using ObjectStore store = await ObjectStore.OpenAsync(testDevice.Directory, testDevice.Options, CancellationToken.None);
+        await using ObjectStore store = await ObjectStore.OpenAsync(
+            testDevice.Directory,
+            testDevice.Options,
+            CancellationToken.None
+        );
         await store.SubmitAsync(pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         int written = 0;
         await Assert.ThrowsAsync<StoreFullException>(async () =>
@@ -79,17 +91,27 @@ public sealed class DeviceStorageTests
             for (; written < 200; written++)
             {
                 await store.SubmitAsync(
-                    pg, new StoreTransaction().Add(new WriteData(GetObjectId(written), 0, new byte[256 << 10])), CancellationToken.None);
+                    pg,
+                    new StoreTransaction().Add(new WriteData(GetObjectId(written), 0, new byte[256 << 10])),
+                    CancellationToken.None
+                );
             }
         });
         Assert.InRange(written, 16, 95);
         for (int i = 0; i < written; i++)
         {
-            await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveObject(GetObjectId(i))), CancellationToken.None);
+            await store.SubmitAsync(
+                pg,
+                new StoreTransaction().Add(new RemoveObject(GetObjectId(i))),
+                CancellationToken.None
+            );
         }
 
         await store.SubmitAsync(
-            pg, new StoreTransaction().Add(new WriteData(GetObjectId(0), 0, new byte[256 << 10])), CancellationToken.None);
+            pg,
+            new StoreTransaction().Add(new WriteData(GetObjectId(0), 0, new byte[256 << 10])),
+            CancellationToken.None
+        );
         Assert.False(store.Failed.IsCompleted);
     }
 
@@ -103,8 +125,9 @@ public sealed class DeviceStorageTests
             device.Write([0x53, 0xef]);
         }
 
-        StoreFormatException refused = Assert.Throws<StoreFormatException>(
-            () => ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options));
+        StoreFormatException refused = Assert.Throws<StoreFormatException>(() =>
+            ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options)
+        );
         ErrorAssert.Is(ErrorCode.NotEmpty, refused);
     }
 
@@ -116,10 +139,20 @@ public sealed class DeviceStorageTests
         Directory.CreateDirectory(victim.Directory);
         File.CreateSymbolicLink(Path.Combine(victim.Directory, "block.new"), victim.Device);
 
-        ObjectStore.Create(victim.Directory, TemporaryStore.Identity, TemporaryStore.Small with { SeparateFiles = false });
+        ObjectStore.Create(
+            victim.Directory,
+            TemporaryStore.Identity,
+            TemporaryStore.Small with
+            {
+                SeparateFiles = false,
+            }
+        );
 
         Assert.Equal(4096, new FileInfo(victim.Device).Length);
-        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(Path.Combine(victim.Directory, "block")));
+        Assert.Equal(
+            UnixFileMode.UserRead | UnixFileMode.UserWrite,
+            File.GetUnixFileMode(Path.Combine(victim.Directory, "block"))
+        );
     }
 
     [Fact]
@@ -127,10 +160,17 @@ public sealed class DeviceStorageTests
     {
         using var testDevice = new TestDevice(32 << 20);
         ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options);
-        Assert.Throws<StoreFormatException>(() => ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options));
-        await using ObjectStore store = await ObjectStore.OpenAsync(testDevice.Directory, testDevice.Options, CancellationToken.None);
-        await Assert.ThrowsAsync<StoreInUseException>(
-            () => ObjectStore.OpenAsync(testDevice.Directory, testDevice.Options, CancellationToken.None));
+        Assert.Throws<StoreFormatException>(() =>
+            ObjectStore.Create(testDevice.Directory, TemporaryStore.Identity, testDevice.Options)
+        );
+        await using ObjectStore store = await ObjectStore.OpenAsync(
+            testDevice.Directory,
+            testDevice.Options,
+            CancellationToken.None
+        );
+        await Assert.ThrowsAsync<StoreInUseException>(() =>
+            ObjectStore.OpenAsync(testDevice.Directory, testDevice.Options, CancellationToken.None)
+        );
     }
 
     [Fact]

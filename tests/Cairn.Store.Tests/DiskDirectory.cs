@@ -3,7 +3,8 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Tests;
 
 /// <summary>
-/// Creates directories on a real disk, because in-memory and container file systems do not report what is in the page cache.
+/// Creates directories on a real disk, because in-memory and container file systems do not report what is in the page
+/// cache.
 /// </summary>
 internal static class DiskDirectory
 {

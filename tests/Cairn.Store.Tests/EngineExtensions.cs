@@ -17,10 +17,10 @@ internal static class EngineExtensions
     {
         List<(byte[], byte[])> records = [];
         engine.IndexReader.Scan(new IndexScan([(byte)kind], [(byte)(kind + 1)], (key, value) =>
-        {
-            records.Add((key.ToArray(), value.ToArray()));
-            return true;
-        }));
+            {
+                records.Add((key.ToArray(), value.ToArray()));
+                return true;
+            }));
         return records;
     }
 }

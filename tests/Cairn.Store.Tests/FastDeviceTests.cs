@@ -33,7 +33,10 @@ public sealed class FastDeviceTests : IDisposable
     [InlineData("of another OSD", ErrorCode.StoreMismatch, "osd.4")]
     [InlineData("exchanged", ErrorCode.StoreMismatch)]
     public async Task A_store_does_not_open_without_its_fast_device_and_is_intact_once_it_returns(
-        string scenario, ErrorCode code, params string[] mentions)
+        string scenario,
+        ErrorCode code,
+        params string[] mentions
+    )
     {
         await CreateStoreAsync();
         using TestDevice other = new(1 << 30);
@@ -45,10 +48,21 @@ public sealed class FastDeviceTests : IDisposable
         }
 
         Relink(block, scenario == "exchanged" ? _fast.Device : _slow.Device);
-        Relink(Link, scenario switch { "no link" => null, "no device" => "/dev/gone", "exchanged" => _slow.Device, _ => other.Device });
+        Relink(
+            Link,
+            scenario switch
+            {
+                "no link" => null,
+                "no device" => "/dev/gone",
+                "exchanged" => _slow.Device,
+                _ => other.Device,
+            }
+        );
         ErrorAssert.Is(code, (await Assert.ThrowsAsync<StoreFormatException>(OpenAsync)), mentions);
         Assert.Throws<StoreFormatException>(() => StoreTool.Fsck(_slow.Directory));
-        Assert.Throws<StoreFormatException>(() => ObjectStore.Create(_slow.Directory, TemporaryStore.Identity, Options));
+        Assert.Throws<StoreFormatException>(() =>
+            ObjectStore.Create(_slow.Directory, TemporaryStore.Identity, Options)
+        );
 
         Relink(block, _slow.Device);
         Relink(Link, _fast.Device);
@@ -105,9 +119,10 @@ public sealed class FastDeviceTests : IDisposable
                     await SubmitAsync(store, new SetXattr(new ObjectId(1, "", $"o{count}"), "x", new byte[8000]));
                 }
             });
-            Assert.True(SpinWait.SpinUntil(() => store.IsSettled, Hang.Limit)); // The index is larger while a merge is in progress.
-        }
-        while (store.Usage.UsedRatio < 1);
+
+            // The index is larger while a merge is in progress.
+            Assert.True(SpinWait.SpinUntil(() => store.IsSettled, Hang.Limit));
+        } while (store.Usage.UsedRatio < 1);
 
         for (int removed = 0; removed < count * 3 / 4; removed++)
         {
@@ -124,7 +139,9 @@ public sealed class FastDeviceTests : IDisposable
     public void Neither_device_is_written_unless_both_are_empty()
     {
         File.WriteAllBytes(_slow.Device, [1, .. new byte[(16 << 20) - 1]]);
-        Assert.Throws<StoreFormatException>(() => ObjectStore.Create(_slow.Directory, TemporaryStore.Identity, Options));
+        Assert.Throws<StoreFormatException>(() =>
+            ObjectStore.Create(_slow.Directory, TemporaryStore.Identity, Options)
+        );
         Assert.Equal(DiskContentKind.Empty, DiskTool.Inspect(_fast.Device).Kind);
     }
 
@@ -133,7 +150,10 @@ public sealed class FastDeviceTests : IDisposable
     {
         await CreateStoreAsync();
         Assert.Equal(new DiskContent(DiskContentKind.Store, TemporaryStore.Identity), DiskTool.Inspect(_slow.Device));
-        Assert.Equal(new DiskContent(DiskContentKind.WalAndIndex, TemporaryStore.Identity), DiskTool.Inspect(_fast.Device));
+        Assert.Equal(
+            new DiskContent(DiskContentKind.WalAndIndex, TemporaryStore.Identity),
+            DiskTool.Inspect(_fast.Device)
+        );
     }
 
     private static void Relink(string link, string? target)
@@ -145,12 +165,14 @@ public sealed class FastDeviceTests : IDisposable
         }
     }
 
-    private static Task WriteAsync(ObjectStore store, ObjectId id, int bytes) => SubmitAsync(store, new WriteData(id, 0, new byte[bytes]));
+    private static Task WriteAsync(ObjectStore store, ObjectId id, int bytes) =>
+        SubmitAsync(store, new WriteData(id, 0, new byte[bytes]));
 
     private static async Task SubmitAsync(ObjectStore store, StoreOp op) =>
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()).Add(op), CancellationToken.None);
 
-    private Task<ObjectStore> OpenAsync() => ObjectStore.OpenAsync(_slow.Directory, TemporaryStore.Small, CancellationToken.None);
+    private Task<ObjectStore> OpenAsync() =>
+        ObjectStore.OpenAsync(_slow.Directory, TemporaryStore.Small, CancellationToken.None);
 
     private async Task CreateStoreAsync()
     {

@@ -13,18 +13,20 @@ using Cairn.Store.Tools;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Injects failing calls, full disks and bit flips, which must result in an error or the correct data, never wrong data.</summary>
+/// <summary>
+/// Injects failing calls, full disks and bit flips, which must result in an error or the correct data, never wrong
+/// data.
+/// </summary>
 public sealed class FaultInjectionTests
 {
-    private static readonly StoreOptions Options =
-        TemporaryStore.Small with
-        {
-            MaxWalBytes = 1 << 20,
-            MaxStagedBytes = 256 << 10,
-            WalFileBytes = 256 << 10,
-            IndexMemoryBytes = 8 << 20,
-            IndexPool = new IndexCache.Pool(),
-        };
+    private static readonly StoreOptions Options = TemporaryStore.Small with
+    {
+        MaxWalBytes = 1 << 20,
+        MaxStagedBytes = 256 << 10,
+        WalFileBytes = 256 << 10,
+        IndexMemoryBytes = 8 << 20,
+        IndexPool = new IndexCache.Pool(),
+    };
 
     private static readonly PgId Pg = new(1, 0);
     private static readonly ObjectId Id = new(1, "", "a");
@@ -71,7 +73,8 @@ public sealed class FaultInjectionTests
             await store.CloseWithoutCheckpointAsync();
             Assert.True(
                 states.FindIndex(acknowledged, s => s == found) >= 0,
-                $"failing call {failing}: {acknowledged} acknowledged, found {states.IndexOf(found)}");
+                $"failing call {failing}: {acknowledged} acknowledged, found {states.IndexOf(found)}"
+            );
         }
 
         Assert.True(fault == InjectedFault.Slow ? stops == 0 : stops > 5, $"{stops} of {runs} runs hit a failure");
@@ -111,7 +114,13 @@ public sealed class FaultInjectionTests
     [Fact]
     public async Task An_unreadable_block_fails_only_the_reads_of_that_block()
     {
-        (FaultStorage storage, string createContent) = await PopulatedStorage.Create(Options with { MaxCacheBytes = 0 }, clean: true);
+        (FaultStorage storage, string createContent) = await PopulatedStorage.Create(
+            Options with
+            {
+                MaxCacheBytes = 0,
+            },
+            clean: true
+        );
         ObjectStore store = ObjectStore.Open(storage, Options with { MaxCacheBytes = 0 });
         storage.Fault = (call, name) =>
         {
@@ -173,9 +182,12 @@ public sealed class FaultInjectionTests
         ObjectStore store = ObjectStore.Open(storage, Options);
         await Assert.ThrowsAsync<InvariantException>(() => Write(store, 1)); // There is no collection.
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
-        StoreTransaction tooFar = new StoreTransaction().Add(new WriteData(Id, 0, new byte[200_000])).Add(
-            new TruncateData(Id, ulong.MaxValue));
-        await Assert.ThrowsAsync<ArgumentException>(() => store.SubmitAsync(Pg, tooFar, CancellationToken.None).AsTask());
+        StoreTransaction tooFar = new StoreTransaction()
+            .Add(new WriteData(Id, 0, new byte[200_000]))
+            .Add(new TruncateData(Id, ulong.MaxValue));
+        await Assert.ThrowsAsync<ArgumentException>(() =>
+            store.SubmitAsync(Pg, tooFar, CancellationToken.None).AsTask()
+        );
         await Assert.ThrowsAsync<StoreFullException>(() => Write(store, 80 << 20));
         Assert.False(store.TryStat(Pg, Id, out _));
         await Write(store, 200_000);
@@ -199,8 +211,12 @@ public sealed class FaultInjectionTests
         engine.Index.Delete(new RecordKey().Chunk(new ChunkId(uid, 1))); // The transaction needs this record.
 
         store = ObjectStore.Start(engine);
-        StoreTransaction broken = new StoreTransaction().Add(new SetMeta("n", new byte[1])).Add(new TruncateData(Id, 0));
-        await Assert.ThrowsAsync<StoreFailedException>(() => store.SubmitAsync(Pg, broken, CancellationToken.None).AsTask());
+        StoreTransaction broken = new StoreTransaction()
+            .Add(new SetMeta("n", new byte[1]))
+            .Add(new TruncateData(Id, 0));
+        await Assert.ThrowsAsync<StoreFailedException>(() =>
+            store.SubmitAsync(Pg, broken, CancellationToken.None).AsTask()
+        );
         await Assert.ThrowsAsync<StoreFailedException>(() => Write(store, 1));
         await store.DisposeAsync();
         store = ObjectStore.Open(storage, Options);
@@ -225,22 +241,36 @@ public sealed class FaultInjectionTests
             {
                 Random.Shared.NextBytes(data);
                 await store.SubmitAsync(
-                    pg, new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"o{written}"), 0, data)), CancellationToken.None);
+                    pg,
+                    new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"o{written}"), 0, data)),
+                    CancellationToken.None
+                );
             }
         });
         Assert.InRange(written, 30, 64);
         Assert.False(store.TryStat(pg, new ObjectId(1, "", $"o{written}"), out _));
-        await store.SubmitAsync(pg, new StoreTransaction().Add(new SetMeta("info", new byte[100])), CancellationToken.None);
+        await store.SubmitAsync(
+            pg,
+            new StoreTransaction().Add(new SetMeta("info", new byte[100])),
+            CancellationToken.None
+        );
         for (int i = 0; i < written; i++)
         {
-            await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveObject(new ObjectId(1, "", $"o{i}"))), CancellationToken.None);
+            await store.SubmitAsync(
+                pg,
+                new StoreTransaction().Add(new RemoveObject(new ObjectId(1, "", $"o{i}"))),
+                CancellationToken.None
+            );
         }
 
         Assert.Equal(0, store.Usage.DataBytes);
         for (int i = 0; i < 3 * written; i++)
         {
             await store.SubmitAsync(
-                pg, new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"p{i % 20}"), 0, data)), CancellationToken.None);
+                pg,
+                new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"p{i % 20}"), 0, data)),
+                CancellationToken.None
+            );
         }
 
         Assert.False(store.Failed.IsCompleted);
@@ -254,8 +284,11 @@ public sealed class FaultInjectionTests
         ObjectStore store = ObjectStore.Open(storage, TemporaryStore.Small);
         storage.Fault = (call, name) =>
         {
-            if (call is DiskCall.Allocate or DiskCall.Write && name.StartsWith("data/", StringComparison.Ordinal)
-                && string.CompareOrdinal(name, "data/000024") >= 0)
+            if (
+                call is DiskCall.Allocate or DiskCall.Write
+                && name.StartsWith("data/", StringComparison.Ordinal)
+                && string.CompareOrdinal(name, "data/000024") >= 0
+            )
             {
                 throw new DiskFullException($"{name}: injected");
             }
@@ -267,14 +300,23 @@ public sealed class FaultInjectionTests
         {
             for (; written < 100; written++)
             {
-                await store.SubmitAsync(pg, new StoreTransaction().Add(
-                    new WriteData(new ObjectId(1, "", $"o{written}"), 0, new byte[256 << 10])), CancellationToken.None);
+                await store.SubmitAsync(
+                    pg,
+                    new StoreTransaction().Add(
+                        new WriteData(new ObjectId(1, "", $"o{written}"), 0, new byte[256 << 10])
+                    ),
+                    CancellationToken.None
+                );
             }
         });
         Assert.True(store.Usage.UsedBytes > store.Usage.TotalBytes, $"{store.Usage}");
         for (int i = 0; i < written; i++)
         {
-            await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveObject(new ObjectId(1, "", $"o{i}"))), CancellationToken.None);
+            await store.SubmitAsync(
+                pg,
+                new StoreTransaction().Add(new RemoveObject(new ObjectId(1, "", $"o{i}"))),
+                CancellationToken.None
+            );
         }
 
         Assert.Equal(0, store.Usage.DataBytes);
@@ -282,14 +324,20 @@ public sealed class FaultInjectionTests
     }
 
     /// <summary>
-    /// For example, a backup fills the file system. The store was small and had space to grow, so it had created few segments.
+    /// For example, a backup fills the file system. The store was small and had space to grow, so it had created few
+    /// segments.
     /// </summary>
     [Fact]
     public async Task A_store_keeps_running_when_other_processes_suddenly_fill_its_file_system()
     {
         var storage = new FaultStorage { FreeBytes = 1L << 30, HasSharedSync = true };
-        StoreOptions options =
-            TemporaryStore.Small with { CapacityBytes = 512 << 20, SegmentBytes = 4 << 20, WalFileBytes = 4 << 20, MaxWalBytes = 32 << 20 };
+        StoreOptions options = TemporaryStore.Small with
+        {
+            CapacityBytes = 512 << 20,
+            SegmentBytes = 4 << 20,
+            WalFileBytes = 4 << 20,
+            MaxWalBytes = 32 << 20,
+        };
         ObjectStore.Create(storage, TemporaryStore.Identity, options);
         ObjectStore store = ObjectStore.Open(storage, options);
         var pg = new PgId(1, 0);
@@ -304,7 +352,10 @@ public sealed class FaultInjectionTests
         storage.FreeBytes = 0;
         storage.Fault = (call, name) =>
         {
-            if (call is DiskCall.Allocate || (call is DiskCall.Write && name.Contains("spare", StringComparison.Ordinal)))
+            if (
+                call is DiskCall.Allocate
+                || (call is DiskCall.Write && name.Contains("spare", StringComparison.Ordinal))
+            )
             {
                 throw new DiskFullException($"{name}: injected");
             }
@@ -312,7 +363,11 @@ public sealed class FaultInjectionTests
         for (int i = 0; i < 5000; i++)
         {
             // Fill the WAL several times.
-            await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveObject(new ObjectId(1, "", "o0"))), CancellationToken.None);
+            await store.SubmitAsync(
+                pg,
+                new StoreTransaction().Add(new RemoveObject(new ObjectId(1, "", "o0"))),
+                CancellationToken.None
+            );
         }
 
         await Assert.ThrowsAsync<StoreFullException>(() => WriteAsync(10, 200, 256 << 10));
@@ -324,8 +379,11 @@ public sealed class FaultInjectionTests
         {
             for (int i = from; i < to; i++)
             {
-                await store.SubmitAsync(pg, new StoreTransaction().Add(
-                    new WriteData(new ObjectId(1, "", $"o{i}"), 0, new byte[bytes])), CancellationToken.None);
+                await store.SubmitAsync(
+                    pg,
+                    new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"o{i}"), 0, new byte[bytes])),
+                    CancellationToken.None
+                );
             }
         }
     }
@@ -341,8 +399,13 @@ public sealed class FaultInjectionTests
         file.Allocate(0, 160 << 20);
         var device = new SparseDevice(file);
         DeviceStorage.Format(device);
-        StoreOptions options =
-            TemporaryStore.Small with { CapacityBytes = 128 << 20, SegmentBytes = 2 << 20, WalFileBytes = 1 << 20, MaxWalBytes = 16 << 20 };
+        StoreOptions options = TemporaryStore.Small with
+        {
+            CapacityBytes = 128 << 20,
+            SegmentBytes = 2 << 20,
+            WalFileBytes = 1 << 20,
+            MaxWalBytes = 16 << 20,
+        };
         ObjectStore.Create(new DeviceStorage(device), TemporaryStore.Identity, options);
         ObjectStore store = ObjectStore.Open(new DeviceStorage(device), options);
         var pg = new PgId(1, 0);
@@ -376,9 +439,19 @@ public sealed class FaultInjectionTests
 
         for (int i = 0; i < Objects; i++)
         {
-            using StoreBuffer? read = await store.ReadAsync(pg, new ObjectId(1, "", $"o{i}"), 0, 4096, CancellationToken.None);
+            using StoreBuffer? read = await store.ReadAsync(
+                pg,
+                new ObjectId(1, "", $"o{i}"),
+                0,
+                4096,
+                CancellationToken.None
+            );
             Assert.True(read!.Memory.Span.SequenceEqual(CreateContent(i, written[i])));
-            await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveObject(new ObjectId(1, "", $"o{i}"))), CancellationToken.None);
+            await store.SubmitAsync(
+                pg,
+                new StoreTransaction().Add(new RemoveObject(new ObjectId(1, "", $"o{i}"))),
+                CancellationToken.None
+            );
         }
 
         device.IsFull = false;
@@ -389,8 +462,11 @@ public sealed class FaultInjectionTests
         {
             for (int i = 0; i < Objects; i++)
             {
-                await store.SubmitAsync(pg, new StoreTransaction().Add(
-                    new WriteData(new ObjectId(1, "", $"o{i}"), 0, CreateContent(i, round))), CancellationToken.None);
+                await store.SubmitAsync(
+                    pg,
+                    new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"o{i}"), 0, CreateContent(i, round))),
+                    CancellationToken.None
+                );
                 written[i] = round;
             }
         }
@@ -412,8 +488,11 @@ public sealed class FaultInjectionTests
         Dictionary<string, int> reads = [];
         storage.Fault = (call, name) =>
         {
-            if (call == DiskCall.Read && name is ("superblock" or "manifest")
-                && (reads[name] = reads.GetValueOrDefault(name) + 1) == unreadable + 1)
+            if (
+                call == DiskCall.Read
+                && name is ("superblock" or "manifest")
+                && (reads[name] = reads.GetValueOrDefault(name) + 1) == unreadable + 1
+            )
             {
                 throw new IOException($"{name}: injected");
             }
@@ -425,7 +504,8 @@ public sealed class FaultInjectionTests
     }
 
     /// <summary>
-    /// A partial overwrite leaves two pieces of a block. They are accounted at their actual size, and the cleaner packs them.
+    /// A partial overwrite leaves two pieces of a block. They are accounted at their actual size, and the cleaner packs
+    /// them.
     /// </summary>
     [Theory]
     [InlineData(24, 512, 30_000)]
@@ -443,8 +523,13 @@ public sealed class FaultInjectionTests
             byte[] piece = new byte[length];
             random.NextBytes(piece);
             ulong sector = (ulong)random.Next((mebibytes << 11) - 4);
-            last = store.SubmitAsync(
-                Pg, new StoreTransaction().Add(new WriteData(Id, sector * 512, piece)), CancellationToken.None).AsTask();
+            last = store
+                .SubmitAsync(
+                    Pg,
+                    new StoreTransaction().Add(new WriteData(Id, sector * 512, piece)),
+                    CancellationToken.None
+                )
+                .AsTask();
             if (i % 64 == 0)
             {
                 await last;
@@ -492,8 +577,16 @@ public sealed class FaultInjectionTests
         for (int i = 0; i < Campaign.Choose(quick: 11_000, full: 25_000); i++)
         {
             random.NextBytes(piece);
-            await Submit(new StoreTransaction().Add(
-                new WriteData(new ObjectId(1, "", $"o{random.Next(10)}"), (ulong)random.Next(768) * 4096, piece.ToArray())), i % 64 == 0);
+            await Submit(
+                new StoreTransaction().Add(
+                    new WriteData(
+                        new ObjectId(1, "", $"o{random.Next(10)}"),
+                        (ulong)random.Next(768) * 4096,
+                        piece.ToArray()
+                    )
+                ),
+                i % 64 == 0
+            );
         }
 
         Assert.Equal(model.Describe(), await StoreFormatter.Describe(store));
@@ -522,7 +615,9 @@ public sealed class FaultInjectionTests
     }
 
     private static Task Write(ObjectStore store, int length) =>
-        store.SubmitAsync(Pg, new StoreTransaction().Add(new WriteData(Id, 0, new byte[length])), CancellationToken.None).AsTask();
+        store
+            .SubmitAsync(Pg, new StoreTransaction().Add(new WriteData(Id, 0, new byte[length])), CancellationToken.None)
+            .AsTask();
 
     private static FsckReport RunFsck(FaultStorage storage) => Tools.Fsck.Run(storage, Options);
 
@@ -542,7 +637,11 @@ public sealed class FaultInjectionTests
                 (PgId pg, StoreTransaction transaction) = transactionGenerator.Next();
                 model.Apply(pg, transaction);
                 states.Add(model.Describe());
-                await (seed % 2 == 0 ? ring.CommitAsync(store, pg, transaction) : store.SubmitAsync(pg, transaction, default).AsTask());
+                await (
+                    seed % 2 == 0
+                        ? ring.CommitAsync(store, pg, transaction)
+                        : store.SubmitAsync(pg, transaction, default).AsTask()
+                );
                 acknowledged = i + 1;
                 if (i % 17 == 9)
                 {

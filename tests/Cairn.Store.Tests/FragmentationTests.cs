@@ -24,12 +24,23 @@ public sealed class FragmentationTests
 
         // A larger offset in the segment takes one more byte to encode.
         await store.SubmitAsync(
-            pg, new StoreTransaction().Add(new WriteData(new ObjectId(1, "", "b"), 0, new byte[3 << 20])), CancellationToken.None);
-        await store.SubmitAsync(pg, new StoreTransaction().Add(new WriteData(id, 0, data.ToArray())), CancellationToken.None);
+            pg,
+            new StoreTransaction().Add(new WriteData(new ObjectId(1, "", "b"), 0, new byte[3 << 20])),
+            CancellationToken.None
+        );
+        await store.SubmitAsync(
+            pg,
+            new StoreTransaction().Add(new WriteData(id, 0, data.ToArray())),
+            CancellationToken.None
+        );
         for (int left = ObjectLimits.MaxAttributeBytes - 1024; left > 0; left -= ObjectLimits.MaxXattrValueBytes)
         {
             byte[] value = new byte[Math.Min(left, ObjectLimits.MaxXattrValueBytes)];
-            await store.SubmitAsync(pg, new StoreTransaction().Add(new SetXattr(id, $"x{left}", value)), CancellationToken.None);
+            await store.SubmitAsync(
+                pg,
+                new StoreTransaction().Add(new SetXattr(id, $"x{left}", value)),
+                CancellationToken.None
+            );
         }
 
         await store.CheckpointAsync();

@@ -10,10 +10,16 @@ namespace Cairn.Store.Tests;
 /// <summary>The index by itself, compared with a sorted dictionary.</summary>
 public sealed class IndexTests : IDisposable
 {
-    private static readonly StoreOptions Options = TemporaryStore.Small with { IndexMemoryBytes = 1 << 20, IndexTableBytes = 32 << 10 };
+    private static readonly StoreOptions Options = TemporaryStore.Small with
+    {
+        IndexMemoryBytes = 1 << 20,
+        IndexTableBytes = 32 << 10,
+    };
 
     private readonly FaultStorage _storage = new();
-    private readonly SortedDictionary<byte[], byte[]> _model = new(Comparer<byte[]>.Create(static (a, b) => a.SequenceCompareTo(b)));
+    private readonly SortedDictionary<byte[], byte[]> _model = new(
+        Comparer<byte[]>.Create(static (a, b) => a.SequenceCompareTo(b))
+    );
     private EngineContext _engine;
     private IndexRunCompactor _compactor;
 
@@ -37,7 +43,10 @@ public sealed class IndexTests : IDisposable
             for (int changes = random.Next(1, round % 10 == 0 ? 3000 : 300); changes > 0; changes--)
             {
                 int length = random.Next(200) == 0 ? random.Next(200_000) : random.Next(80);
-                Change(PickKey(random), random.Next(3) == 0 ? null : [.. Enumerable.Repeat((byte)random.Next(256), 1 + length)]);
+                Change(
+                    PickKey(random),
+                    random.Next(3) == 0 ? null : [.. Enumerable.Repeat((byte)random.Next(256), 1 + length)]
+                );
             }
 
             Compare(random);
@@ -54,10 +63,9 @@ public sealed class IndexTests : IDisposable
         }
 
         Assert.InRange(_engine.Manifest.Tables.Count(), 20, int.MaxValue);
-        Assert.Equal(
-            _model,
-            Scan([(byte)RecordKind.Omap], [byte.MaxValue], int.MaxValue),
-            static (a, b) => a.Key.AsSpan().SequenceEqual(b.Key) && a.Value.AsSpan().SequenceEqual(b.Value));
+        Assert.Equal(_model, Scan([(byte)RecordKind.Omap], [byte.MaxValue], int.MaxValue), static (a, b) =>
+            a.Key.AsSpan().SequenceEqual(b.Key) && a.Value.AsSpan().SequenceEqual(b.Value)
+        );
     }
 
     [Fact]
@@ -102,7 +110,9 @@ public sealed class IndexTests : IDisposable
         Assert.Single(_engine.Manifest.Runs);
     }
 
-    /// <summary>The lock is released during the read, so the merge can delete the table that the lookup was about to read.</summary>
+    /// <summary>
+    /// The lock is released during the read, so the merge can delete the table that the lookup was about to read.
+    /// </summary>
     [Fact]
     public void A_lookup_finds_its_record_although_a_merge_replaces_the_table_meanwhile()
     {
@@ -192,7 +202,9 @@ public sealed class IndexTests : IDisposable
     {
         lock (_engine.StoreLock)
         {
-            return _engine.IndexReader.Query(key, k => _engine.Index.TryGet(k, out ReadOnlySpan<byte> value) ? value.ToArray() : null);
+            return _engine.IndexReader.Query(key, k =>
+                _engine.Index.TryGet(k, out ReadOnlySpan<byte> value) ? value.ToArray() : null
+            );
         }
     }
 
@@ -200,7 +212,13 @@ public sealed class IndexTests : IDisposable
     private static byte[] PickKey(Random random)
     {
         int number = random.Next(5000);
-        return [(byte)RecordKind.Omap, (byte)(number % 7), .. new byte[number % 97 == 0 ? 5000 : number % 5], (byte)(number / 35)];
+        return
+        [
+            (byte)RecordKind.Omap,
+            (byte)(number % 7),
+            .. new byte[number % 97 == 0 ? 5000 : number % 5],
+            (byte)(number / 35),
+        ];
     }
 
     private void Change(byte[] key, byte[]? value)
@@ -223,25 +241,33 @@ public sealed class IndexTests : IDisposable
             byte[] key = PickKey(random);
             Assert.Equal(
                 _model.GetValueOrDefault(key),
-                _engine.IndexReader.Query(key, k => _engine.Index.TryGet(k, out ReadOnlySpan<byte> v, i % 2 == 0) ? v.ToArray() : null));
+                _engine.IndexReader.Query(key, k =>
+                    _engine.Index.TryGet(k, out ReadOnlySpan<byte> v, i % 2 == 0) ? v.ToArray() : null
+                )
+            );
         }
 
         (byte[] from, byte[] to, int max) = (PickKey(random), PickKey(random), random.Next(1, 1500));
         Assert.Equal(
-            _model.Where(e => e.Key.SequenceCompareTo(from) >= 0 && e.Key.SequenceCompareTo(to) < 0).Take(max).Select(Summarize),
-            Scan(from, to, max).Select(Summarize));
+            _model
+                .Where(e => e.Key.SequenceCompareTo(from) >= 0 && e.Key.SequenceCompareTo(to) < 0)
+                .Take(max)
+                .Select(Summarize),
+            Scan(from, to, max).Select(Summarize)
+        );
 
-        static (string, int, byte) Summarize(KeyValuePair<byte[], byte[]> e) => (Convert.ToHexString(e.Key), e.Value.Length, e.Value[^1]);
+        static (string, int, byte) Summarize(KeyValuePair<byte[], byte[]> e) =>
+            (Convert.ToHexString(e.Key), e.Value.Length, e.Value[^1]);
     }
 
     private List<KeyValuePair<byte[], byte[]>> Scan(byte[] from, byte[] to, int max)
     {
         List<KeyValuePair<byte[], byte[]>> found = [];
         _engine.IndexReader.Scan(new IndexScan(from, to, (key, value) =>
-        {
-            found.Add(new(key.ToArray(), value.ToArray()));
-            return found.Count < max;
-        }));
+            {
+                found.Add(new(key.ToArray(), value.ToArray()));
+                return found.Count < max;
+            }));
         return found;
     }
 
@@ -253,9 +279,7 @@ public sealed class IndexTests : IDisposable
 
     private void Merge()
     {
-        while (_compactor.RunStep())
-        {
-        }
+        while (_compactor.RunStep()) { }
     }
 
     private void Restart()

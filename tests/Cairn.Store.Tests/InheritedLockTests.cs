@@ -5,7 +5,9 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Between fork and exec, a child process has a duplicate of each descriptor. That must not keep a closed store locked.</summary>
+/// <summary>
+/// Between fork and exec, a child process has a duplicate of each descriptor. That must not keep a closed store locked.
+/// </summary>
 public sealed partial class InheritedLockTests : IDisposable
 {
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("cairn-lock-");
@@ -42,7 +44,8 @@ public sealed partial class InheritedLockTests : IDisposable
     private SafeFileHandle DuplicateDescriptor(string file)
     {
         string suffix = Path.Combine(_directory.Name, file);
-        string link = Directory.GetFileSystemEntries("/proc/self/fd")
+        string link = Directory
+            .GetFileSystemEntries("/proc/self/fd")
             .Single(entry => new FileInfo(entry).LinkTarget?.EndsWith(suffix, StringComparison.Ordinal) == true);
         int descriptor = int.Parse(Path.GetFileName(link), CultureInfo.InvariantCulture);
         return new SafeFileHandle(dup(descriptor), ownsHandle: true);

@@ -14,11 +14,14 @@ public sealed class KickTests
     private static readonly PgId Pg = new(1, 0);
 
     /// <summary>
-    /// Options under which only the submitter starts disk writes. Few transactions may be in flight, so most submissions wait for earlier
-    /// ones that nothing else would start.
+    /// Options under which only the submitter starts disk writes. Few transactions may be in flight, so most
+    /// submissions wait for earlier ones that nothing else would start.
     /// </summary>
-    private static readonly StoreOptions ThrottledOptions =
-        TemporaryStore.Small with { MaxInFlightTransactions = 3, WalSealDelay = Timeout.InfiniteTimeSpan };
+    private static readonly StoreOptions ThrottledOptions = TemporaryStore.Small with
+    {
+        MaxInFlightTransactions = 3,
+        WalSealDelay = Timeout.InfiniteTimeSpan,
+    };
 
     [Fact]
     public async Task Deferred_transactions_become_durable_when_the_submitter_kicks_or_is_throttled()
@@ -46,7 +49,9 @@ public sealed class KickTests
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         int commits = 0;
         storage.Fault = (call, name) => commits += call == DiskCall.Sync && CallBlocker.IsWal(name) ? 1 : 0;
-        using var busy = new CallBlocker(storage, static (call, name) => call == DiskCall.Sync && CallBlocker.IsWal(name));
+        using var busy = new CallBlocker(storage, static (call, name) =>
+            call == DiskCall.Sync && CallBlocker.IsWal(name)
+        );
         var first = new CountingSink(1);
         store.Submit(Pg, new StoreTransaction().Add(new SetMeta("n", new byte[1])), first, 0);
         await busy.WaitUntilBlockedAsync();
@@ -62,7 +67,8 @@ public sealed class KickTests
     }
 
     /// <summary>
-    /// The store delays a batch for submitters that are being notified, so that their next transactions can join it, but not forever.
+    /// The store delays a batch for submitters that are being notified, so that their next transactions can join it,
+    /// but not forever.
     /// </summary>
     [Fact]
     public async Task A_commit_continuation_can_block_on_its_next_transaction()
@@ -73,7 +79,12 @@ public sealed class KickTests
         {
             await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
             using var isDurable = new ManualResetEventSlim();
-            store.Submit(Pg, new StoreTransaction().Add(new SetMeta("n", new byte[1])), new SignalingSink(isDurable), 0);
+            store.Submit(
+                Pg,
+                new StoreTransaction().Add(new SetMeta("n", new byte[1])),
+                new SignalingSink(isDurable),
+                0
+            );
             Assert.True(isDurable.Wait(Hang.Limit));
         });
     }

@@ -6,7 +6,8 @@ using Cairn.Store.Tests.Faults;
 namespace Cairn.Store.Tests;
 
 /// <summary>
-/// Large reads would evict many small ones from the store's cache, so hot large objects are kept in the kernel's page cache.
+/// Large reads would evict many small ones from the store's cache, so hot large objects are kept in the kernel's page
+/// cache.
 /// </summary>
 public sealed class LargeReadTests
 {
@@ -26,7 +27,10 @@ public sealed class LargeReadTests
         var random = new Random(1);
         random.NextBytes(content);
         await store.SubmitAsync(
-            Pg, new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, 0, content)), CancellationToken.None);
+            Pg,
+            new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, 0, content)),
+            CancellationToken.None
+        );
         int reads = 0;
         storage.Fault = (call, name) =>
         {
@@ -42,7 +46,10 @@ public sealed class LargeReadTests
         // Make part of the cached data stale.
         random.NextBytes(content.AsSpan(300_000, 200_000));
         await store.SubmitAsync(
-            Pg, new StoreTransaction().Add(new WriteData(Id, 300_000, content.AsMemory(300_000, 200_000))), CancellationToken.None);
+            Pg,
+            new StoreTransaction().Add(new WriteData(Id, 300_000, content.AsMemory(300_000, 200_000))),
+            CancellationToken.None
+        );
         await ReadUntilCachedAsync();
 
         storage.IsPageCacheCorrupt = true;

@@ -5,7 +5,8 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Tests;
 
 /// <summary>
-/// Every store must accept whatever <see cref="ObjectLimits"/> allows a client to send, because a rejection would stop every OSD of the PG.
+/// Every store must accept whatever <see cref="ObjectLimits"/> allows a client to send, because a rejection would stop
+/// every OSD of the PG.
 /// </summary>
 public sealed class LargestOperationTests
 {
@@ -17,20 +18,27 @@ public sealed class LargestOperationTests
     {
         using var directory = new TemporaryStore(Smallest);
         await using ObjectStore store = await directory.OpenAsync(Smallest);
-        var id = new ObjectId(1, new string('n', ObjectLimits.MaxNamespaceBytes), new string('o', ObjectLimits.MaxNameBytes));
+        var id = new ObjectId(
+            1,
+            new string('n', ObjectLimits.MaxNamespaceBytes),
+            new string('o', ObjectLimits.MaxNameBytes)
+        );
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         for (int i = 0; i < 2; i++)
         {
             // The second iteration overwrites the existing attributes.
-            await store.SubmitAsync(Pg, WithLog(
-                new StoreTransaction().Add(new SetOmap(id, "k", new byte[ObjectLimits.MaxAttributeBytes]))), CancellationToken.None);
+            await store.SubmitAsync(
+                Pg,
+                WithLog(new StoreTransaction().Add(new SetOmap(id, "k", new byte[ObjectLimits.MaxAttributeBytes]))),
+                CancellationToken.None
+            );
             await store.SubmitAsync(Pg, WithLog(CreateMaxXattrs(id)), CancellationToken.None);
         }
     }
 
     /// <summary>
-    /// An OSD that was down receives everything that its PG has logged in the meantime, with the longest object names. If this failed, the
-    /// OSD would stop at every startup.
+    /// An OSD that was down receives everything that its PG has logged in the meantime, with the longest object names.
+    /// If this failed, the OSD would stop at every startup.
     /// </summary>
     [Theory]
     [InlineData(false)]
@@ -44,7 +52,11 @@ public sealed class LargestOperationTests
         {
             transaction.Add(new SetLog(new Eversion(new Epoch(1), i), new byte[ObjectLimits.MaxNameBytes]));
             transaction.Add(
-                new SetMeta($"missing/{i:d4}{new string('n', ObjectLimits.MaxNameBytes)}", new byte[ObjectLimits.MaxNameBytes]));
+                new SetMeta(
+                    $"missing/{i:d4}{new string('n', ObjectLimits.MaxNameBytes)}",
+                    new byte[ObjectLimits.MaxNameBytes]
+                )
+            );
         }
 
         for (int i = 0; i < 3; i++)
@@ -52,7 +64,11 @@ public sealed class LargestOperationTests
             await using ObjectStore store = await directory.OpenAsync(options);
             Assert.Equal(i == 0 ? 0 : 2000, store.CollectionExists(Pg) ? store.ListLog(Pg).Count : 0);
             await store.SubmitAsync(Pg, transaction, CancellationToken.None);
-            await store.SubmitAsync(Pg, new StoreTransaction().Add(new SetMeta("then", new byte[1])), CancellationToken.None);
+            await store.SubmitAsync(
+                Pg,
+                new StoreTransaction().Add(new SetMeta("then", new byte[1])),
+                CancellationToken.None
+            );
         }
     }
 
@@ -68,7 +84,8 @@ public sealed class LargestOperationTests
     }
 
     /// <summary>
-    /// Adds what the PG would add: the log entry and the missing set, which repeat the object name, and small writes that share the record.
+    /// Adds what the PG would add: the log entry and the missing set, which repeat the object name, and small writes
+    /// that share the record.
     /// </summary>
     private static StoreTransaction WithLog(StoreTransaction transaction)
     {
@@ -78,7 +95,9 @@ public sealed class LargestOperationTests
             transaction.Add(new WriteData(id, (127UL << 20) + ((ulong)i * 300), new byte[260]));
         }
 
-        return transaction.Add(new SetVersion(id, new Eversion(new Epoch(1), 1), 1))
-            .Add(new SetLog(new Eversion(new Epoch(1), 1), new byte[4096])).Add(new SetMeta("m", new byte[4096]));
+        return transaction
+            .Add(new SetVersion(id, new Eversion(new Epoch(1), 1), 1))
+            .Add(new SetLog(new Eversion(new Epoch(1), 1), new byte[4096]))
+            .Add(new SetMeta("m", new byte[4096]));
     }
 }

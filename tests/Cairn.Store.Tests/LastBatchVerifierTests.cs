@@ -9,7 +9,9 @@ using Cairn.Store.Wal;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Tests a last WAL batch that reached the disk without the bulk data that the same sync should have covered.</summary>
+/// <summary>
+/// Tests a last WAL batch that reached the disk without the bulk data that the same sync should have covered.
+/// </summary>
 public sealed class LastBatchVerifierTests
 {
     private static readonly PgId Pg = new(1, 0);
@@ -25,10 +27,14 @@ public sealed class LastBatchVerifierTests
             CreateOnDevice(),
             new StoreTransaction().Add(new CreateCollection()),
             new StoreTransaction().Add(new WriteData(GetObjectId("whole"), 0, RandomNumberGenerator.GetBytes(100_000))),
-            new StoreTransaction().Add(new WriteData(GetObjectId("lost"), 0, lost)));
+            new StoreTransaction().Add(new WriteData(GetObjectId("lost"), 0, lost))
+        );
         FaultDevice.EraseBlock(disk, lost.AsSpan(4096 * 3, 4096));
 
-        FaultStorage next = await SubmitAndCopy(disk, new StoreTransaction().Add(new WriteData(GetObjectId("later"), 0, new byte[10])));
+        FaultStorage next = await SubmitAndCopy(
+            disk,
+            new StoreTransaction().Add(new WriteData(GetObjectId("later"), 0, new byte[10]))
+        );
         await using ObjectStore store = Open(next);
         Assert.True(store.TryStat(Pg, GetObjectId("whole"), out _));
         Assert.False(store.TryStat(Pg, GetObjectId("lost"), out _));
@@ -36,7 +42,8 @@ public sealed class LastBatchVerifierTests
     }
 
     /// <summary>
-    /// Unreadable data at that location was never written successfully. A store that refused to open because of it would never open again.
+    /// Unreadable data at that location was never written successfully. A store that refused to open because of it
+    /// would never open again.
     /// </summary>
     [Fact]
     public async Task The_last_batch_is_discarded_if_its_data_cannot_be_read()
@@ -62,17 +69,20 @@ public sealed class LastBatchVerifierTests
     }
 
     /// <summary>
-    /// The batch was synced before the checkpoint, so missing data is corruption. Erasing the batch would destroy WAL that the checkpoint
-    /// needs.
+    /// The batch was synced before the checkpoint, so missing data is corruption. Erasing the batch would destroy WAL
+    /// that the checkpoint needs.
     /// </summary>
     [Fact]
     public async Task A_batch_that_is_partly_in_the_checkpoint_is_kept_even_if_its_data_is_corrupt()
     {
         FaultStorage disk = CreateWithSharedSync();
         ObjectStore store = ObjectStore.Open(disk, Options);
-        using var committing = new CallBlocker(disk, static (call, name) => call == DiskCall.Sync && CallBlocker.IsWal(name));
-        using var checkpointing = new CallBlocker(
-            disk, static (call, name) => call == DiskCall.Open && name.EndsWith(".run", StringComparison.Ordinal));
+        using var committing = new CallBlocker(disk, static (call, name) =>
+            call == DiskCall.Sync && CallBlocker.IsWal(name)
+        );
+        using var checkpointing = new CallBlocker(disk, static (call, name) =>
+            call == DiskCall.Open && name.EndsWith(".run", StringComparison.Ordinal)
+        );
 
         Task first = Submit(store, new CreateCollection());
         await committing.WaitUntilBlockedAsync();
@@ -97,8 +107,9 @@ public sealed class LastBatchVerifierTests
             await using ObjectStore again = ObjectStore.Open(killed, Options);
             Assert.Equal([1], again.GetMeta(Pg, "n"));
             Assert.True(again.TryStat(Pg, GetObjectId("damaged"), out _));
-            await Assert.ThrowsAsync<ObjectCorruptException>(
-                () => again.ReadAsync(Pg, GetObjectId("damaged"), 0, 100_000, CancellationToken.None).AsTask());
+            await Assert.ThrowsAsync<ObjectCorruptException>(() =>
+                again.ReadAsync(Pg, GetObjectId("damaged"), 0, 100_000, CancellationToken.None).AsTask()
+            );
         }
     }
 
@@ -109,8 +120,9 @@ public sealed class LastBatchVerifierTests
         FaultStorage disk = CreateWithSharedSync();
         ObjectStore store = ObjectStore.Open(disk, Options);
         await Submit(store, new CreateCollection());
-        using var data = new CallBlocker(
-            disk, static (call, name) => call == DiskCall.Write && name.StartsWith("data/", StringComparison.Ordinal));
+        using var data = new CallBlocker(disk, static (call, name) =>
+            call == DiskCall.Write && name.StartsWith("data/", StringComparison.Ordinal)
+        );
         using var wal = new CallBlocker(disk, static (call, name) => call == DiskCall.Write && CallBlocker.IsWal(name));
 
         Task durable = Submit(store, new WriteData(GetObjectId("a"), 0, new byte[1 << 20]));
@@ -135,11 +147,17 @@ public sealed class LastBatchVerifierTests
         await busy.WaitUntilBlockedAsync();
         int before = disk.EventCount;
         Task[] others =
-            [.. Enumerable.Range(0, 5).Select(
-                i => Submit(store, new WriteData(GetObjectId($"{i}"), 0, RandomNumberGenerator.GetBytes(100_000))))];
+        [
+            .. Enumerable
+                .Range(0, 5)
+                .Select(i =>
+                    Submit(store, new WriteData(GetObjectId($"{i}"), 0, RandomNumberGenerator.GetBytes(100_000)))
+                ),
+        ];
         // Ignore the zero-filling of preallocated WAL files.
-        Assert.DoesNotContain(disk.GetEventsAfter(before).OfType<WriteEvent>(), static e => e.Data.Length >= 100_000
-            && e.Data.AsSpan().ContainsAnyExcept((byte)0));
+        Assert.DoesNotContain(disk.GetEventsAfter(before).OfType<WriteEvent>(), static e =>
+            e.Data.Length >= 100_000 && e.Data.AsSpan().ContainsAnyExcept((byte)0)
+        );
         busy.Release();
         await Task.WhenAll([first, .. others]);
 

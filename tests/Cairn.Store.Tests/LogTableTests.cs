@@ -108,12 +108,19 @@ public sealed class LogTableTests : IDisposable
             {
                 case < 80:
                     var next = new Eversion(
-                        new Epoch(head.Epoch.Value + (random.Next(30) == 0 ? 1u : 0)), head.Version + (ulong)random.Next(1, 4));
+                        new Epoch(head.Epoch.Value + (random.Next(30) == 0 ? 1u : 0)),
+                        head.Version + (ulong)random.Next(1, 4)
+                    );
                     Set(next, random.Next(0, 200));
                     break;
                 case < 90:
-                    Set(any with { Version = any.Version + (ulong)random.Next(3) }, random.Next(20) == 0 ? random.Next(10_000)
-                        : random.Next(200));
+                    Set(
+                        any with
+                        {
+                            Version = any.Version + (ulong)random.Next(3),
+                        },
+                        random.Next(20) == 0 ? random.Next(10_000) : random.Next(200)
+                    );
                     break;
                 case < 96:
                     Eversion which = any with { Version = any.Version + (ulong)random.Next(2) };

@@ -3,15 +3,22 @@ using Cairn.Store.Tests.Model;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Compares the store with a reference model on random histories. A failing history is minimized before it is reported.</summary>
+/// <summary>
+/// Compares the store with a reference model on random histories. A failing history is minimized before it is reported.
+/// </summary>
 public sealed class ModelTests
 {
     /// <summary>The maximum number of runs for shrinking. Each costs about as much as the failing run.</summary>
     private const int ShrinkingRunsMax = 300;
 
     /// <summary>Options for a store so small that it fills up, rejects writes and is cleaned.</summary>
-    private static readonly StoreOptions TinyOptions =
-        TemporaryStore.Small with { CapacityBytes = 6 << 20, MaxWalBytes = 2 << 20, WalFileBytes = 256 << 10, MaxStagedBytes = 512 << 10 };
+    private static readonly StoreOptions TinyOptions = TemporaryStore.Small with
+    {
+        CapacityBytes = 6 << 20,
+        MaxWalBytes = 2 << 20,
+        WalFileBytes = 256 << 10,
+        MaxStagedBytes = 512 << 10,
+    };
 
     [Theory]
     [MemberData(nameof(Campaign.GetSeeds), 4, MemberType = typeof(Campaign))]
@@ -31,13 +38,17 @@ public sealed class ModelTests
         {
             List<StoreOp> ops = [.. steps.SelectMany(static s => s.Transaction.Ops)];
             int zero = ops.FindIndex(static op => op is ZeroData);
-            return zero >= 0 && ops.FindIndex(zero, static op => op is CloneObject) >= 0
+            return zero >= 0
+                && ops.FindIndex(zero, static op => op is CloneObject) >= 0
                 && steps.Any(static s => s.After == AfterStep.Kill);
         }
 
         List<ModelStep> steps = ModelStep.Generate(5, 400);
         Assert.True(HasFailurePattern(steps));
-        List<ModelStep> minimal = await new HistoryShrinker(s => Task.FromResult(HasFailurePattern(s)), int.MaxValue).Shrink(steps);
+        List<ModelStep> minimal = await new HistoryShrinker(
+            s => Task.FromResult(HasFailurePattern(s)),
+            int.MaxValue
+        ).Shrink(steps);
         Assert.Equal(2, minimal.Sum(static s => s.Transaction.Ops.Count));
         Assert.InRange(minimal.Count, 1, 3);
         Assert.Single(minimal, static s => s.After != AfterStep.Nothing);
@@ -54,11 +65,14 @@ public sealed class ModelTests
         }
 
         var historyShrinker = new HistoryShrinker(
-            async s => await new ModelRunner(options).FindFirstDifference(s) is not null, ShrinkingRunsMax);
+            async s => await new ModelRunner(options).FindFirstDifference(s) is not null,
+            ShrinkingRunsMax
+        );
         List<ModelStep> minimal = await historyShrinker.Shrink(steps);
         Assert.Fail(
             $"seed {seed}, {difference}\nminimal "
-            + $"history:\n{string.Join('\n', minimal)}\n{await new ModelRunner(options).FindFirstDifference(minimal)}");
+                + $"history:\n{string.Join('\n', minimal)}\n{await new ModelRunner(options).FindFirstDifference(minimal)}"
+        );
         return 0;
     }
 }

@@ -3,15 +3,20 @@ using System.Text.RegularExpressions;
 namespace Cairn.Store.Tests;
 
 /// <summary>
-/// Checks that the mutants in <c>mutants/*.patch</c> still apply. <c>scripts/soak store-mutants</c> requires the other tests to detect each
-/// of them. A change to the code under a mutant must also update its patch.
+/// Checks that the mutants in <c>mutants/*.patch</c> still apply. <c>scripts/soak store-mutants</c> requires the other
+/// tests to detect each of them. A change to the code under a mutant must also update its patch.
 /// </summary>
 public sealed class MutantTests
 {
     private static readonly string Root = FindRoot();
 
     public static TheoryData<string> Names =>
-        [.. Directory.GetFiles(PatchDirectory, "*.patch").Select(p => Path.GetFileNameWithoutExtension(p)).Order(StringComparer.Ordinal)];
+        [
+            .. Directory
+                .GetFiles(PatchDirectory, "*.patch")
+                .Select(p => Path.GetFileNameWithoutExtension(p))
+                .Order(StringComparer.Ordinal),
+        ];
 
     private static string PatchDirectory => Path.Combine(Root, "tests", "Cairn.Store.Tests", "mutants");
 
@@ -30,8 +35,11 @@ public sealed class MutantTests
                 continue;
             }
 
-            IEnumerable<string> old = part.TrimEnd('\n').Split('\n').Skip(1).Where(static line => !line.StartsWith('+')).Select(
-                static line => line.Length > 0 ? line[1..] : line);
+            IEnumerable<string> old = part.TrimEnd('\n')
+                .Split('\n')
+                .Skip(1)
+                .Where(static line => !line.StartsWith('+'))
+                .Select(static line => line.Length > 0 ? line[1..] : line);
             // The context must match exactly once; otherwise the patch could apply in the wrong place.
             Assert.Equal(2, source.Split(string.Join('\n', old)).Length);
             hunks++;
@@ -48,6 +56,9 @@ public sealed class MutantTests
             directory = Path.GetDirectoryName(directory);
         }
 
-        return directory ?? throw new InvalidOperationException($"Cluster.sln not found in any parent of {AppContext.BaseDirectory}");
+        return directory
+            ?? throw new InvalidOperationException(
+                $"Cluster.sln not found in any parent of {AppContext.BaseDirectory}"
+            );
     }
 }

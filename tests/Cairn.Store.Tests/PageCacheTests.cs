@@ -7,7 +7,8 @@ namespace Cairn.Store.Tests;
 /// <summary>Tests direct writes combined with buffered reads on a real file system.</summary>
 public sealed partial class PageCacheTests : IDisposable
 {
-    private const int ProtectionRead = 1, MapShared = 1;
+    private const int ProtectionRead = 1,
+        MapShared = 1;
     private const int Blocks = 64;
     private const int Length = Blocks * IBlockFile.BlockSize;
     private readonly string _path = Path.Combine(DiskDirectory.Create(), "device");

@@ -13,14 +13,21 @@ public sealed class ReadaheadTests
     private const int PieceBytes = 16 << 10;
     private static readonly PgId Pg = new(1, 0);
     private static readonly ObjectId Id = new(1, "", "a");
-    private static readonly StoreOptions Options = TemporaryStore.Small with { MaxCacheBytes = 4 << 20, MaxReadaheadBytes = 256 << 10 };
+    private static readonly StoreOptions Options = TemporaryStore.Small with
+    {
+        MaxCacheBytes = 4 << 20,
+        MaxReadaheadBytes = 256 << 10,
+    };
 
     [Fact]
     public async Task A_sequential_reader_needs_few_disk_reads()
     {
         (FaultStorage storage, byte[] content) = await CreatePopulatedStorage();
         Assert.InRange(
-            await CountReads(storage, content, Options, Enumerable.Range(0, ObjectBytes / PieceBytes)), 4, ObjectBytes / PieceBytes / 3);
+            await CountReads(storage, content, Options, Enumerable.Range(0, ObjectBytes / PieceBytes)),
+            4,
+            ObjectBytes / PieceBytes / 3
+        );
     }
 
     [Fact]
@@ -40,7 +47,10 @@ public sealed class ReadaheadTests
     {
         (FaultStorage storage, byte[] content) = await CreatePopulatedStorage();
         StoreOptions without = Options with { MaxReadaheadBytes = 0 };
-        Assert.Equal(ObjectBytes / PieceBytes, await CountReads(storage, content, without, Enumerable.Range(0, ObjectBytes / PieceBytes)));
+        Assert.Equal(
+            ObjectBytes / PieceBytes,
+            await CountReads(storage, content, without, Enumerable.Range(0, ObjectBytes / PieceBytes))
+        );
     }
 
     [Fact]
@@ -62,13 +72,19 @@ public sealed class ReadaheadTests
             Assert.True((await Read(store, at)).AsSpan().SequenceEqual(content.AsSpan(at, PieceBytes)), $"at {at}");
             if (at + PieceBytes < ObjectBytes)
             {
-                // Write just ahead of the reader. Small writes are staged and destaged, and large ones replace the extent.
+                // Write just ahead of the reader. Small writes are staged and destaged, and large ones replace the
+                // extent.
                 byte[] overwrite = new byte[at % (4 * PieceBytes) == 0 ? 64 << 10 : 5000];
                 random.NextBytes(overwrite);
                 int length = Math.Min(overwrite.Length, ObjectBytes - at - PieceBytes);
                 overwrite.AsSpan(0, length).CopyTo(content.AsSpan(at + PieceBytes));
-                await store.SubmitAsync(Pg, new StoreTransaction().Add(
-                    new WriteData(Id, (ulong)(at + PieceBytes), overwrite.AsMemory(0, length))), CancellationToken.None);
+                await store.SubmitAsync(
+                    Pg,
+                    new StoreTransaction().Add(
+                        new WriteData(Id, (ulong)(at + PieceBytes), overwrite.AsMemory(0, length))
+                    ),
+                    CancellationToken.None
+                );
             }
 
             if (at % (16 * PieceBytes) == 0)
@@ -93,7 +109,9 @@ public sealed class ReadaheadTests
                 throw new IOException($"{name}: injected");
             }
         };
-        await Assert.ThrowsAsync<ObjectCorruptException>(() => Read(store, PieceBytes)); // This also starts a readahead.
+
+        // This also starts a readahead.
+        await Assert.ThrowsAsync<ObjectCorruptException>(() => Read(store, PieceBytes));
         storage.Fault = null;
         Assert.False(store.Failed.IsCompleted);
         for (int at = PieceBytes; at < ObjectBytes; at += PieceBytes)
@@ -105,7 +123,12 @@ public sealed class ReadaheadTests
         await store.DisposeAsync();
     }
 
-    private static async Task<int> CountReads(FaultStorage storage, byte[] content, StoreOptions options, IEnumerable<int> pieces)
+    private static async Task<int> CountReads(
+        FaultStorage storage,
+        byte[] content,
+        StoreOptions options,
+        IEnumerable<int> pieces
+    )
     {
         ObjectStore store = ObjectStore.Open(storage, options);
         int reads = 0;
@@ -134,7 +157,10 @@ public sealed class ReadaheadTests
         byte[] content = new byte[ObjectBytes];
         new Random(1).NextBytes(content);
         await store.SubmitAsync(
-            Pg, new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, 0, content)), CancellationToken.None);
+            Pg,
+            new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, 0, content)),
+            CancellationToken.None
+        );
         await store.DisposeAsync();
         return (storage, content);
     }

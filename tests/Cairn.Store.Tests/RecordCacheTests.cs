@@ -34,7 +34,9 @@ public sealed class RecordCacheTests : IDisposable
         Assert.Null(cache.Find(Keyspace, new ObjectId(1, "", "b")));
     }
 
-    /// <summary>A cache of size eight has four chains, so each removal is from the front, middle or end of a long chain.</summary>
+    /// <summary>
+    /// A cache of size eight has four chains, so each removal is from the front, middle or end of a long chain.
+    /// </summary>
     [Fact]
     public void Removing_an_onode_keeps_the_others_in_its_chain()
     {

@@ -13,7 +13,11 @@ public sealed class RingTests
     private static readonly PgId Pg = new(1, 0);
     private static readonly ObjectId Id = new(1, "", "a");
     private static readonly TimeSpan Limit = Hang.Limit;
-    private static readonly StoreOptions Options = TemporaryStore.Small with { MaxCacheBytes = 0, MaxInFlightTransactions = 3 };
+    private static readonly StoreOptions Options = TemporaryStore.Small with
+    {
+        MaxCacheBytes = 0,
+        MaxInFlightTransactions = 3,
+    };
     private static readonly byte[] Data = [.. Enumerable.Range(0, 256 << 10).Select(static i => (byte)(i * 31 / 7))];
 
     [Fact]
@@ -42,15 +46,23 @@ public sealed class RingTests
         int durableAtFailure = 0;
         disk.Fault = (call, name) =>
         {
-            if (call == DiskCall.Write && DiskRing.Current == ring && CallBlocker.IsWal(name) && Interlocked.Increment(ref failed) == 1)
+            if (
+                call == DiskCall.Write
+                && DiskRing.Current == ring
+                && CallBlocker.IsWal(name)
+                && Interlocked.Increment(ref failed) == 1
+            )
             {
                 durableAtFailure = sink.Durable;
                 throw fault == InjectedFault.Error ? new IOException("injected") : new ShortWriteException(name);
             }
         };
-        await Record.ExceptionAsync(() => Task.Run(() => CommitUntil(store, ring, sink, () => failed > 0)).WaitAsync(Limit));
+        await Record.ExceptionAsync(() =>
+            Task.Run(() => CommitUntil(store, ring, sink, () => failed > 0)).WaitAsync(Limit)
+        );
 
-        // The loop ends as soon as the write has started. Only a write that has been acknowledged must survive the power cuts.
+        // The loop ends as soon as the write has started. Only a write that has been acknowledged must survive the
+        // power cuts.
         await Task.WhenAny(sink.WaitUntilDurableAsync(), store.Failed).WaitAsync(Limit);
         (int acknowledged, int eventsBeforeClose) = (sink.Durable, disk.Events.Count);
         await store.DisposeAsync();
@@ -59,14 +71,18 @@ public sealed class RingTests
         for (int seed = 0; seed < 8; seed++)
         {
             await using ObjectStore recovered = ObjectStore.Open(
-                new PowerLossSimulator(disk.Events).CreateImageAt(eventsBeforeClose, seed), Options);
+                new PowerLossSimulator(disk.Events).CreateImageAt(eventsBeforeClose, seed),
+                Options
+            );
             Assert.InRange(BitConverter.ToInt32(recovered.GetMeta(Pg, "n")), acknowledged, sink.Submitted);
         }
 
         Assert.Equal(fault == InjectedFault.Error, store.Failed.IsCompleted);
         Assert.Equal(fault == InjectedFault.Error ? durableAtFailure : sink.Submitted, sink.Durable);
         await using ObjectStore again = ObjectStore.Open(
-            new PowerLossSimulator(disk.Events).CreateImageAt(disk.Events.Count, seed: 1), Options);
+            new PowerLossSimulator(disk.Events).CreateImageAt(disk.Events.Count, seed: 1),
+            Options
+        );
         Assert.Equal(sink.Durable, BitConverter.ToInt32(again.GetMeta(Pg, "n")));
     }
 
@@ -89,7 +105,9 @@ public sealed class RingTests
 
         async Task AssertReadAsync(int offset, int length)
         {
-            using StoreBuffer? read = await ring.RunOnLoop(() => store.ReadAsync(Pg, Id, (ulong)offset, length, CancellationToken.None));
+            using StoreBuffer? read = await ring.RunOnLoop(() =>
+                store.ReadAsync(Pg, Id, (ulong)offset, length, CancellationToken.None)
+            );
             Assert.Equal(Data.AsMemory(offset, length), read!.Memory);
         }
     }
@@ -107,7 +125,11 @@ public sealed class RingTests
             random.Shuffle(blocks);
             foreach (int block in blocks)
             {
-                (await ring.RunOnLoop(() => store.ReadAsync(Pg, Id, (ulong)block * 4096, 4000, CancellationToken.None)))!.Dispose();
+                (
+                    await ring.RunOnLoop(() =>
+                        store.ReadAsync(Pg, Id, (ulong)block * 4096, 4000, CancellationToken.None)
+                    )
+                )!.Dispose();
             }
 
             misses.Add(ring.Reads - before);
@@ -122,21 +144,30 @@ public sealed class RingTests
     {
         var disk = new FaultStorage();
         ObjectStore store = await OpenAsync(disk);
-        using var held = new CallBlocker(
-            disk, static (call, name) => call == DiskCall.Read && name.StartsWith("data/", StringComparison.Ordinal));
+        using var held = new CallBlocker(disk, static (call, name) =>
+            call == DiskCall.Read && name.StartsWith("data/", StringComparison.Ordinal)
+        );
         Task<StoreBuffer?> read = store.ReadUncachedAsync(Pg, Id, 0, Data.Length, CancellationToken.None).AsTask();
         await held.WaitUntilBlockedAsync();
 
-        // Closing makes a checkpoint, waits for reads, and then stops maintenance. This scheduler runs continuations in order, so closing
-        // is past its checkpoint when ours completes. Unless it is waiting for the read, it has stopped maintenance, and the next fails.
+        // Closing makes a checkpoint, waits for reads, and then stops maintenance. This scheduler runs continuations in
+        // order, so closing is past its checkpoint when ours completes. Unless it is waiting for the read, it has
+        // stopped maintenance, and the next fails.
         TaskFactory inOrder = new(new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler);
         Task closed = await inOrder.StartNew(() => store.DisposeAsync().AsTask());
-        Exception? failure = await Record.ExceptionAsync(() => inOrder.StartNew(async () =>
-        {
-            await store.CheckpointAsync();
-            await store.CheckpointAsync();
-            await store.CheckpointAsync(); // A request may still join the round that was running when maintenance was stopped.
-        }).Unwrap().WaitAsync(Limit));
+        Exception? failure = await Record.ExceptionAsync(() =>
+            inOrder
+                .StartNew(async () =>
+                {
+                    await store.CheckpointAsync();
+                    await store.CheckpointAsync();
+
+                    // A request may still join the round that was running when maintenance was stopped.
+                    await store.CheckpointAsync();
+                })
+                .Unwrap()
+                .WaitAsync(Limit)
+        );
         bool hasWaited = failure is null && !closed.IsCompleted;
         held.Release();
         Assert.True(hasWaited, "the store shut down while a read was in progress");
@@ -156,17 +187,23 @@ public sealed class RingTests
             List<(int Offset, Task<StoreBuffer?> Read)> reads = [];
             try
             {
-                // Only a read that misses the page cache reaches the ring, but the check for a hit starts readahead, which may complete
-                // before the check returns. So new data is written and read until there is a miss.
+                // Only a read that misses the page cache reaches the ring, but the check for a hit starts readahead,
+                // which may complete before the check returns. So new data is written and read until there is a miss.
                 for (int round = 0; !ring.IsBusy; round++)
                 {
                     Assert.True(round < 1000, "no read was submitted to the ring");
                     DiskRing.Current = null;
-                    await store.SubmitAsync(Pg, CreateSmallTransaction(0).Add(new WriteData(Id, 0, Data)), CancellationToken.None);
+                    await store.SubmitAsync(
+                        Pg,
+                        CreateSmallTransaction(0).Add(new WriteData(Id, 0, Data)),
+                        CancellationToken.None
+                    );
                     DiskRing.Current = ring;
                     for (int offset = 1; offset < Data.Length - 5000; offset += 20_000)
                     {
-                        reads.Add((offset, store.ReadAsync(Pg, Id, (ulong)offset, 5000, CancellationToken.None).AsTask()));
+                        reads.Add(
+                            (offset, store.ReadAsync(Pg, Id, (ulong)offset, 5000, CancellationToken.None).AsTask())
+                        );
                     }
                 }
 
@@ -210,21 +247,25 @@ public sealed class RingTests
     }
 
     /// <summary>
-    /// Submits until the condition holds. A commit uses the ring only while the commit thread sleeps, so this may take several attempts.
+    /// Submits until the condition holds. A commit uses the ring only while the commit thread sleeps, so this may take
+    /// several attempts.
     /// </summary>
-    private static void CommitUntil(ObjectStore store, FaultRing ring, Sink sink, Func<bool> isDone) => ring.RunOnLoop(() =>
-    {
-        while (!isDone())
+    private static void CommitUntil(ObjectStore store, FaultRing ring, Sink sink, Func<bool> isDone) =>
+        ring.RunOnLoop(() =>
         {
-            store.Submit(Pg, CreateSmallTransaction(++sink.Submitted), sink, 0, more: true);
-            store.Kick();
-            Thread.Yield();
-        }
-    });
+            while (!isDone())
+            {
+                store.Submit(Pg, CreateSmallTransaction(++sink.Submitted), sink, 0, more: true);
+                store.Kick();
+                Thread.Yield();
+            }
+        });
 
     /// <summary>It fills more than half of a WAL block, so a short write always loses a part of it.</summary>
     private static StoreTransaction CreateSmallTransaction(int number) =>
-        new StoreTransaction().Add(new SetMeta("n", BitConverter.GetBytes(number))).Add(new SetMeta("padding", Data[..3000]));
+        new StoreTransaction()
+            .Add(new SetMeta("n", BitConverter.GetBytes(number)))
+            .Add(new SetMeta("padding", Data[..3000]));
 
     private static Task<ObjectStore> OpenAsync(FaultStorage disk)
     {

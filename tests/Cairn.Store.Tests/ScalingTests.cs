@@ -9,8 +9,8 @@ using Cairn.Store.Tests.Faults;
 namespace Cairn.Store.Tests;
 
 /// <summary>
-/// No step grows with the size of the store, a pool or an omap. Each test counts the work of one step in a store that has just been opened,
-/// and in one that is a hundred times as large.
+/// No step grows with the size of the store, a pool or an omap. Each test counts the work of one step in a store that
+/// has just been opened, and in one that is a hundred times as large.
 /// </summary>
 public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<ScalingTests.Stores>
 {
@@ -21,24 +21,35 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
 
     private static readonly StoreOptions Options = TemporaryStore.Small with
     {
-        CapacityBytes = 512 << 20, MaxWalBytes = 32 << 20, IndexMemoryBytes = 16 << 20, OnodeCacheSize = 1024,
+        CapacityBytes = 512 << 20,
+        MaxWalBytes = 32 << 20,
+        IndexMemoryBytes = 16 << 20,
+        OnodeCacheSize = 1024,
     };
 
     public static TheoryData<string> Names => [.. Steps.Keys];
 
-    private static Dictionary<string, Func<ObjectStore, Task>> Steps => new()
-    {
-        ["read"] = static async s => (await s.ReadAsync(Pg, GetId(500), 0, 100, CancellationToken.None))!.Dispose(),
-        ["overwrite"] = static s => Submit(s, new WriteData(GetId(500), 10, new byte[10])),
-        ["create"] = static s => Submit(s, new WriteData(new ObjectId(1, "", "new"), 0, new byte[10])),
-        ["remove"] = static s => Submit(s, new RemoveObject(GetId(500))),
-        ["list objects"] = static s => Task.FromResult(s.ListObjects(Pg, GetId(500), 10)),
-        ["list omap"] = static s => Task.FromResult(s.GetOmapRange(Pg, Bucket, "key 5", 10)),
-        ["snapshot omap"] = static s => Submit(s, new CloneObject(Bucket, Bucket.AtSnapshot(9)), new SetOmap(Bucket, "key 5", new byte[1])),
-        ["find the clones of a snapshot"] = static s => Task.Run(() => Assert.Equal(
-            SnapshotObjects, s.ListByNamespace(Pg, null, 64, static id => id.Snapshot != 2).Count(static id => id.Snapshot == 2))),
-        ["split"] = static s => Submit(s, new SplitCollection(new PgId(1, 1), 2)),
-    };
+    private static Dictionary<string, Func<ObjectStore, Task>> Steps =>
+        new()
+        {
+            ["read"] = static async s => (await s.ReadAsync(Pg, GetId(500), 0, 100, CancellationToken.None))!.Dispose(),
+            ["overwrite"] = static s => Submit(s, new WriteData(GetId(500), 10, new byte[10])),
+            ["create"] = static s => Submit(s, new WriteData(new ObjectId(1, "", "new"), 0, new byte[10])),
+            ["remove"] = static s => Submit(s, new RemoveObject(GetId(500))),
+            ["list objects"] = static s => Task.FromResult(s.ListObjects(Pg, GetId(500), 10)),
+            ["list omap"] = static s => Task.FromResult(s.GetOmapRange(Pg, Bucket, "key 5", 10)),
+            ["snapshot omap"] = static s =>
+                Submit(s, new CloneObject(Bucket, Bucket.AtSnapshot(9)), new SetOmap(Bucket, "key 5", new byte[1])),
+            ["find the clones of a snapshot"] = static s =>
+                Task.Run(() =>
+                    Assert.Equal(
+                        SnapshotObjects,
+                        s.ListByNamespace(Pg, null, 64, static id => id.Snapshot != 2)
+                            .Count(static id => id.Snapshot == 2)
+                    )
+                ),
+            ["split"] = static s => Submit(s, new SplitCollection(new PgId(1, 1), 2)),
+        };
 
     /// <summary>On a device, each sync of the directory writes an entry for every file.</summary>
     [Theory]
@@ -56,7 +67,10 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
             segments.TryAllocate(AppendStream.Bulk, 4096);
             if (segments.AcquireForPreallocation() is [_, ..] batch)
             {
-                batch.Zip(segments.PreallocateFiles(batch)).ToList().ForEach(s => segments.ReturnSlot(s.First, s.Second));
+                batch
+                    .Zip(segments.PreallocateFiles(batch))
+                    .ToList()
+                    .ForEach(s => segments.ReturnSlot(s.First, s.Second));
             }
         }
 
@@ -65,22 +79,24 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
 
     [Theory]
     [MemberData(nameof(Names))]
-    public async Task An_operation_costs_the_same_and_reads_nothing_under_the_lock(string name) => await AssertFlat(async storage =>
-    {
-        ObjectStore store = ObjectStore.Open(storage, Options);
-        (long blockingReads, long records) = (store.Engine.Index.BlockingReads, store.Engine.Index.RecordsTouched);
-        await Steps[name](store);
-        await store.CloseWithoutCheckpointAsync();
-        Assert.Equal(blockingReads, store.Engine.Index.BlockingReads);
-        return (store.Engine.IndexReader.Reads, store.Engine.Index.RecordsTouched - records);
-    });
+    public async Task An_operation_costs_the_same_and_reads_nothing_under_the_lock(string name) =>
+        await AssertFlat(async storage =>
+        {
+            ObjectStore store = ObjectStore.Open(storage, Options);
+            (long blockingReads, long records) = (store.Engine.Index.BlockingReads, store.Engine.Index.RecordsTouched);
+            await Steps[name](store);
+            await store.CloseWithoutCheckpointAsync();
+            Assert.Equal(blockingReads, store.Engine.Index.BlockingReads);
+            return (store.Engine.IndexReader.Reads, store.Engine.Index.RecordsTouched - records);
+        });
 
     [Fact]
-    public Task Startup_costs_the_same() => AssertFlat(static storage =>
-    {
-        using EngineContext engine = StoreLoader.Load(storage, Options);
-        return Task.FromResult((engine.Index.BlockingReads, engine.Index.RecordsTouched));
-    });
+    public Task Startup_costs_the_same() =>
+        AssertFlat(static storage =>
+        {
+            using EngineContext engine = StoreLoader.Load(storage, Options);
+            return Task.FromResult((engine.Index.BlockingReads, engine.Index.RecordsTouched));
+        });
 
     /// <summary>One at a time, the lookups of a large store would take most of the startup after a crash.</summary>
     [Fact]
@@ -105,26 +121,32 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public Task Removing_a_PG_or_an_omap_costs_the_same(bool isPg) => AssertFlat(storage =>
-    {
-        using EngineContext engine = StoreLoader.Load(storage, Options);
-        (long reads, long records) = (engine.Index.BlockingReads, engine.Index.RecordsTouched);
-        engine.Applier.Apply(Pg, new StoreTransaction().Add(isPg ? new RemoveCollection() : new RemoveObject(Bucket)), []);
-        Assert.True(new GarbageCollector(engine).RunStep());
-        return Task.FromResult((engine.Index.BlockingReads - reads, engine.Index.RecordsTouched - records));
-    });
+    public Task Removing_a_PG_or_an_omap_costs_the_same(bool isPg) =>
+        AssertFlat(storage =>
+        {
+            using EngineContext engine = StoreLoader.Load(storage, Options);
+            (long reads, long records) = (engine.Index.BlockingReads, engine.Index.RecordsTouched);
+            engine.Applier.Apply(
+                Pg,
+                new StoreTransaction().Add(isPg ? new RemoveCollection() : new RemoveObject(Bucket)),
+                []
+            );
+            Assert.True(new GarbageCollector(engine).RunStep());
+            return Task.FromResult((engine.Index.BlockingReads - reads, engine.Index.RecordsTouched - records));
+        });
 
     [Fact]
-    public Task Cleaning_a_segment_costs_the_same() => AssertFlat(static storage =>
-    {
-        using EngineContext engine = StoreLoader.Load(storage, Options);
-        using ExtentMover mover = new(engine, AppendStream.Clean);
-        using SegmentCleaner cleaner = new(engine, mover);
-        (long blockingReads, long records) = (engine.Index.BlockingReads, engine.Index.RecordsTouched);
-        Assert.True(cleaner.Run());
-        Assert.Equal(blockingReads, engine.Index.BlockingReads);
-        return Task.FromResult((engine.IndexReader.Reads, engine.Index.RecordsTouched - records));
-    });
+    public Task Cleaning_a_segment_costs_the_same() =>
+        AssertFlat(static storage =>
+        {
+            using EngineContext engine = StoreLoader.Load(storage, Options);
+            using ExtentMover mover = new(engine, AppendStream.Clean);
+            using SegmentCleaner cleaner = new(engine, mover);
+            (long blockingReads, long records) = (engine.Index.BlockingReads, engine.Index.RecordsTouched);
+            Assert.True(cleaner.Run());
+            Assert.Equal(blockingReads, engine.Index.BlockingReads);
+            return Task.FromResult((engine.IndexReader.Reads, engine.Index.RecordsTouched - records));
+        });
 
     [Fact]
     public async Task A_prefetch_completes_when_two_threads_poll_its_ring()
@@ -152,12 +174,18 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
         await using ObjectStore store = ObjectStore.Open(storage, Options);
         StoreTransaction write = new StoreTransaction().Add(new WriteData(GetId(7), 10, new byte[10]));
         await Assert.IsType<Task>(store.Prefetch(Pg, write), exactMatch: false);
-        await Assert.IsType<Task>(store.Prefetch(Pg, GetId(70_000), [new Objects.Operations.ReadOp(0, 100)]), exactMatch: false);
+        await Assert.IsType<Task>(
+            store.Prefetch(Pg, GetId(70_000), [new Objects.Operations.ReadOp(0, 100)]),
+            exactMatch: false
+        );
 
         // The store's background threads also read the index, at any time.
         isClient.Value = true;
         storage.Fault = (call, name) =>
-            Interlocked.Add(ref reads, isClient.Value && call == DiskCall.Read && name.EndsWith(".run", StringComparison.Ordinal) ? 1 : 0);
+            Interlocked.Add(
+                ref reads,
+                isClient.Value && call == DiskCall.Read && name.EndsWith(".run", StringComparison.Ordinal) ? 1 : 0
+            );
         await store.SubmitAsync(Pg, write, CancellationToken.None);
         (await store.ReadAsync(Pg, GetId(70_000), 0, 100, CancellationToken.None))!.Dispose();
 
@@ -170,7 +198,9 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
     private static ObjectId GetId(int number) => new(1, "volume", $"object {number}");
 
     private static Task Submit(ObjectStore store, params StoreOp[] ops) =>
-        store.SubmitAsync(Pg, ops.Aggregate(new StoreTransaction(), static (t, op) => t.Add(op)), CancellationToken.None).AsTask();
+        store
+            .SubmitAsync(Pg, ops.Aggregate(new StoreTransaction(), static (t, op) => t.Add(op)), CancellationToken.None)
+            .AsTask();
 
     /// <summary>The larger store may have a few more runs, and another level in its tables.</summary>
     private async Task AssertFlat(Func<FaultStorage, Task<(long Reads, long Records)>> measure)
@@ -182,8 +212,8 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
     }
 
     /// <summary>
-    /// Stores of one PG with small objects, an omap with as many keys, a snapshot of all objects and a later one of a few. Half of the data
-    /// in the first segments is garbage.
+    /// Stores of one PG with small objects, an omap with as many keys, a snapshot of all objects and a later one of a
+    /// few. Half of the data in the first segments is garbage.
     /// </summary>
     public sealed class Stores : IAsyncLifetime
     {
@@ -191,7 +221,8 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
 
         internal FaultStorage Large { get; private set; } = null!;
 
-        public async ValueTask InitializeAsync() => (Small, Large) = (await CreateAsync(SmallCount), await CreateAsync(100 * SmallCount));
+        public async ValueTask InitializeAsync() =>
+            (Small, Large) = (await CreateAsync(SmallCount), await CreateAsync(100 * SmallCount));
 
         public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
@@ -204,24 +235,33 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
                 await Submit(store, new CreateCollection());
                 for (int i = 0; i < 48; i++)
                 {
-                    await Submit(store, new WriteData(new ObjectId(1, "", i % 8 == 0 ? $"cold {i}" : "hot"), 0, new byte[64 << 10]));
+                    await Submit(
+                        store,
+                        new WriteData(new ObjectId(1, "", i % 8 == 0 ? $"cold {i}" : "hot"), 0, new byte[64 << 10])
+                    );
                 }
 
                 foreach (int[] batch in Enumerable.Range(0, count).Chunk(100))
                 {
-                    await Submit(store, [.. batch.SelectMany(static i => (StoreOp[])
-                    [
-                        new WriteData(GetId(i), 0, new byte[100]), new SetOmap(Bucket, $"key {i}", new byte[20]),
-                        new CloneObject(GetId(i), GetId(i).AtSnapshot(i < SnapshotObjects ? 2UL : 1)),
-                    ])]);
+                    await Submit(
+                        store,
+                        [
+                            .. batch.SelectMany(static i =>
+                                (StoreOp[])
+                                    [
+                                        new WriteData(GetId(i), 0, new byte[100]),
+                                        new SetOmap(Bucket, $"key {i}", new byte[20]),
+                                        new CloneObject(GetId(i), GetId(i).AtSnapshot(i < SnapshotObjects ? 2UL : 1)),
+                                    ]
+                            ),
+                        ]
+                    );
                 }
             }
 
             using (EngineContext engine = StoreLoader.Load(storage, Options))
             {
-                for (IndexRunCompactor compactor = new(engine); compactor.RunStep();)
-                {
-                }
+                for (IndexRunCompactor compactor = new(engine); compactor.RunStep(); ) { }
             }
 
             return storage.Copy();

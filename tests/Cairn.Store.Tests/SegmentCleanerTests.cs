@@ -42,7 +42,8 @@ public sealed class SegmentCleanerTests
         Assert.Equal(extent.Slot, bystanderExtent.Slot);
         storage.Names[$"data/{extent.Slot:d6}"].Flip((extent.Position + 5000) * 8);
 
-        // Three eighths of each segment stay live, so none is free without cleaning. The victim's segment, at one quarter, is the cheapest.
+        // Three eighths of each segment stay live, so none is free without cleaning. The victim's segment, at one
+        // quarter, is the cheapest.
         store = ObjectStore.Open(storage, Options);
         for (int i = 0; i < 220; i++)
         {
@@ -77,8 +78,8 @@ public sealed class SegmentCleanerTests
     }
 
     /// <summary>
-    /// Segments become empty only at the end of a pass. A pass that selected more than fits would use up the free space without reclaiming
-    /// any.
+    /// Segments become empty only at the end of a pass. A pass that selected more than fits would use up the free space
+    /// without reclaiming any.
     /// </summary>
     [Fact]
     public async Task The_cleaner_frees_segments_even_if_writers_take_all_the_space_they_are_allowed()
@@ -126,7 +127,10 @@ public sealed class SegmentCleanerTests
         using var segmentCleaner = new SegmentCleaner(engine, mover);
         segmentCleaner.Run();
         storage.Fault = null;
-        List<Segment> rewritten = [.. engine.Segments.All.Where(s => corrupt.Contains(SegmentTable.GetFileName(s.Slot)))];
+        List<Segment> rewritten =
+        [
+            .. engine.Segments.All.Where(s => corrupt.Contains(SegmentTable.GetFileName(s.Slot))),
+        ];
         rewritten.ForEach(static s => s.Generation++);
         segmentCleaner.Run();
         Assert.NotEmpty(rewritten);
@@ -162,9 +166,7 @@ public sealed class SegmentCleanerTests
             storage.Fault = null;
             lock (engine.StoreLock)
             {
-                while (engine.Segments.TryAllocate(stream, engine.Segments.SegmentBytes) is not null)
-                {
-                }
+                while (engine.Segments.TryAllocate(stream, engine.Segments.SegmentBytes) is not null) { }
             }
         };
     }

@@ -54,7 +54,11 @@ public sealed class SegmentReuseTests
         int reads = 0;
         storage.Fault = (call, name) =>
         {
-            if (call == DiskCall.Read && name.StartsWith("data/", StringComparison.Ordinal) && Interlocked.Increment(ref reads) == 1)
+            if (
+                call == DiskCall.Read
+                && name.StartsWith("data/", StringComparison.Ordinal)
+                && Interlocked.Increment(ref reads) == 1
+            )
             {
                 reading.Release();
                 released.Wait();
@@ -96,7 +100,11 @@ public sealed class SegmentReuseTests
         byte[] first = await Write(store, id, random);
         byte[] overwrite = new byte[20 << 10];
         random.NextBytes(overwrite);
-        await store.SubmitAsync(Pg, new StoreTransaction().Add(new WriteData(id, 0, overwrite)), CancellationToken.None);
+        await store.SubmitAsync(
+            Pg,
+            new StoreTransaction().Add(new WriteData(id, 0, overwrite)),
+            CancellationToken.None
+        );
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new TruncateData(id, 24 << 10)), CancellationToken.None);
         byte[] expected = [.. overwrite, .. first[(20 << 10)..(24 << 10)]];
         await store.DisposeAsync(); // The segment is now sealed, and one of its blocks is live.
@@ -123,7 +131,9 @@ public sealed class SegmentReuseTests
         (Segment segment, int position) = segments.TryAllocate(AppendStream.Bulk, SegmentBytes)!.Value;
         var extent = new Extent(0, 4096, segment.Slot, position, 0, 4096, new uint[1]);
         segments.AdjustLiveBytes(extent.Slot, extent.Length);
-        Assert.NotNull(segments.TryAllocate(AppendStream.Bulk, 4096)); // This opens the next segment and seals the first.
+
+        // This opens the next segment and seals the first.
+        Assert.NotNull(segments.TryAllocate(AppendStream.Bulk, 4096));
         segments.AdjustLiveBytes(extent.Slot, -extent.Length);
 
         int free = segments.FreeSlots;
@@ -133,7 +143,9 @@ public sealed class SegmentReuseTests
         Assert.Equal(free + 1, segments.FreeSlots);
     }
 
-    /// <summary>The overwrite may not be durable yet, so a crash would need the data that the checkpoint references.</summary>
+    /// <summary>
+    /// The overwrite may not be durable yet, so a crash would need the data that the checkpoint references.
+    /// </summary>
     [Fact]
     public void A_WAL_segment_that_the_checkpoint_references_is_not_freed_when_the_WAL_releases_it()
     {
@@ -179,7 +191,8 @@ public sealed class SegmentReuseTests
     }
 
     /// <summary>
-    /// Bulk data may be the first to use the segment, and the sync that covers that data does not persist the file's location.
+    /// Bulk data may be the first to use the segment, and the sync that covers that data does not persist the file's
+    /// location.
     /// </summary>
     [Theory]
     [InlineData(true)]
@@ -191,7 +204,10 @@ public sealed class SegmentReuseTests
         using var segments = new SegmentTable(storage, segmentBytes: 512 << 10, slotCount: 40, otherBytes: 0);
         segments.TryAllocate(AppendStream.Bulk, 4096); // Make the store non-empty.
         Segment segment = forWal ? segments.AcquireForPrezeroing()! : segments.AcquireForPreallocation()[0];
-        segments.ReturnSlot(segment, forWal ? segments.PrepareForWal(segment) : segments.PreallocateFiles([segment])[0]);
+        segments.ReturnSlot(
+            segment,
+            forWal ? segments.PrepareForWal(segment) : segments.PreallocateFiles([segment])[0]
+        );
 
         using var after = new DeviceStorage(disk.Copy().Open(FaultDevice.Name, create: false));
         Assert.True(after.Exists(SegmentTable.GetFileName(segment.Slot)));
@@ -214,7 +230,9 @@ public sealed class SegmentReuseTests
         Assert.Equal(80, segments.SlotCount);
     }
 
-    /// <summary>Some of the reported free space may be unavailable to this process, but any space beyond that is usable.</summary>
+    /// <summary>
+    /// Some of the reported free space may be unavailable to this process, but any space beyond that is usable.
+    /// </summary>
     [Fact]
     public void Running_out_of_space_once_does_not_shrink_the_store_permanently()
     {
@@ -268,7 +286,13 @@ public sealed class SegmentReuseTests
     public async Task A_full_store_detects_that_other_processes_have_freed_space()
     {
         var storage = new FaultStorage();
-        ObjectStore store = await Create(storage, TemporaryStore.Small with { IdleTimeout = TimeSpan.FromMilliseconds(1) });
+        ObjectStore store = await Create(
+            storage,
+            TemporaryStore.Small with
+            {
+                IdleTimeout = TimeSpan.FromMilliseconds(1),
+            }
+        );
         await Write(store, GetObjectId(0), new Random(4));
         long planned = store.Usage.TotalBytes;
         storage.FreeBytes = 0;
@@ -290,7 +314,13 @@ public sealed class SegmentReuseTests
                 ready.Release();
             }
         };
-        ObjectStore store = await Create(storage, TemporaryStore.Small with { IdleTimeout = TimeSpan.FromMilliseconds(1) });
+        ObjectStore store = await Create(
+            storage,
+            TemporaryStore.Small with
+            {
+                IdleTimeout = TimeSpan.FromMilliseconds(1),
+            }
+        );
         for (int i = 0; i < 8; i++)
         {
             Assert.True(await ready.WaitAsync(Hang.Limit), $"only {i} segments were prepared");
@@ -304,16 +334,30 @@ public sealed class SegmentReuseTests
     {
         var storage = new FaultStorage { HasSharedSync = true };
         int ready = 0;
-        ObjectStore store = await Create(storage, TemporaryStore.Small with { IdleTimeout = TimeSpan.FromMilliseconds(200) });
+        ObjectStore store = await Create(
+            storage,
+            TemporaryStore.Small with
+            {
+                IdleTimeout = TimeSpan.FromMilliseconds(200),
+            }
+        );
         await Write(store, GetObjectId(0), new Random(4));
         await store.CheckpointAsync();
         using var held = new CallBlocker(storage, static (call, _) => call == DiskCall.Read);
-        Task<StoreBuffer?> read = store.ReadUncachedAsync(Pg, GetObjectId(0), 0, ObjectBytes, CancellationToken.None).AsTask();
+        Task<StoreBuffer?> read = store
+            .ReadUncachedAsync(Pg, GetObjectId(0), 0, ObjectBytes, CancellationToken.None)
+            .AsTask();
         await held.WaitUntilBlockedAsync();
         storage.Fault += (call, name) =>
-            Interlocked.Add(ref ready, call == DiskCall.Sync && name.StartsWith("data/", StringComparison.Ordinal) ? 1 : 0);
+            Interlocked.Add(
+                ref ready,
+                call == DiskCall.Sync && name.StartsWith("data/", StringComparison.Ordinal) ? 1 : 0
+            );
         int queries = storage.FreeBytesQueries;
-        bool hasIdled = SpinWait.SpinUntil(() => storage.FreeBytesQueries > queries + 10 || Volatile.Read(ref ready) > 2, Hang.Limit);
+        bool hasIdled = SpinWait.SpinUntil(
+            () => storage.FreeBytesQueries > queries + 10 || Volatile.Read(ref ready) > 2,
+            Hang.Limit
+        );
         bool wasWritten = Volatile.Read(ref ready) > 2; // Some may have started earlier.
         held.Release();
         (await read)!.Dispose();
@@ -342,7 +386,9 @@ public sealed class SegmentReuseTests
         }
 
         Assert.True(
-            await checkpoint.WaitAsync(Hang.Limit), "no checkpoint ran after ten segments of data were overwritten");
+            await checkpoint.WaitAsync(Hang.Limit),
+            "no checkpoint ran after ten segments of data were overwritten"
+        );
         await store.DisposeAsync();
     }
 

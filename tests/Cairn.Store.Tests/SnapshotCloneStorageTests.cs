@@ -26,7 +26,11 @@ public sealed class SnapshotCloneStorageTests
         await Submit(store, new CloneObject(Id, Id.AtSnapshot(1)));
         await Submit(store, new CloneObject(Id, Id.AtSnapshot(2)));
         Assert.Equal(before, store.Usage.DataBytes);
-        await Submit(store, new WriteData(Id, 5 * Block, new byte[Block]), new WriteData(Id, 5 * Block, new byte[Block]));
+        await Submit(
+            store,
+            new WriteData(Id, 5 * Block, new byte[Block]),
+            new WriteData(Id, 5 * Block, new byte[Block])
+        );
         Assert.Equal(before + Block, store.Usage.DataBytes);
         Assert.Equal([new StoredRange(5 * Block, Block)], store.ListChangedRanges(Pg, Id.AtSnapshot(2)));
         Assert.Empty(store.ListChangedRanges(Pg, Id.AtSnapshot(1)));
@@ -99,7 +103,12 @@ public sealed class SnapshotCloneStorageTests
     [MemberData(nameof(Campaign.GetSeeds), 2, MemberType = typeof(Campaign))]
     public async Task Each_clone_keeps_its_content_while_other_clones_are_created_and_removed(int seed)
     {
-        StoreOptions options = TemporaryStore.Small with { CapacityBytes = 12 << 20, MaxWalBytes = 2 << 20, WalFileBytes = 256 << 10 };
+        StoreOptions options = TemporaryStore.Small with
+        {
+            CapacityBytes = 12 << 20,
+            MaxWalBytes = 2 << 20,
+            WalFileBytes = 256 << 10,
+        };
         using var directory = new TemporaryStore(options);
         ObjectStore store = await directory.OpenAsync(options);
         await Submit(store, new CreateCollection(), new TouchObject(Id));
@@ -125,7 +134,8 @@ public sealed class SnapshotCloneStorageTests
                     await Submit(store, new TruncateData(Id, (ulong)size));
                     break;
                 case 3:
-                    int zeroes = random.Next(1, 20 * Block), from = random.Next(Math.Max(1, current.Length));
+                    int zeroes = random.Next(1, 20 * Block),
+                        from = random.Next(Math.Max(1, current.Length));
                     current = Resize(current, Math.Max(current.Length, from + zeroes));
                     Array.Clear(current, from, zeroes);
                     await Submit(store, new ZeroData(Id, (ulong)from, (ulong)zeroes));
@@ -214,7 +224,10 @@ public sealed class SnapshotCloneStorageTests
             await Submit(store, new CreateCollection(), new TruncateData(Id, Blocks * Block));
             foreach (int[] batch in Enumerable.Range(0, fragments).Chunk(500))
             {
-                await Submit(store, [.. batch.Select(static i => new WriteData(Id, (ulong)((2 * Block) + (2 * i)), new byte[1]))]);
+                await Submit(
+                    store,
+                    [.. batch.Select(static i => new WriteData(Id, (ulong)((2 * Block) + (2 * i)), new byte[1]))]
+                );
             }
 
             await Submit(store, new CloneObject(Id, Id.AtSnapshot(1)));
@@ -222,9 +235,17 @@ public sealed class SnapshotCloneStorageTests
             for (int i = 0; i < 100; i++)
             {
                 long before = GC.GetAllocatedBytesForCurrentThread();
-                ValueTask<StoreBuffer?> read = store.ReadAsync(Pg, Id.AtSnapshot(1), (ulong)(i * stride), 1, CancellationToken.None);
+                ValueTask<StoreBuffer?> read = store.ReadAsync(
+                    Pg,
+                    Id.AtSnapshot(1),
+                    (ulong)(i * stride),
+                    1,
+                    CancellationToken.None
+                );
                 store.ListAllocatedRanges(Pg, Id.AtSnapshot(1), (ulong)(i * stride), 1);
-                allocated += i < 10 ? 0 : GC.GetAllocatedBytesForCurrentThread() - before; // The first reads may start a readahead.
+
+                // The first reads may start a readahead.
+                allocated += i < 10 ? 0 : GC.GetAllocatedBytesForCurrentThread() - before;
                 (await read)!.Dispose();
             }
 
@@ -254,8 +275,14 @@ public sealed class SnapshotCloneStorageTests
             Assert.True(store.TryStat(Pg, Id.AtSnapshot(versions[i - 1].Key), out ObjectStat older));
             Assert.True(store.TryStat(Pg, Id.AtSnapshot(versions[i].Key), out ObjectStat newer));
             int at = 0;
-            foreach (StoredRange reported in ObjectCloneQuery.ListChangesSinceClone(
-                store, Pg, (Id.AtSnapshot(versions[i - 1].Key), older), newer))
+            foreach (
+                StoredRange reported in ObjectCloneQuery.ListChangesSinceClone(
+                    store,
+                    Pg,
+                    (Id.AtSnapshot(versions[i - 1].Key), older),
+                    newer
+                )
+            )
             {
                 AssertUnchanged(at, (int)reported.Offset);
                 at = (int)reported.End;
@@ -263,9 +290,11 @@ public sealed class SnapshotCloneStorageTests
 
             AssertUnchanged(at, later.Length);
 
-            void AssertUnchanged(int from, int to) => Assert.True(
-                from >= to || earlier.AsSpan(from, to - from).SequenceEqual(later.AsSpan(from, to - from)),
-                $"unreported change in range {from} to {to} between clones {versions[i - 1].Key} and {versions[i].Key}");
+            void AssertUnchanged(int from, int to) =>
+                Assert.True(
+                    from >= to || earlier.AsSpan(from, to - from).SequenceEqual(later.AsSpan(from, to - from)),
+                    $"unreported change in range {from} to {to} between clones {versions[i - 1].Key} and {versions[i].Key}"
+                );
         }
     }
 

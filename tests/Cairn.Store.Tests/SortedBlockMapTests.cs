@@ -5,7 +5,8 @@ namespace Cairn.Store.Tests;
 public sealed class SortedBlockMapTests
 {
     /// <summary>
-    /// Uses the keys of a log that grows at its end and is trimmed at its start, with other keys before, within and after it.
+    /// Uses the keys of a log that grows at its end and is trimmed at its start, with other keys before, within and
+    /// after it.
     /// </summary>
     [Theory]
     [InlineData(1)]
@@ -43,11 +44,15 @@ public sealed class SortedBlockMapTests
                     _ = isBefore && model.Remove(first!);
                     break;
                 default:
-                    Assert.Equal(model.TryGetValue(key, out int expectedValue), blocks.TryGet(key, out int actualValue));
+                    Assert.Equal(
+                        model.TryGetValue(key, out int expectedValue),
+                        blocks.TryGet(key, out int actualValue)
+                    );
                     Assert.Equal(expectedValue, actualValue);
-                    Assert.Equal(model.Keys.FirstOrDefault(
-                        k => string.CompareOrdinal(k, key) >= 0), blocks.TryGetLowerBound(key, out string next) ? next
-                        : null);
+                    Assert.Equal(
+                        model.Keys.FirstOrDefault(k => string.CompareOrdinal(k, key) >= 0),
+                        blocks.TryGetLowerBound(key, out string next) ? next : null
+                    );
                     break;
             }
 
@@ -62,9 +67,15 @@ public sealed class SortedBlockMapTests
         Assert.Equal(model, blocks.EnumerateAll());
     }
 
-    private static string FormatKey(int number) => number.ToString("d8", System.Globalization.CultureInfo.InvariantCulture);
+    private static string FormatKey(int number) =>
+        number.ToString("d8", System.Globalization.CultureInfo.InvariantCulture);
 
-    private static void Set(SortedBlockMap<string, int, NameComparer> blocks, SortedDictionary<string, int> model, string key, int value)
+    private static void Set(
+        SortedBlockMap<string, int, NameComparer> blocks,
+        SortedDictionary<string, int> model,
+        string key,
+        int value
+    )
     {
         blocks.GetOrAddRef(key, out bool isNew) = value;
         Assert.Equal(!model.ContainsKey(key), isNew);

@@ -16,8 +16,11 @@ public sealed class SpaceReclaimerTests
 {
     private static readonly PgId Pg = new(1, 0);
     private static readonly ObjectId Id = new(1, "ns", "object");
-    private static readonly StoreOptions Options =
-        TemporaryStore.Small with { IndexMemoryBytes = 4 << 20, IdleTimeout = TimeSpan.FromDays(1) };
+    private static readonly StoreOptions Options = TemporaryStore.Small with
+    {
+        IndexMemoryBytes = 4 << 20,
+        IdleTimeout = TimeSpan.FromDays(1),
+    };
 
     private readonly FaultStorage _storage = new();
 
@@ -41,8 +44,9 @@ public sealed class SpaceReclaimerTests
 
         using EngineContext engine = Reclaim();
         Assert.Equal((0, 0, 0), (engine.Catalog.ObjectCount, engine.Catalog.DataBytes, engine.Segments.LiveBytes));
-        Assert.All(
-            Enum.GetValues<RecordKind>().Except([RecordKind.Summary, RecordKind.SegmentUsage]), k => Assert.Empty(engine.ListRecords(k)));
+        Assert.All(Enum.GetValues<RecordKind>().Except([RecordKind.Summary, RecordKind.SegmentUsage]), k =>
+            Assert.Empty(engine.ListRecords(k))
+        );
     }
 
     [Fact]
@@ -51,7 +55,17 @@ public sealed class SpaceReclaimerTests
         ObjectStore.Create(_storage, TemporaryStore.Identity, Options);
         await using (ObjectStore store = ObjectStore.Open(_storage, Options))
         {
-            await Submit(store, new CreateCollection(), Set("a", 1), Set("b", 1), Clone(1), Clone(2), Set("a", 2), Clone(3), Set("a", 3));
+            await Submit(
+                store,
+                new CreateCollection(),
+                Set("a", 1),
+                Set("b", 1),
+                Clone(1),
+                Clone(2),
+                Set("a", 2),
+                Clone(3),
+                Set("a", 3)
+            );
             await Submit(store, new RemoveObject(Id.AtSnapshot(2)), new RemoveObject(Id.AtSnapshot(3)));
         }
 
@@ -74,7 +88,10 @@ public sealed class SpaceReclaimerTests
             await Submit(store, new CreateCollection(), new WriteData(Id, 0, new byte[Blocks * 4096]));
             for (int i = 0; i < Blocks; i++)
             {
-                await Submit(store, new WriteData(Id, (ulong)random.Next(Blocks) * 4096, random.GetItems<byte>([1, 2], 4096)));
+                await Submit(
+                    store,
+                    new WriteData(Id, (ulong)random.Next(Blocks) * 4096, random.GetItems<byte>([1, 2], 4096))
+                );
             }
 
             content = await StoreFormatter.Describe(store);
@@ -116,7 +133,11 @@ public sealed class SpaceReclaimerTests
             {
                 int count = await FillAsync(store, static i => new WriteData(GetId(i), 0, new byte[128 << 10]));
                 await RemoveAsync(store, count);
-                count = await FillAsync(store, static i => new SetOmap(GetId(i / 100), $"{Guid.NewGuid()}", new byte[4000]));
+                count = await FillAsync(store, static i => new SetOmap(
+                    GetId(i / 100),
+                    $"{Guid.NewGuid()}",
+                    new byte[4000]
+                ));
                 Assert.InRange(count * 4000L, store.Usage.TotalBytes / 2, options.CapacityBytes);
                 await RemoveAsync(store, (count / 100) + 1);
                 while (store.Usage.UsedRatio > 0.25)
@@ -146,7 +167,9 @@ public sealed class SpaceReclaimerTests
         return cases;
     }
 
-    /// <summary>A tombstone is as large as such a record, and the segments that could make room for it all have live data.</summary>
+    /// <summary>
+    /// A tombstone is as large as such a record, and the segments that could make room for it all have live data.
+    /// </summary>
     [Theory]
     [MemberData(nameof(GetEmptyingCases))]
     public async Task A_store_that_is_full_of_long_omap_keys_can_be_emptied(double fragmentedShare, bool removesKeys)
@@ -158,9 +181,14 @@ public sealed class SpaceReclaimerTests
         await using ObjectStore store = ObjectStore.Open(Open(), options);
         await Submit(store, new CreateCollection());
         (Random random, int blocks) = (new(1), (int)(store.Usage.TotalBytes * fragmentedShare / 4096));
-        foreach (int[] some in Enumerable.Range(0, 4 * blocks).Select(i => i < blocks ? i : random.Next(blocks)).Chunk(16))
+        foreach (
+            int[] some in Enumerable.Range(0, 4 * blocks).Select(i => i < blocks ? i : random.Next(blocks)).Chunk(16)
+        )
         {
-            await Submit(store, [.. some.Select(static i => new WriteData(new(1, "", "data"), (ulong)i * 4096, new byte[4096]))]);
+            await Submit(
+                store,
+                [.. some.Select(static i => new WriteData(new(1, "", "data"), (ulong)i * 4096, new byte[4096]))]
+            );
         }
 
         List<string> keys = [];
@@ -171,7 +199,10 @@ public sealed class SpaceReclaimerTests
         });
         foreach (string[] some in keys.Chunk(removesKeys ? 100 : keys.Count))
         {
-            await Submit(store, removesKeys ? [.. some.Select(static key => new RemoveOmap(Id, key))] : [new RemoveObject(Id)]);
+            await Submit(
+                store,
+                removesKeys ? [.. some.Select(static key => new RemoveOmap(Id, key))] : [new RemoveObject(Id)]
+            );
         }
 
         while (store.Usage.UsedRatio > fragmentedShare + 0.25)
@@ -186,7 +217,12 @@ public sealed class SpaceReclaimerTests
     [InlineData(0.95)]
     public async Task An_idle_store_frees_the_space_of_a_few_large_omap_values(double usedRatio)
     {
-        StoreOptions options = Options with { CapacityBytes = 28 << 20, MaxWalBytes = 2 << 20, IdleTimeout = TimeSpan.FromMilliseconds(1) };
+        StoreOptions options = Options with
+        {
+            CapacityBytes = 28 << 20,
+            MaxWalBytes = 2 << 20,
+            IdleTimeout = TimeSpan.FromMilliseconds(1),
+        };
         ObjectStore.Create(_storage, TemporaryStore.Identity, options);
         await using ObjectStore store = ObjectStore.Open(_storage, options);
         await Submit(store, new CreateCollection());
@@ -210,16 +246,30 @@ public sealed class SpaceReclaimerTests
     [Fact]
     public async Task An_idle_store_does_not_merge_its_whole_index_for_new_keys()
     {
-        StoreOptions options = Options with { CapacityBytes = 28 << 20, MaxWalBytes = 2 << 20, IdleTimeout = TimeSpan.FromMilliseconds(1) };
+        StoreOptions options = Options with
+        {
+            CapacityBytes = 28 << 20,
+            MaxWalBytes = 2 << 20,
+            IdleTimeout = TimeSpan.FromMilliseconds(1),
+        };
         ObjectStore.Create(_storage, TemporaryStore.Identity, options);
         await using ObjectStore store = ObjectStore.Open(_storage, options);
         await Submit(store, new CreateCollection());
-        await Submit(store, [.. Enumerable.Range(0, 5000).Select(static key => new SetOmap(Id, $"small {key}", new byte[1]))]);
-        await Submit(store, [.. Enumerable.Range(0, 30).Select(static key => new SetOmap(Id, $"large {key}", new byte[60_000]))]);
+        await Submit(
+            store,
+            [.. Enumerable.Range(0, 5000).Select(static key => new SetOmap(Id, $"small {key}", new byte[1]))]
+        );
+        await Submit(
+            store,
+            [.. Enumerable.Range(0, 30).Select(static key => new SetOmap(Id, $"large {key}", new byte[60_000]))]
+        );
         ulong oldest = 0;
         for (int round = 0; round < 5; round++)
         {
-            await Submit(store, [.. Enumerable.Range(0, 50).Select(key => new SetOmap(Id, $"new {round} {key}", new byte[1]))]);
+            await Submit(
+                store,
+                [.. Enumerable.Range(0, 50).Select(key => new SetOmap(Id, $"new {round} {key}", new byte[1]))]
+            );
             Assert.True(SpinWait.SpinUntil(() => store.Engine.ChangeBytes == 0 && store.IsSettled, Hang.Limit));
             oldest = round == 0 ? store.Engine.Manifest.Runs[0].Tables[0].Id : oldest;
         }
@@ -236,8 +286,14 @@ public sealed class SpaceReclaimerTests
         await Submit(store, new CreateCollection(), new WriteData(Id, 0, new byte[1 << 20]));
         await store.CheckpointAsync();
         long used = store.Usage.UsedBytes;
-        await Submit(store, [.. Enumerable.Range(0, 32).Select(static i => new WriteData(Id, (ulong)i * 8192, new byte[4096]))]);
-        Assert.True(SpinWait.SpinUntil(() => store.Usage.UsedBytes == used, Hang.Limit), $"{store.Usage} instead of {used}");
+        await Submit(
+            store,
+            [.. Enumerable.Range(0, 32).Select(static i => new WriteData(Id, (ulong)i * 8192, new byte[4096]))]
+        );
+        Assert.True(
+            SpinWait.SpinUntil(() => store.Usage.UsedBytes == used, Hang.Limit),
+            $"{store.Usage} instead of {used}"
+        );
     }
 
     private static async Task<int> FillAsync(ObjectStore store, Func<int, StoreOp> create)
@@ -256,15 +312,15 @@ public sealed class SpaceReclaimerTests
     }
 
     private static Task Submit(ObjectStore store, params StoreOp[] ops) =>
-        store.SubmitAsync(Pg, ops.Aggregate(new StoreTransaction(), static (t, op) => t.Add(op)), CancellationToken.None).AsTask();
+        store
+            .SubmitAsync(Pg, ops.Aggregate(new StoreTransaction(), static (t, op) => t.Add(op)), CancellationToken.None)
+            .AsTask();
 
     private EngineContext Reclaim()
     {
         EngineContext engine = StoreLoader.Load(_storage, Options);
         using SpaceReclaimer reclaimer = new(engine, static () => { });
-        for (reclaimer.OnDiskIdle(engine.Sequence); reclaimer.RunStep();)
-        {
-        }
+        for (reclaimer.OnDiskIdle(engine.Sequence); reclaimer.RunStep(); ) { }
 
         return engine;
     }

@@ -21,7 +21,10 @@ public sealed class StagingTests
 
         StagedBlob again = buffers.Rent(new StagedWriteId(3, 1), [5, 6]);
         Assert.Same(first, again);
-        Assert.Equal((new StagedWriteId(3, 1), 2, 0, 0, null), (again.Id, again.Length, again.ExtentRefs, again.ChunkCount, again.Newer));
+        Assert.Equal(
+            (new StagedWriteId(3, 1), 2, 0, 0, null),
+            (again.Id, again.Length, again.ExtentRefs, again.ChunkCount, again.Newer)
+        );
         Assert.Equal([5, 6], again.Data.ToArray());
     }
 

@@ -15,12 +15,21 @@ public sealed class StopTests
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, TemporaryStore.Small);
         ObjectStore store = ObjectStore.Open(storage, TemporaryStore.Small);
-        await store.CheckpointAsync(); // Maintenance has prepared a WAL file. The next commit uses it and requests another.
+
+        // Maintenance has prepared a WAL file. The next commit uses it and requests another.
+        await store.CheckpointAsync();
 
         // Block only the commit's sync. Maintenance may still be creating a spare file, and must be able to exit.
-        using var syncing = new CallBlocker(storage, static (call, name) => call == DiskCall.Sync && CallBlocker.IsWal(name));
-        Task first = store.SubmitAsync(
-            Pg, new StoreTransaction().Add(new CreateCollection()).Add(SetNumber(1)), CancellationToken.None).AsTask();
+        using var syncing = new CallBlocker(storage, static (call, name) =>
+            call == DiskCall.Sync && CallBlocker.IsWal(name)
+        );
+        Task first = store
+            .SubmitAsync(
+                Pg,
+                new StoreTransaction().Add(new CreateCollection()).Add(SetNumber(1)),
+                CancellationToken.None
+            )
+            .AsTask();
         await syncing.WaitUntilBlockedAsync();
         Task second = store.SubmitAsync(Pg, new StoreTransaction().Add(SetNumber(2)), CancellationToken.None).AsTask();
         Task closed = store.CloseWithoutCheckpointAsync().AsTask();

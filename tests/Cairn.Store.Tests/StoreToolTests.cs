@@ -35,7 +35,12 @@ public sealed class StoreToolTests
         using var from = new TemporaryStore();
         await Populate(from);
         var archive = new MemoryStream();
-        await StoreTool.ExportPgAsync(from.Directory, (await StoreTool.ListPgsAsync(from.Directory, default))[0], archive, default);
+        await StoreTool.ExportPgAsync(
+            from.Directory,
+            (await StoreTool.ListPgsAsync(from.Directory, default))[0],
+            archive,
+            default
+        );
         string other = Path.Combine(from.Directory, "other");
         ObjectStore.Create(other, TemporaryStore.Identity with { Fsid = Guid.NewGuid() }, TemporaryStore.Small);
         archive.Position = 0;
@@ -53,14 +58,18 @@ public sealed class StoreToolTests
         await StoreTool.ExportPgAsync(from.Directory, pg, archive, CancellationToken.None);
         byte[] damaged = archive.ToArray();
         damaged[damaged.Length / 2] ^= 1;
-        await Assert.ThrowsAsync<MalformedDataException>(
-            () => StoreTool.ImportPgAsync(to.Directory, new MemoryStream(damaged), CancellationToken.None));
         await Assert.ThrowsAsync<MalformedDataException>(() =>
-            StoreTool.ImportPgAsync(to.Directory, new MemoryStream(archive.ToArray()[..^5]), CancellationToken.None));
+            StoreTool.ImportPgAsync(to.Directory, new MemoryStream(damaged), CancellationToken.None)
+        );
+        await Assert.ThrowsAsync<MalformedDataException>(() =>
+            StoreTool.ImportPgAsync(to.Directory, new MemoryStream(archive.ToArray()[..^5]), CancellationToken.None)
+        );
         Assert.Empty(await StoreTool.ListPgsAsync(to.Directory, CancellationToken.None));
     }
 
-    /// <summary>A replica with its full log but only some of its objects would look as if the other objects had been removed.</summary>
+    /// <summary>
+    /// A replica with its full log but only some of its objects would look as if the other objects had been removed.
+    /// </summary>
     [Fact]
     public async Task An_interrupted_import_leaves_no_pg_and_can_be_repeated()
     {
@@ -69,11 +78,17 @@ public sealed class StoreToolTests
         var pg = new PgId(1, 0);
         ObjectStore store = await from.OpenAsync();
         await store.SubmitAsync(
-            pg, new StoreTransaction().Add(new CreateCollection()).Add(new SetMeta("info", new byte[3])), CancellationToken.None);
+            pg,
+            new StoreTransaction().Add(new CreateCollection()).Add(new SetMeta("info", new byte[3])),
+            CancellationToken.None
+        );
         for (int i = 0; i < 20; i++)
         {
             await store.SubmitAsync(
-                pg, new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"o{i}"), 0, new byte[10])), CancellationToken.None);
+                pg,
+                new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"o{i}"), 0, new byte[10])),
+                CancellationToken.None
+            );
         }
 
         string content = await StoreFormatter.Describe(store);
@@ -82,7 +97,11 @@ public sealed class StoreToolTests
         await StoreTool.ExportPgAsync(from.Directory, pg, archive, CancellationToken.None);
 
         store = await to.OpenAsync();
-        Task importing = PgArchive.ImportAsync(store, new StallingStream(archive.ToArray()[..^20]), CancellationToken.None);
+        Task importing = PgArchive.ImportAsync(
+            store,
+            new StallingStream(archive.ToArray()[..^20]),
+            CancellationToken.None
+        );
         while (!store.CollectionExists(pg) || store.ListObjects(pg, null, 100).Count < 19)
         {
             await Task.Yield();
@@ -107,18 +126,31 @@ public sealed class StoreToolTests
         var id = new ObjectId(1, "", "a");
         ObjectStore store = await directory.OpenAsync();
         await store.SubmitAsync(
-            pg, new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(id, 0, "hello"u8.ToArray()))
-                .Add(new SetMeta("info", new byte[3])), CancellationToken.None);
+            pg,
+            new StoreTransaction()
+                .Add(new CreateCollection())
+                .Add(new WriteData(id, 0, "hello"u8.ToArray()))
+                .Add(new SetMeta("info", new byte[3])),
+            CancellationToken.None
+        );
         await store.CloseWithoutCheckpointAsync();
 
-        using JsonDocument o = DumpToJson(output => Assert.True(StoreTool.DumpObject(directory.Directory, pg, id, output)));
+        using JsonDocument o = DumpToJson(output =>
+            Assert.True(StoreTool.DumpObject(directory.Directory, pg, id, output))
+        );
         Assert.Equal(5, o.RootElement.GetProperty("size").GetInt32());
         using JsonDocument wal = DumpToJson(output => StoreTool.DumpWal(directory.Directory, output));
         Assert.Equal("WriteData 1:a 0+5", wal.RootElement[0].GetProperty("ops")[1].GetString());
         var dumped = new MemoryStream();
-        Assert.True(await StoreTool.DumpPgAsync(
-            directory.Directory, pg, dumped,
-            static (catalog, of, json) => json.WriteNumber("decoded", catalog.GetMeta(of, "info")!.Length), CancellationToken.None));
+        Assert.True(
+            await StoreTool.DumpPgAsync(
+                directory.Directory,
+                pg,
+                dumped,
+                static (catalog, of, json) => json.WriteNumber("decoded", catalog.GetMeta(of, "info")!.Length),
+                CancellationToken.None
+            )
+        );
         using JsonDocument meta = JsonDocument.Parse(dumped.ToArray());
         Assert.Equal(3, meta.RootElement.GetProperty("decoded").GetInt32());
         Assert.Equal(1, meta.RootElement.GetProperty("stored_objects").GetInt32());
@@ -131,7 +163,12 @@ public sealed class StoreToolTests
         using var directory = new TemporaryStore();
         string content = await Populate(directory);
         StoreBenchResult result = await StoreTool.BenchAsync(
-            directory.Directory, 4096, writers: 4, TimeSpan.FromMilliseconds(50), CancellationToken.None);
+            directory.Directory,
+            4096,
+            writers: 4,
+            TimeSpan.FromMilliseconds(50),
+            CancellationToken.None
+        );
         Assert.InRange(result.Writes, 4, long.MaxValue);
         Assert.Equal(result.Writes * 4096, result.Bytes);
         await using ObjectStore store = await directory.OpenAsync();
@@ -158,8 +195,12 @@ public sealed class StoreToolTests
         await using (ObjectStore store = await directory.OpenAsync())
         {
             await store.SubmitAsync(
-                new PgId(1, 0), new StoreTransaction().Add(new CreateCollection())
-                    .Add(new WriteData(new ObjectId(1, "", "victim"), 0, new byte[100_000])), CancellationToken.None);
+                new PgId(1, 0),
+                new StoreTransaction()
+                    .Add(new CreateCollection())
+                    .Add(new WriteData(new ObjectId(1, "", "victim"), 0, new byte[100_000])),
+                CancellationToken.None
+            );
         }
 
         Assert.True(StoreTool.Fsck(directory.Directory).IsClean);
@@ -174,7 +215,8 @@ public sealed class StoreToolTests
         Assert.Contains("victim", Assert.Single(report.Errors), StringComparison.Ordinal);
         await using ObjectStore again = await directory.OpenAsync();
         await Assert.ThrowsAsync<ObjectCorruptException>(async () =>
-            await again.ReadAsync(new PgId(1, 0), new ObjectId(1, "", "victim"), 0, 100_000, CancellationToken.None));
+            await again.ReadAsync(new PgId(1, 0), new ObjectId(1, "", "victim"), 0, 100_000, CancellationToken.None)
+        );
     }
 
     [Fact]
@@ -185,13 +227,20 @@ public sealed class StoreToolTests
         ObjectStore store = await directory.OpenAsync();
         for (int i = 0; i < 10; i++)
         {
-            await store.SubmitAsync(pg, new StoreTransaction().Add(new CreateCollection()).Add(
-                new SetMeta("n", Encoding.UTF8.GetBytes($"{i}"))), CancellationToken.None);
+            await store.SubmitAsync(
+                pg,
+                new StoreTransaction()
+                    .Add(new CreateCollection())
+                    .Add(new SetMeta("n", Encoding.UTF8.GetBytes($"{i}"))),
+                CancellationToken.None
+            );
         }
 
         await store.CloseWithoutCheckpointAsync();
-        string wal = Directory.GetFiles(Path.Combine(directory.Directory, "wal")).Order(StringComparer.Ordinal).First(
-            f => !f.Contains('.', StringComparison.Ordinal));
+        string wal = Directory
+            .GetFiles(Path.Combine(directory.Directory, "wal"))
+            .Order(StringComparer.Ordinal)
+            .First(f => !f.Contains('.', StringComparison.Ordinal));
         await using (FileStream file = File.OpenWrite(wal))
         {
             file.Position = (4 * 4096) + 45; // The fifth batch; each batch takes one block.
@@ -210,7 +259,9 @@ public sealed class StoreToolTests
     public async Task A_store_cannot_be_created_or_opened_twice()
     {
         using var directory = new TemporaryStore();
-        Assert.Throws<StoreFormatException>(() => ObjectStore.Create(directory.Directory, TemporaryStore.Identity, TemporaryStore.Small));
+        Assert.Throws<StoreFormatException>(() =>
+            ObjectStore.Create(directory.Directory, TemporaryStore.Identity, TemporaryStore.Small)
+        );
         await using ObjectStore store = await directory.OpenAsync();
         Assert.Equal(TemporaryStore.Identity, store.Identity);
         await Assert.ThrowsAsync<StoreInUseException>(() => directory.OpenAsync());
@@ -239,7 +290,10 @@ public sealed class StoreToolTests
     /// <summary>A stream that blocks forever at its end.</summary>
     private sealed class StallingStream(byte[] bytes) : MemoryStream(bytes)
     {
-        public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+        public override async ValueTask<int> ReadAsync(
+            Memory<byte> buffer,
+            CancellationToken cancellationToken = default
+        )
         {
             if (Position == Length)
             {

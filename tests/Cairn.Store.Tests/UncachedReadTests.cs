@@ -63,18 +63,26 @@ public sealed class UncachedReadTests
         await store.DisposeAsync();
     }
 
-    private static async Task<(FaultStorage Storage, ObjectStore Store)> Write(byte[] data, StoreOptions? options = null)
+    private static async Task<(FaultStorage Storage, ObjectStore Store)> Write(
+        byte[] data,
+        StoreOptions? options = null
+    )
     {
         options ??= TemporaryStore.Small;
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, options);
         ObjectStore store = ObjectStore.Open(storage, options);
         await store.SubmitAsync(
-            Pg, new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, 0, data)), CancellationToken.None);
+            Pg,
+            new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, 0, data)),
+            CancellationToken.None
+        );
         return (storage, store);
     }
 
-    private static async Task<byte[]> ReadAsync(Func<PgId, ObjectId, ulong, int, CancellationToken, ValueTask<StoreBuffer?>> read)
+    private static async Task<byte[]> ReadAsync(
+        Func<PgId, ObjectId, ulong, int, CancellationToken, ValueTask<StoreBuffer?>> read
+    )
     {
         using StoreBuffer? buffer = await read(Pg, Id, 0, Length, CancellationToken.None);
         return buffer!.Memory.ToArray();

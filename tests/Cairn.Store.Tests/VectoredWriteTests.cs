@@ -12,7 +12,9 @@ public sealed class VectoredWriteTests
 {
     private const int Count = 6;
 
-    /// <summary>The segment that holds all the data. The maintenance loop preallocates others in the meantime.</summary>
+    /// <summary>
+    /// The segment that holds all the data. The maintenance loop preallocates others in the meantime.
+    /// </summary>
     private const string Segment = "data/000000";
 
     private static readonly PgId Pg = new(1, 0);
@@ -45,7 +47,13 @@ public sealed class VectoredWriteTests
         Assert.Equal(2, syncs);
         for (int number = 0; number < Count; number++)
         {
-            using StoreBuffer? read = await store.ReadAsync(Pg, GetObjectId(number), 0, 1 << 20, CancellationToken.None);
+            using StoreBuffer? read = await store.ReadAsync(
+                Pg,
+                GetObjectId(number),
+                0,
+                1 << 20,
+                CancellationToken.None
+            );
             Assert.Equal(CreateData(number), read!.Memory.ToArray());
         }
 
@@ -83,7 +91,10 @@ public sealed class VectoredWriteTests
 
     private static ValueTask Submit(ObjectStore store, int number) =>
         store.SubmitAsync(
-            Pg, new StoreTransaction().Add(new WriteData(GetObjectId(number), 0, CreateData(number))), CancellationToken.None);
+            Pg,
+            new StoreTransaction().Add(new WriteData(GetObjectId(number), 0, CreateData(number))),
+            CancellationToken.None
+        );
 
     private static ObjectId GetObjectId(int number) => new(1, "", $"object-{number}");
 

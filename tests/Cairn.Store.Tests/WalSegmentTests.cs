@@ -20,7 +20,9 @@ public sealed class WalSegmentTests
     private static readonly PgId Pg = new(1, 0);
     private static readonly StoreOptions Options = TemporaryStore.Small with
     {
-        IndexMemoryBytes = 8 << 20, MaxCacheBytes = 0, OnodeCacheSize = 100,
+        IndexMemoryBytes = 8 << 20,
+        MaxCacheBytes = 0,
+        OnodeCacheSize = 100,
     };
 
     [Fact]
@@ -28,14 +30,19 @@ public sealed class WalSegmentTests
     {
         FaultStorage disk = CreateDisk(hasSharedSync: true);
         ObjectStore store = ObjectStore.Open(disk, Options);
-        byte[][] data = [.. Enumerable.Range(0, 50).Select(static i => RandomNumberGenerator.GetBytes(4096 * (1 + i % 3)))];
+        byte[][] data =
+        [
+            .. Enumerable.Range(0, 50).Select(static i => RandomNumberGenerator.GetBytes(4096 * (1 + i % 3))),
+        ];
         await Submit(store, new CreateCollection());
         await Task.WhenAll(data.Select((bytes, i) => Submit(store, new WriteData(GetObjectId(i), 0, bytes))));
         await store.CheckpointAsync();
         await AssertContent(store, data);
         await store.DisposeAsync();
 
-        Assert.All(data, bytes => Assert.Single(disk.Events.OfType<WriteEvent>(), e => e.Data.AsSpan().IndexOf(bytes) >= 0));
+        Assert.All(data, bytes =>
+            Assert.Single(disk.Events.OfType<WriteEvent>(), e => e.Data.AsSpan().IndexOf(bytes) >= 0)
+        );
         store = ObjectStore.Open(disk, Options);
         await AssertContent(store, data);
         await store.DisposeAsync();
@@ -106,10 +113,13 @@ public sealed class WalSegmentTests
             await store.CloseWithoutCheckpointAsync();
         }
 
-        Assert.InRange(WalFormat.List(disk).Count + disk.List("data").Count, 1, 45); // At most one WAL file per startup.
+        // At most one WAL file per startup.
+        Assert.InRange(WalFormat.List(disk).Count + disk.List("data").Count, 1, 45);
     }
 
-    /// <summary>A crash may leave a segment under its WAL file name. The checkpoint needs that file, but the WAL does not.</summary>
+    /// <summary>
+    /// A crash may leave a segment under its WAL file name. The checkpoint needs that file, but the WAL does not.
+    /// </summary>
     [Fact]
     public async Task Truncating_a_corrupt_WAL_keeps_segments_that_still_have_a_WAL_name()
     {
@@ -129,7 +139,8 @@ public sealed class WalSegmentTests
         await Submit(store, new SetMeta("lost too", new byte[1]));
         await store.CloseWithoutCheckpointAsync();
         ulong first = Manifest.Read(disk).WalFile;
-        disk.Names[WalFormat.List(disk).First(f => f.Number >= first && disk.Names[f.Name].Length > 0).Name].Flip(30 * 8);
+        disk.Names[WalFormat.List(disk).First(f => f.Number >= first && disk.Names[f.Name].Length > 0).Name]
+            .Flip(30 * 8);
         disk.Rename(SegmentTable.GetFileName(slot), new WalFile(first - 1, slot).Name);
 
         Assert.NotNull(WalRepair.Truncate(disk).Description);
@@ -139,8 +150,8 @@ public sealed class WalSegmentTests
     }
 
     /// <summary>
-    /// The next file with that number may get the same location on a raw device, and the truncated batches would then appear after the new
-    /// ones.
+    /// The next file with that number may get the same location on a raw device, and the truncated batches would then
+    /// appear after the new ones.
     /// </summary>
     [Fact]
     public async Task Files_removed_by_WAL_truncation_are_zeroed()
@@ -164,7 +175,10 @@ public sealed class WalSegmentTests
         Assert.DoesNotContain(firstBlock, static b => b != 0);
     }
 
-    /// <summary>This happens if no segment was free for the data during the last checkpoint, but one became free before the stop.</summary>
+    /// <summary>
+    /// This happens if no segment was free for the data during the last checkpoint, but one became free before the
+    /// stop.
+    /// </summary>
     [Fact]
     public async Task A_clean_stop_keeps_the_WAL_that_the_checkpoint_references_even_if_the_data_was_destaged_since()
     {
@@ -210,9 +224,9 @@ public sealed class WalSegmentTests
         }
 
         await store.DisposeAsync();
-        Assert.DoesNotContain(
-            disk.GetEventsAfter(before).OfType<WriteEvent>(),
-            static e => e.Data.Length >= 100_000 && !e.Data.AsSpan().ContainsAnyExcept((byte)0));
+        Assert.DoesNotContain(disk.GetEventsAfter(before).OfType<WriteEvent>(), static e =>
+            e.Data.Length >= 100_000 && !e.Data.AsSpan().ContainsAnyExcept((byte)0)
+        );
     }
 
     /// <summary>This includes objects that have since been evicted from the cache, overwritten or cloned.</summary>
@@ -220,9 +234,18 @@ public sealed class WalSegmentTests
     [InlineData(1, 0, 8)]
     [InlineData(2, 20, 8)]
     [InlineData(3, 20, 100)]
-    public async Task In_place_destaging_during_concurrent_writes_preserves_the_latest_data(int seed, int after, int cached)
+    public async Task In_place_destaging_during_concurrent_writes_preserves_the_latest_data(
+        int seed,
+        int after,
+        int cached
+    )
     {
-        StoreOptions options = Options with { OnodeCacheSize = cached, MaxCacheBytes = 64 << 10, InPlaceDestageDelay = after };
+        StoreOptions options = Options with
+        {
+            OnodeCacheSize = cached,
+            MaxCacheBytes = 64 << 10,
+            InPlaceDestageDelay = after,
+        };
         FaultStorage disk = CreateDisk(hasSharedSync: true);
         ObjectStore store = ObjectStore.Open(disk, options);
         var random = new Random(seed);
@@ -243,8 +266,11 @@ public sealed class WalSegmentTests
             random.NextBytes(bytes);
             bool isOverwrite = data[to]?.Length <= bytes.Length && random.Next(2) == 0;
             data[to] = bytes;
-            Task durable = Submit(store, isOverwrite ? new TouchObject(GetObjectId(to)) : new TruncateData(GetObjectId(to), 0),
-                new WriteData(GetObjectId(to), 0, bytes));
+            Task durable = Submit(
+                store,
+                isOverwrite ? new TouchObject(GetObjectId(to)) : new TruncateData(GetObjectId(to), 0),
+                new WriteData(GetObjectId(to), 0, bytes)
+            );
             if (random.Next(3) == 0)
             {
                 await durable;
@@ -267,7 +293,13 @@ public sealed class WalSegmentTests
         await AssertContent(store, data);
         for (int i = 0; i < data.Length; i++)
         {
-            using StoreBuffer? read = await store.ReadAsync(Pg, GetObjectId(i).AtSnapshot(7), 0, 1 << 20, CancellationToken.None);
+            using StoreBuffer? read = await store.ReadAsync(
+                Pg,
+                GetObjectId(i).AtSnapshot(7),
+                0,
+                1 << 20,
+                CancellationToken.None
+            );
             Assert.Equal(clones[i], read?.Memory.ToArray());
         }
 

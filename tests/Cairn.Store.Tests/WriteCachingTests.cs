@@ -26,7 +26,8 @@ public sealed class WriteCachingTests
         await store.CheckpointAsync();
 
         int reads = 0;
-        disk.Fault = (call, name) => reads += call == DiskCall.Read && name.StartsWith("data/", StringComparison.Ordinal) ? 1 : 0;
+        disk.Fault = (call, name) =>
+            reads += call == DiskCall.Read && name.StartsWith("data/", StringComparison.Ordinal) ? 1 : 0;
         Assert.Equal(CreateBytes(4096, 1), await Read(store, 0));
         Assert.Equal(CreateBytes(4096, 2), await Read(store, 4096));
         Assert.Equal(CreateBytes(10_000 - 8192, 1), await Read(store, 8192));

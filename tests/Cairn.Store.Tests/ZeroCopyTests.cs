@@ -17,7 +17,8 @@ using Cairn.Store.Transactions;
 namespace Cairn.Store.Tests;
 
 /// <summary>
-/// Bulk data moves from the submitter's memory to the disk, and from the disk to the reader's memory, without an intermediate copy.
+/// Bulk data moves from the submitter's memory to the disk, and from the disk to the reader's memory, without an
+/// intermediate copy.
 /// </summary>
 public sealed class ZeroCopyTests
 {
@@ -31,7 +32,12 @@ public sealed class ZeroCopyTests
     [InlineData(100, 0, MiB, false)] // The units on disk would not be aligned with the blocks in memory.
     [InlineData(0, 16, MiB, false)] // The memory is not block-aligned.
     [InlineData(0, 0, MiB - 1, false)] // The last block needs padding.
-    public void Bulk_data_is_borrowed_if_it_can_be_written_in_place(ulong offset, int shift, int length, bool isBorrowed)
+    public void Bulk_data_is_borrowed_if_it_can_be_written_in_place(
+        ulong offset,
+        int shift,
+        int length,
+        bool isBorrowed
+    )
     {
         using var buffers = new AlignedBufferPool(0);
         var preparer = new TransactionPreparer(new StoreOptions(), 8 * MiB, buffers, new StagedBlobPool(0));
@@ -42,7 +48,10 @@ public sealed class ZeroCopyTests
         preparer.Prepare(new StoreTransaction().Add(new WriteData(Id, offset, data)), pending);
 
         Assert.Equal(isBorrowed, pending.Bulk.Copy.IsEmpty);
-        Assert.Equal(isBorrowed, Unsafe.AreSame(ref data.Span[0], ref MemoryMarshal.GetReference(pending.Bulk.Slice(0, 1))));
+        Assert.Equal(
+            isBorrowed,
+            Unsafe.AreSame(ref data.Span[0], ref MemoryMarshal.GetReference(pending.Bulk.Slice(0, 1)))
+        );
         Assert.Equal(data.Span[..4096], pending.Bulk.Slice(0, 4096));
         pending.Clear(buffers);
     }
@@ -67,7 +76,11 @@ public sealed class ZeroCopyTests
             }
         };
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
-        ValueTask durable = store.SubmitAsync(Pg, new StoreTransaction().Add(new WriteData(Id, 0, data)), CancellationToken.None);
+        ValueTask durable = store.SubmitAsync(
+            Pg,
+            new StoreTransaction().Add(new WriteData(Id, 0, data)),
+            CancellationToken.None
+        );
 
         byte[] expected = data.Slice((int)offset, length).ToArray();
         Assert.Equal(expected, await ReadAsync(store, offset, length));
@@ -87,11 +100,18 @@ public sealed class ZeroCopyTests
         ObjectStore store = CreateStore(new FaultStorage());
         ChecksummedMemory data = CreateChecksummed(length);
         await store.SubmitAsync(
-            Pg, new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, offset, data.Memory)), CancellationToken.None);
+            Pg,
+            new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, offset, data.Memory)),
+            CancellationToken.None
+        );
         Assert.Equal(data.Memory.ToArray(), await ReadAsync(store, offset, length));
 
         data.GetSpan()[6000] ^= 1; // Corrupt the data in memory, between the network and the store.
-        await store.SubmitAsync(Pg, new StoreTransaction().Add(new WriteData(Id, offset, data.Memory)), CancellationToken.None);
+        await store.SubmitAsync(
+            Pg,
+            new StoreTransaction().Add(new WriteData(Id, offset, data.Memory)),
+            CancellationToken.None
+        );
         await Assert.ThrowsAsync<ObjectCorruptException>(() => ReadAsync(store, offset, length));
         await store.DisposeAsync();
     }
@@ -109,15 +129,24 @@ public sealed class ZeroCopyTests
         Random.Shared.NextBytes(data);
         await store.SubmitAsync(
             Pg,
-            new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, 0, data)).Add(
-                new WriteData(Id, MiB + (128 << 10), data)),
-            CancellationToken.None);
+            new StoreTransaction()
+                .Add(new CreateCollection())
+                .Add(new WriteData(Id, 0, data))
+                .Add(new WriteData(Id, MiB + (128 << 10), data)),
+            CancellationToken.None
+        );
 
         using StoreBuffer? read = await store.ReadAsync(Pg, Id, offset, length, CancellationToken.None);
         uint[] checksums = ChecksummedMemory.GetChecksums(read!.Memory).ToArray();
         Assert.Equal(hasChecksums ? length / 4096 : 0, checksums.Length);
         Assert.Equal(
-            [.. Enumerable.Range(0, checksums.Length).Select(i => Crc32C.Compute(read.Memory.Span.Slice(i * 4096, 4096)))], checksums);
+            [
+                .. Enumerable
+                    .Range(0, checksums.Length)
+                    .Select(i => Crc32C.Compute(read.Memory.Span.Slice(i * 4096, 4096))),
+            ],
+            checksums
+        );
         await store.DisposeAsync();
     }
 
@@ -131,7 +160,10 @@ public sealed class ZeroCopyTests
         Memory<byte> result = AllocateAligned(300 << 10);
         const int Count = (256 << 10) + 100;
         ExtentRead[] pieces =
-            [CreatePiece(file, content, 4096, 128 << 10, 0), CreatePiece(file, content, 4096 + (128 << 10), (128 << 10) + 100, 128 << 10)];
+        [
+            CreatePiece(file, content, 4096, 128 << 10, 0),
+            CreatePiece(file, content, 4096 + (128 << 10), (128 << 10) + 100, 128 << 10),
+        ];
 
         new DiskReader(buffers).Read(pieces, result.Span, Count, new ReadContext("a"));
 
@@ -150,7 +182,12 @@ public sealed class ZeroCopyTests
         Memory<byte> result = AllocateAligned(64 << 10);
         result.Span.Fill(7);
 
-        new DiskReader(buffers).Read([CreatePiece(file, content, 0, 20_000, 0)], result.Span, 40_000, new ReadContext("a"));
+        new DiskReader(buffers).Read(
+            [CreatePiece(file, content, 0, 20_000, 0)],
+            result.Span,
+            40_000,
+            new ReadContext("a")
+        );
 
         Assert.Equal(content.AsSpan(0, 20_000), result.Span[..20_000]);
         Assert.Equal(-1, result.Span[20_000..].IndexOfAnyExcept((byte)7));
@@ -159,12 +196,16 @@ public sealed class ZeroCopyTests
 
     [Fact]
     public void A_heap_array_is_pinned_during_a_read() =>
-        AssertPinnedDuringRead(collect: static () => GC.Collect(1, GCCollectionMode.Forced, blocking: true, compacting: true));
+        AssertPinnedDuringRead(collect: static () =>
+            GC.Collect(1, GCCollectionMode.Forced, blocking: true, compacting: true)
+        );
 
     [Fact]
     [Soak]
     public void A_heap_array_stays_pinned_through_a_full_collection() =>
-        AssertPinnedDuringRead(collect: static () => GC.Collect(2, GCCollectionMode.Aggressive, blocking: true, compacting: true));
+        AssertPinnedDuringRead(collect: static () =>
+            GC.Collect(2, GCCollectionMode.Aggressive, blocking: true, compacting: true)
+        );
 
     private static void AssertPinnedDuringRead(Action collect)
     {
@@ -207,9 +248,18 @@ public sealed class ZeroCopyTests
     {
         using var directory = new TemporaryStore();
         var arrays = new ReadBufferPool(maxBytes: 3 * MiB);
-        await using ObjectStore store = await directory.OpenAsync(TemporaryStore.Small with { ReadBufferPool = arrays });
+        await using ObjectStore store = await directory.OpenAsync(
+            TemporaryStore.Small with
+            {
+                ReadBufferPool = arrays,
+            }
+        );
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
-        await store.SubmitAsync(Pg, new StoreTransaction().Add(new WriteData(Id, 0, new byte[MiB])), CancellationToken.None);
+        await store.SubmitAsync(
+            Pg,
+            new StoreTransaction().Add(new WriteData(Id, 0, new byte[MiB])),
+            CancellationToken.None
+        );
         using (StoreBuffer? read = await store.ReadAsync(Pg, Id, 0, MiB, CancellationToken.None))
         {
             Assert.Equal(MiB, read!.Memory.Length);
@@ -233,7 +283,9 @@ public sealed class ZeroCopyTests
         for (int unit = 0; unit < checksums.Length; unit++)
         {
             int at = unit * ExtentLayout.UnitBytes;
-            checksums[unit] = Crc32C.Compute(content.AsSpan(position + at, Math.Min(ExtentLayout.UnitBytes, length - at)));
+            checksums[unit] = Crc32C.Compute(
+                content.AsSpan(position + at, Math.Min(ExtentLayout.UnitBytes, length - at))
+            );
         }
 
         return new ExtentRead(file.Segment, file, new Extent(0, length, 0, position, 0, length, checksums), target);
@@ -250,7 +302,11 @@ public sealed class ZeroCopyTests
         byte[] data = new byte[length];
         Random.Shared.NextBytes(data);
         return new ChecksummedMemory(
-            data, 0, length, [.. Enumerable.Range(0, length / 4096).Select(i => Crc32C.Compute(data.AsSpan(i * 4096, 4096)))]);
+            data,
+            0,
+            length,
+            [.. Enumerable.Range(0, length / 4096).Select(i => Crc32C.Compute(data.AsSpan(i * 4096, 4096)))]
+        );
     }
 
     private static unsafe Memory<byte> AllocateAligned(int length, bool pinned = true)
@@ -276,9 +332,7 @@ public sealed class ZeroCopyTests
         public unsafe bool HasFilled(Memory<byte> memory) =>
             _firstTarget == (nint)Unsafe.AsPointer(ref MemoryMarshal.GetReference(memory.Span));
 
-        public void Allocate(long offset, long length)
-        {
-        }
+        public void Allocate(long offset, long length) { }
 
         public bool WasAligned { get; private set; }
 
@@ -292,13 +346,9 @@ public sealed class ZeroCopyTests
 
         public void Write(long offset, ReadOnlySpan<byte> data) => throw new NotSupportedException();
 
-        public void Sync()
-        {
-        }
+        public void Sync() { }
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 
     /// <summary>A list that triggers a compacting collection on every access after the first.</summary>

@@ -4,9 +4,9 @@ using System.Reflection;
 using System.Text.Json;
 using Xunit.Runner.InProc.SystemConsole;
 
-// Runs the regular tests of several projects, one project after another: Cairn.TestHost LOG_DIRECTORY PROJECT...
-// In a process of its own, each project would spend much of its time on JIT-compiling xunit, the simulator and the product again.
-// After each project, one line of JSON reports its result and its cost to scripts/test.
+// Runs the regular tests of several projects, one project after another: Cairn.TestHost LOG_DIRECTORY PROJECT... In a
+// process of its own, each project would spend much of its time on JIT-compiling xunit, the simulator and the product
+// again. After each project, one line of JSON reports its result and its cost to scripts/test.
 string logs = args[0];
 TextWriter results = Console.Out;
 foreach (string project in args[1..])
@@ -35,7 +35,16 @@ async Task<int> RunAsync(string project)
     Console.SetError(Console.Out);
 
     string[] arguments =
-        ["-trait-", "Suite=Soak", "-noColor", "-diagnostics", "-longRunning", "120", "-result-xml", $"{prefix}.xml"];
+    [
+        "-trait-",
+        "Suite=Soak",
+        "-noColor",
+        "-diagnostics",
+        "-longRunning",
+        "120",
+        "-result-xml",
+        $"{prefix}.xml",
+    ];
     using var runner = new ConsoleRunner(arguments, Assembly.Load(project));
     return await runner.EntryPoint();
 }

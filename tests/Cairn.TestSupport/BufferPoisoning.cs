@@ -3,7 +3,9 @@ using Cairn.Common;
 
 namespace Cairn.TestSupport;
 
-/// <summary>Makes a test process, and every daemon and command that it starts, overwrite the buffers that they release.</summary>
+/// <summary>
+/// Makes a test process, and every daemon and command that it starts, overwrite the buffers that they release.
+/// </summary>
 internal static class BufferPoisoning
 {
     [ModuleInitializer]

@@ -2,7 +2,9 @@ using System.Text.RegularExpressions;
 
 namespace Cairn.TestSupport;
 
-/// <summary>Asserts an error's code, and the data that its message must mention (names, numbers, commands), but not its wording.</summary>
+/// <summary>
+/// Asserts an error's code, and the data that its message must mention (names, numbers, commands), but not its wording.
+/// </summary>
 internal static class ErrorAssert
 {
     public static void Is(ErrorCode expected, ErrorCode? actual, string? message, params string[] mentions)
@@ -11,12 +13,17 @@ internal static class ErrorAssert
         Mentions(message, mentions);
     }
 
-    /// <remarks>The exceptions of the client libraries have only the code's name, and not every test project references them.</remarks>
-    public static void Is(ErrorCode expected, Exception error, params string[] mentions) => Is(
-        expected,
-        (error as IHasErrorCode)?.Code ?? ErrorCodes.FromName(error.GetType().GetProperty("Code")?.GetValue(error) as string),
-        error.Message,
-        mentions);
+    /// <remarks>
+    /// The exceptions of the client libraries have only the code's name, and not every test project references them.
+    /// </remarks>
+    public static void Is(ErrorCode expected, Exception error, params string[] mentions) =>
+        Is(
+            expected,
+            (error as IHasErrorCode)?.Code
+                ?? ErrorCodes.FromName(error.GetType().GetProperty("Code")?.GetValue(error) as string),
+            error.Message,
+            mentions
+        );
 
     /// <summary>Asserts that the output of a program contains the error.</summary>
     public static void Printed(ErrorCode expected, string output, params string[] mentions) =>

@@ -4,8 +4,8 @@ namespace Cairn.TestSupport;
 internal static class ErrorOutput
 {
     /// <summary>
-    /// If the host is so busy that connecting takes seconds, any command rightly says that it is waiting. A test that rejected this notice
-    /// would put an upper bound on real time.
+    /// If the host is so busy that connecting takes seconds, any command rightly says that it is waiting. A test that
+    /// rejected this notice would put an upper bound on real time.
     /// </summary>
     public static string RemoveWaitNotices(string error)
     {
@@ -13,5 +13,6 @@ internal static class ErrorOutput
         return string.Join('\n', lines);
     }
 
-    private static bool IsWaitNotice(string line) => line.EndsWith("; waiting for the monitors", StringComparison.Ordinal);
+    private static bool IsWaitNotice(string line) =>
+        line.EndsWith("; waiting for the monitors", StringComparison.Ordinal);
 }

@@ -7,8 +7,11 @@ internal sealed class LaterClock : TimeProvider
 
     public TimeSpan Later { get; set; }
 
-    public override long GetTimestamp() => (_stoppedAt ?? base.GetTimestamp()) + (long)(Later.TotalSeconds * TimestampFrequency);
+    public override long GetTimestamp() =>
+        (_stoppedAt ?? base.GetTimestamp()) + (long)(Later.TotalSeconds * TimestampFrequency);
 
-    /// <summary>From now on, only <see cref="Later"/> moves the timestamps. Call it before other threads use the clock.</summary>
+    /// <summary>
+    /// From now on, only <see cref="Later"/> moves the timestamps. Call it before other threads use the clock.
+    /// </summary>
     public void Stop() => _stoppedAt = base.GetTimestamp();
 }

@@ -11,12 +11,15 @@ using Google.Protobuf;
 
 namespace Cairn.Volumes.Tests;
 
-/// <summary>A process on its own host, with its view of the pool. Freezing or killing it holds back its timers and messages.</summary>
+/// <summary>
+/// A process on its own host, with its view of the pool. Freezing or killing it holds back its timers and messages.
+/// </summary>
 internal sealed record VolumeProcess(ClientProcess Process, VolumePool Pool);
 
 /// <summary>
-/// The real volume library, PGs and monitor state on the simulator, with the pool "data" and no faults other than those of the test. All
-/// waiting is in simulated time. A test must stay on the simulator's thread (see <see cref="Messaging.TaskContextExtensions"/>).
+/// The real volume library, PGs and monitor state on the simulator, with the pool "data" and no faults other than those
+/// of the test. All waiting is in simulated time. A test must stay on the simulator's thread (see
+/// <see cref="Messaging.TaskContextExtensions"/>).
 /// </summary>
 internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
 {
@@ -25,8 +28,14 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
 
     private const long SecondUs = 1_000_000;
 
-    private static readonly ClusterOptions Options =
-        new() { OsdCount = 3, ProposeMinUs = 1000, ProposeMaxUs = 5000, LateMapShare = 0, LateCopyShare = 0 };
+    private static readonly ClusterOptions Options = new()
+    {
+        OsdCount = 3,
+        ProposeMinUs = 1000,
+        ProposeMaxUs = 5000,
+        LateMapShare = 0,
+        LateCopyShare = 0,
+    };
 
     private VolumeProcess _admin = null!;
 
@@ -58,7 +67,9 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
 
     public static byte[] Bytes(byte value, int count) => [.. Enumerable.Repeat(value, count)];
 
-    /// <summary>With a collection expression, <see cref="Assert"/> would take a span, which cannot be held across an await.</summary>
+    /// <summary>
+    /// With a collection expression, <see cref="Assert"/> would take a span, which cannot be held across an await.
+    /// </summary>
     public static void AssertBytes(byte[] expected, byte[] actual) => Assert.Equal(expected, actual);
 
     public static async Task<byte[]> ReadAllAsync(Volume volume)
@@ -68,8 +79,11 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
         return all;
     }
 
-    /// <summary>Starts a write. Unlike <see cref="Volume.WriteAsync"/>, it reports every error through the task.</summary>
-    public static async Task WriteAsync(Volume volume, long offset, params byte[] data) => await volume.WriteAsync(offset, data);
+    /// <summary>
+    /// Starts a write. Unlike <see cref="Volume.WriteAsync"/>, it reports every error through the task.
+    /// </summary>
+    public static async Task WriteAsync(Volume volume, long offset, params byte[] data) =>
+        await volume.WriteAsync(offset, data);
 
     public static async Task FailsAsync(ErrorCode code, Task operation, params string[] mentions) =>
         ErrorAssert.Is(code, await Assert.ThrowsAnyAsync<CairnException>(() => operation), mentions);
@@ -124,8 +138,9 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
 
     public static async Task<byte[]> ReadAsync(VolumePool pool, string name = "v", string? snapshot = null)
     {
-        await using Volume volume =
-            await (snapshot is null ? pool.OpenAsync(name, readOnly: true) : pool.Snapshots.OpenAsync(name, snapshot));
+        await using Volume volume = await (
+            snapshot is null ? pool.OpenAsync(name, readOnly: true) : pool.Snapshots.OpenAsync(name, snapshot)
+        );
         return await ReadAllAsync(volume);
     }
 
@@ -135,7 +150,9 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
     /// <summary>Sends a command, and gives the OSDs time to receive its map.</summary>
     public async Task RunAsync(Command command)
     {
-        CommandResult result = CommandResult.Parser.ParseFrom(await driver.Client.SendCommandAsync(command.ToByteArray()));
+        CommandResult result = CommandResult.Parser.ParseFrom(
+            await driver.Client.SendCommandAsync(command.ToByteArray())
+        );
         Assert.True(result.Status == CommandStatus.Ok, result.Message);
         await DelayAsync(1);
     }
@@ -160,19 +177,26 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
     }
 
     /// <summary>Returns a progress receiver that kills a process at the first report.</summary>
-    public IProgress<long> KillOnProgress(ClientProcess process) => new FirstProgress(() =>
-    {
-        process.Kill();
-        BlockMonitors(process); // The code that reports is running in the test's process, and would continue up to its next wait.
-    });
+    public IProgress<long> KillOnProgress(ClientProcess process) =>
+        new FirstProgress(() =>
+        {
+            process.Kill();
+
+            // The code that reports is running in the test's process, and would continue up to its next wait.
+            BlockMonitors(process);
+        });
 
     public void UnblockAll() => cluster.Network.UnblockAll();
 
     /// <summary>
-    /// Lets a function replace the replies that <see cref="Process"/> gets from OSDs. It is given the first step of the request.
+    /// Lets a function replace the replies that <see cref="Process"/> gets from OSDs. It is given the first step of the
+    /// request.
     /// </summary>
-    public void InterceptReplies(Func<ObjectOp, OsdOpReply, OsdOpReply> intercept) => Process.InterceptReply =
-        reply => cluster.Requests.FindLast(r => r.Op.Id == reply.Id) is { } request ? intercept(request.Op.Steps[0], reply) : reply;
+    public void InterceptReplies(Func<ObjectOp, OsdOpReply, OsdOpReply> intercept) =>
+        Process.InterceptReply = reply =>
+            cluster.Requests.FindLast(r => r.Op.Id == reply.Id) is { } request
+                ? intercept(request.Op.Steps[0], reply)
+                : reply;
 
     private sealed class FirstProgress(Action? action) : IProgress<long>
     {

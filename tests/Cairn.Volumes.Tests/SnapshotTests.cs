@@ -7,294 +7,330 @@ public sealed class SnapshotTests
 {
     private const int Objects = 4;
 
-
     /// <summary>
-    /// Under any sequence of operations on a volume and its descendant clones, each snapshot keeps its contents, and applying the diff
-    /// between two snapshots turns one into the other.
+    /// Under any sequence of operations on a volume and its descendant clones, each snapshot keeps its contents, and
+    /// applying the diff between two snapshots turns one into the other.
     /// </summary>
     [Fact]
     public void Every_snapshot_preserves_the_contents_of_its_volume()
     {
-        int seeds = int.Parse(Environment.GetEnvironmentVariable("CAIRN_VOLUME_SEEDS") ?? "12", CultureInfo.InvariantCulture);
+        int seeds = int.Parse(
+            Environment.GetEnvironmentVariable("CAIRN_VOLUME_SEEDS") ?? "12",
+            CultureInfo.InvariantCulture
+        );
         for (int seed = 0; seed < seeds; seed++)
         {
-            Simulate(async world =>
-            {
-                RandomScenario randomScenario = new(world, new Random(seed));
-                try
+            Simulate(
+                async world =>
                 {
-                    await randomScenario.RunAsync(steps: 40);
-                }
-                catch (Exception e)
-                {
-                    throw new InvalidOperationException($"seed {seed}, after: {string.Join("; ", randomScenario.History)}", e);
-                }
-            }, seed);
+                    RandomScenario randomScenario = new(world, new Random(seed));
+                    try
+                    {
+                        await randomScenario.RunAsync(steps: 40);
+                    }
+                    catch (Exception e)
+                    {
+                        throw new InvalidOperationException(
+                            $"seed {seed}, after: {string.Join("; ", randomScenario.History)}",
+                            e
+                        );
+                    }
+                },
+                seed
+            );
         }
     }
 
     [Fact]
-    public void Snapshots_can_be_found_by_name_by_ID_and_by_time() => Simulate(async world =>
-    {
-        await using Volume volume = await world.CreateAsync(ObjectSize);
-        VolumeSnapshot first = await world.Pool.Snapshots.CreateAsync("v", "first");
-        DateTimeOffset between = world.Process.Time.GetUtcNow().AddSeconds(5);
-        await world.DelayAsync(10);
-        VolumeSnapshot second = await world.Pool.Snapshots.CreateAsync("v");
-        Assert.Equal(("data/v@first", $"data/v@{second.Id}"), (first.ToString(), second.ToString()));
-        Assert.Equal([first, second], await world.Pool.Snapshots.ListAsync("v"));
-        Assert.Equal(first, await world.Pool.Snapshots.GetAsync("v", $"{first.Id}"));
-        Assert.Equal(first, await world.Pool.Snapshots.FindAsync("v", between));
-        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Snapshots.FindAsync("v", between.AddHours(-1)));
-        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.Snapshots.CreateAsync("v", "first"));
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.CreateAsync("v", "17"));
+    public void Snapshots_can_be_found_by_name_by_ID_and_by_time() =>
+        Simulate(async world =>
+        {
+            await using Volume volume = await world.CreateAsync(ObjectSize);
+            VolumeSnapshot first = await world.Pool.Snapshots.CreateAsync("v", "first");
+            DateTimeOffset between = world.Process.Time.GetUtcNow().AddSeconds(5);
+            await world.DelayAsync(10);
+            VolumeSnapshot second = await world.Pool.Snapshots.CreateAsync("v");
+            Assert.Equal(("data/v@first", $"data/v@{second.Id}"), (first.ToString(), second.ToString()));
+            Assert.Equal([first, second], await world.Pool.Snapshots.ListAsync("v"));
+            Assert.Equal(first, await world.Pool.Snapshots.GetAsync("v", $"{first.Id}"));
+            Assert.Equal(first, await world.Pool.Snapshots.FindAsync("v", between));
+            await Assert.ThrowsAsync<VolumeNotFoundException>(() =>
+                world.Pool.Snapshots.FindAsync("v", between.AddHours(-1))
+            );
+            await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.Snapshots.CreateAsync("v", "first"));
+            await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.CreateAsync("v", "17"));
 
-        await world.Pool.Snapshots.RemoveAsync("v", ["first"]);
-        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Snapshots.OpenAsync("v", "first"));
-        await world.Pool.Snapshots.CreateAsync("v", "first");
-    });
+            await world.Pool.Snapshots.RemoveAsync("v", ["first"]);
+            await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Snapshots.OpenAsync("v", "first"));
+            await world.Pool.Snapshots.CreateAsync("v", "first");
+        });
 
     [Fact]
-    public void A_snapshot_cannot_be_removed_until_its_clone_is_flattened() => Simulate(async world =>
-    {
-        await world.CreateFilledAsync(7, Objects);
-        await world.Pool.Snapshots.CreateAsync("v", "s");
-        await world.Pool.Clones.CreateAsync("v", "s", "c");
-        VolumeException error = await Assert.ThrowsAsync<VolumeException>(
-            () => world.Pool.Snapshots.RemoveAsync("v", ["s"]));
-        Assert.Contains("data/c", error.Message, StringComparison.Ordinal);
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.RemoveAsync("v"));
-        Assert.Equal("data/v@s", (await world.Pool.GetAsync("c")).Origin);
+    public void A_snapshot_cannot_be_removed_until_its_clone_is_flattened() =>
+        Simulate(async world =>
+        {
+            await world.CreateFilledAsync(7, Objects);
+            await world.Pool.Snapshots.CreateAsync("v", "s");
+            await world.Pool.Clones.CreateAsync("v", "s", "c");
+            VolumeException error = await Assert.ThrowsAsync<VolumeException>(() =>
+                world.Pool.Snapshots.RemoveAsync("v", ["s"])
+            );
+            Assert.Contains("data/c", error.Message, StringComparison.Ordinal);
+            await Assert.ThrowsAsync<VolumeException>(() => world.Pool.RemoveAsync("v"));
+            Assert.Equal("data/v@s", (await world.Pool.GetAsync("c")).Origin);
 
-        await world.Pool.Clones.FlattenAsync("c");
-        Assert.False((await world.Pool.GetAsync("c")).IsClone);
-        await world.Pool.Snapshots.RemoveAsync("v", ["s"]);
-        await world.Pool.RemoveAsync("v");
-        Assert.Equal(Bytes(7, ObjectSize * Objects), await world.ReadAsync("c"));
-    });
+            await world.Pool.Clones.FlattenAsync("c");
+            Assert.False((await world.Pool.GetAsync("c")).IsClone);
+            await world.Pool.Snapshots.RemoveAsync("v", ["s"]);
+            await world.Pool.RemoveAsync("v");
+            Assert.Equal(Bytes(7, ObjectSize * Objects), await world.ReadAsync("c"));
+        });
 
     /// <summary>
-    /// An old snapshot of a clone always needs the parent, regardless of what happens to the clone and its newer snapshots.
+    /// An old snapshot of a clone always needs the parent, regardless of what happens to the clone and its newer
+    /// snapshots.
     /// </summary>
     [Fact]
-    public void The_parent_overlap_of_an_old_snapshot_survives_the_removal_of_newer_snapshots() => Simulate(async world =>
-    {
-        await world.CreateFilledAsync(7, Objects);
-        await world.Pool.Snapshots.CreateAsync("v", "g");
-        await world.Pool.Clones.CreateAsync("v", "g", "c");
-        await world.Pool.Snapshots.CreateAsync("c", "a");
-        await world.Pool.Clones.FlattenAsync("c");
-        VolumeSnapshot before = (await world.Pool.Snapshots.RestoreAsync("c", "a"))!;
-        await world.Pool.Snapshots.CreateAsync("c", "b");
-        await world.Pool.Clones.FlattenAsync("c");
-        await world.Pool.Snapshots.RemoveAsync("c", [before.Label]);
-        await world.Pool.ResizeAsync("c", 2 * ObjectSize * Objects);
-        await world.Pool.Snapshots.RemoveAsync("c", ["b"]);
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.RemoveAsync("v", ["g"]));
-        Assert.Equal(Bytes(7, ObjectSize * Objects), await world.ReadAsync("c", "a"));
-    });
+    public void The_parent_overlap_of_an_old_snapshot_survives_the_removal_of_newer_snapshots() =>
+        Simulate(async world =>
+        {
+            await world.CreateFilledAsync(7, Objects);
+            await world.Pool.Snapshots.CreateAsync("v", "g");
+            await world.Pool.Clones.CreateAsync("v", "g", "c");
+            await world.Pool.Snapshots.CreateAsync("c", "a");
+            await world.Pool.Clones.FlattenAsync("c");
+            VolumeSnapshot before = (await world.Pool.Snapshots.RestoreAsync("c", "a"))!;
+            await world.Pool.Snapshots.CreateAsync("c", "b");
+            await world.Pool.Clones.FlattenAsync("c");
+            await world.Pool.Snapshots.RemoveAsync("c", [before.Label]);
+            await world.Pool.ResizeAsync("c", 2 * ObjectSize * Objects);
+            await world.Pool.Snapshots.RemoveAsync("c", ["b"]);
+            await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.RemoveAsync("v", ["g"]));
+            Assert.Equal(Bytes(7, ObjectSize * Objects), await world.ReadAsync("c", "a"));
+        });
 
     [Fact]
-    public void No_snapshot_is_created_during_a_restore() => Simulate(async world =>
-    {
-        await InterruptRestoreAsync(world);
-        await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.Snapshots.CreateAsync("v"));
-        await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.Transfer.ExportAsync("v", Stream.Null));
+    public void No_snapshot_is_created_during_a_restore() =>
+        Simulate(async world =>
+        {
+            await InterruptRestoreAsync(world);
+            await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.Snapshots.CreateAsync("v"));
+            await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.Transfer.ExportAsync("v", Stream.Null));
 
-        VolumeSnapshot before = (await world.Pool.Snapshots.RestoreAsync("v", "s"))!;
-        Assert.Equal(["s", before.Name], (await world.Pool.Snapshots.ListAsync("v")).Select(static s => s.Name));
-    });
+            VolumeSnapshot before = (await world.Pool.Snapshots.RestoreAsync("v", "s"))!;
+            Assert.Equal(["s", before.Name], (await world.Pool.Snapshots.ListAsync("v")).Select(static s => s.Name));
+        });
 
     [Fact]
-    public void A_clone_is_flattened_in_the_background_while_it_is_written() => Simulate(async world =>
-    {
-        await world.CreateFilledAsync(7, Objects);
-        await world.Pool.Snapshots.CreateAsync("v", "s");
-        await world.Pool.Clones.CreateAsync("v", "s", "c");
-        await using Volume clone = await world.Pool.OpenAsync("c");
-        await clone.WriteAsync(5, Bytes(8, 1));
-        await world.UntilAsync(() => !clone.Info.IsClone);
-        await world.Pool.RemoveAsync("v", TimeSpan.Zero);
-        byte[] expected = Bytes(7, ObjectSize * Objects);
-        expected[5] = 8;
-        Assert.Equal(expected, await ReadAllAsync(clone));
-    });
+    public void A_clone_is_flattened_in_the_background_while_it_is_written() =>
+        Simulate(async world =>
+        {
+            await world.CreateFilledAsync(7, Objects);
+            await world.Pool.Snapshots.CreateAsync("v", "s");
+            await world.Pool.Clones.CreateAsync("v", "s", "c");
+            await using Volume clone = await world.Pool.OpenAsync("c");
+            await clone.WriteAsync(5, Bytes(8, 1));
+            await world.UntilAsync(() => !clone.Info.IsClone);
+            await world.Pool.RemoveAsync("v", TimeSpan.Zero);
+            byte[] expected = Bytes(7, ObjectSize * Objects);
+            expected[5] = 8;
+            Assert.Equal(expected, await ReadAllAsync(clone));
+        });
 
-    /// <summary>The writer knows only part of a huge parent, and only roughly one that was unavailable when it asked.</summary>
+    /// <summary>
+    /// The writer knows only part of a huge parent, and only roughly one that was unavailable when it asked.
+    /// </summary>
     [Theory]
     [InlineData(1L << 44, false)]
     [InlineData(1L << 44, true)]
     [InlineData(100 * ObjectSize, true)]
-    public void The_writer_of_a_flattened_clone_does_not_need_the_parent(long size, bool hasOutage) => Simulate(async world =>
-    {
-        await using (Volume parent = await world.CreateAsync(size))
+    public void The_writer_of_a_flattened_clone_does_not_need_the_parent(long size, bool hasOutage) =>
+        Simulate(async world =>
         {
-            await WriteAsync(parent, 0, 7);
-        }
+            await using (Volume parent = await world.CreateAsync(size))
+            {
+                await WriteAsync(parent, 0, 7);
+            }
 
-        await world.Pool.Clones.CreateAsync("v", (await world.Pool.Snapshots.CreateAsync("v", "s")).Label, "c");
-        await using Volume clone = await world.Pool.OpenAsync("c");
-        await clone.AcquireLockAsync();
-        if (hasOutage)
-        {
-            world.BlockOsds(world.Process);
-            _ = WriteAsync(clone, 1, 8);
-            await world.DelayAsync(4);
-            world.UnblockAll();
-        }
+            await world.Pool.Clones.CreateAsync("v", (await world.Pool.Snapshots.CreateAsync("v", "s")).Label, "c");
+            await using Volume clone = await world.Pool.OpenAsync("c");
+            await clone.AcquireLockAsync();
+            if (hasOutage)
+            {
+                world.BlockOsds(world.Process);
+                _ = WriteAsync(clone, 1, 8);
+                await world.DelayAsync(4);
+                world.UnblockAll();
+            }
 
-        await world.UntilAsync(() => !clone.Info.IsClone);
-        await world.Pool.RemoveAsync("v", TimeSpan.Zero);
-        await world.DelayAsync(10);
+            await world.UntilAsync(() => !clone.Info.IsClone);
+            await world.Pool.RemoveAsync("v", TimeSpan.Zero);
+            await world.DelayAsync(10);
 
-        await WriteAsync(clone, 70 * ObjectSize, 9);
-        await WriteAsync(clone, size / 2, 9);
-        await clone.WriteZeroesAsync(size - (40 * ObjectSize), 40 * ObjectSize);
-        await clone.WriteZeroesAsync(0, size);
-        Assert.DoesNotContain(await clone.MapChangesAsync(null, 0, size).ToArrayAsync(), static e => e.IsData);
-    });
+            await WriteAsync(clone, 70 * ObjectSize, 9);
+            await WriteAsync(clone, size / 2, 9);
+            await clone.WriteZeroesAsync(size - (40 * ObjectSize), 40 * ObjectSize);
+            await clone.WriteZeroesAsync(0, size);
+            Assert.DoesNotContain(await clone.MapChangesAsync(null, 0, size).ToArrayAsync(), static e => e.IsData);
+        });
 
     /// <summary>While the parent is unavailable, all of its objects are assumed to exist.</summary>
     [Fact]
-    public void A_short_outage_does_not_make_a_flatten_copy_every_hole() => Simulate(async world =>
-    {
-        await world.CreateFilledAsync(7, 1);
-        await world.Pool.ResizeAsync("v", 20_000L * ObjectSize);
-        await world.Pool.Clones.CreateAsync("v", (await world.Pool.Snapshots.CreateAsync("v", "s")).Label, "c");
-        await using Volume clone = await world.Pool.OpenAsync("c");
-        await clone.AcquireLockAsync();
-        world.BlockOsds(world.Process);
-        await world.DelayAsync(4);
-        world.UnblockAll();
+    public void A_short_outage_does_not_make_a_flatten_copy_every_hole() =>
+        Simulate(async world =>
+        {
+            await world.CreateFilledAsync(7, 1);
+            await world.Pool.ResizeAsync("v", 20_000L * ObjectSize);
+            await world.Pool.Clones.CreateAsync("v", (await world.Pool.Snapshots.CreateAsync("v", "s")).Label, "c");
+            await using Volume clone = await world.Pool.OpenAsync("c");
+            await clone.AcquireLockAsync();
+            world.BlockOsds(world.Process);
+            await world.DelayAsync(4);
+            world.UnblockAll();
 
-        await world.UntilAsync(() => !clone.Info.IsClone);
-        Assert.InRange(await world.CountObjectsAsync(clone.Info), 1, 1000);
-    });
+            await world.UntilAsync(() => !clone.Info.IsClone);
+            Assert.InRange(await world.CountObjectsAsync(clone.Info), 1, 1000);
+        });
 
     /// <summary>Such a write may be about to access the parent.</summary>
     [Fact]
-    public void A_flatten_completes_after_the_writes_in_flight() => Simulate(async world =>
-    {
-        await world.CreateCloneAsync(objects: 1);
-        await using Volume clone = await world.Pool.OpenAsync("c");
-        world.InterceptReplies((step, reply) =>
+    public void A_flatten_completes_after_the_writes_in_flight() =>
+        Simulate(async world =>
         {
-            if (step is CreateOp)
+            await world.CreateCloneAsync(objects: 1);
+            await using Volume clone = await world.Pool.OpenAsync("c");
+            world.InterceptReplies(
+                (step, reply) =>
+                {
+                    if (step is CreateOp)
+                    {
+                        world.BlockOsds(world.Process); // The copy-up is complete, but the write has not been sent.
+                    }
+
+                    return reply;
+                }
+            );
+            Task earlier = WriteAsync(clone, 1, 8);
+            await world.DelayAsync(30);
+            bool wasClone = clone.Info.IsClone;
+            world.UnblockAll();
+            await earlier;
+
+            Assert.True(wasClone);
+            await world.UntilAsync(() => !clone.Info.IsClone);
+        });
+
+    [Fact]
+    public void Snapshot_usage_counts_only_exclusively_referenced_data() =>
+        Simulate(async world =>
+        {
+            await using Volume volume = await world.CreateAsync(ObjectSize * Objects);
+            await volume.WriteAsync(0, Bytes(1, 10 * Block));
+            await world.Pool.Snapshots.CreateAsync("v", "a");
+            await volume.WriteAsync(0, Bytes(2, 3 * Block));
+            await world.Pool.Snapshots.CreateAsync("v", "b");
+            await volume.WriteAsync(2 * Block, Bytes(3, 4 * Block));
+
+            // Only "a" references three blocks. Only "b" references one, which was written after "a" and has since been
+            // overwritten. Three other blocks are shared by both.
+            Assert.Equal(
+                [("a", 3L * Block), ("b", 1L * Block)],
+                (await world.Pool.Snapshots.GetUsageAsync("v")).Select(static u => (u.Snapshot.Name, u.ExclusiveBytes))
+            );
+        });
+
+    [Fact]
+    public void A_partially_restored_volume_cannot_be_opened_and_the_restore_can_be_restarted() =>
+        Simulate(async world =>
+        {
+            await InterruptRestoreAsync(world);
+            await world.DelayAsync(10);
+            await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.OpenAsync("v"), "cairn volume restore");
+
+            VolumeSnapshot before = (await world.Pool.Snapshots.RestoreAsync("v", "s"))!;
+            Assert.Equal([1], (await world.ReadAsync()).Distinct());
+            await world.Pool.Snapshots.RestoreAsync("v", before.Label);
+            Assert.Equal([2], (await world.ReadAsync()).Distinct());
+        });
+
+    [Fact]
+    public void A_volume_that_grows_between_its_snapshots_can_still_be_grown_and_restored() =>
+        Simulate(async world =>
+        {
+            await world.CreateFilledAsync(1, objects: 1);
+            for (int i = 1; i <= 40; i++)
             {
-                world.BlockOsds(world.Process); // The copy-up is complete, but the write has not been sent.
+                await world.Pool.Snapshots.CreateAsync("v", $"s{i}");
+                await world.Pool.ResizeAsync("v", ObjectSize + (i * Block));
             }
 
-            return reply;
+            await world.Pool.Snapshots.RestoreAsync("v", "s3");
+            AssertBytes([.. Bytes(1, ObjectSize), .. new byte[2 * Block]], await world.ReadAsync());
         });
-        Task earlier = WriteAsync(clone, 1, 8);
-        await world.DelayAsync(30);
-        bool wasClone = clone.Info.IsClone;
-        world.UnblockAll();
-        await earlier;
-
-        Assert.True(wasClone);
-        await world.UntilAsync(() => !clone.Info.IsClone);
-    });
 
     [Fact]
-    public void Snapshot_usage_counts_only_exclusively_referenced_data() => Simulate(async world =>
-    {
-        await using Volume volume = await world.CreateAsync(ObjectSize * Objects);
-        await volume.WriteAsync(0, Bytes(1, 10 * Block));
-        await world.Pool.Snapshots.CreateAsync("v", "a");
-        await volume.WriteAsync(0, Bytes(2, 3 * Block));
-        await world.Pool.Snapshots.CreateAsync("v", "b");
-        await volume.WriteAsync(2 * Block, Bytes(3, 4 * Block));
-
-        // Only "a" references three blocks. Only "b" references one, which was written after "a" and has since been overwritten. Three
-        // other blocks are shared by both.
-        Assert.Equal(
-            [("a", 3L * Block), ("b", 1L * Block)],
-            (await world.Pool.Snapshots.GetUsageAsync("v")).Select(static u => (u.Snapshot.Name, u.ExclusiveBytes)));
-    });
-
-    [Fact]
-    public void A_partially_restored_volume_cannot_be_opened_and_the_restore_can_be_restarted() => Simulate(async world =>
-    {
-        await InterruptRestoreAsync(world);
-        await world.DelayAsync(10);
-        await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.OpenAsync("v"), "cairn volume restore");
-
-        VolumeSnapshot before = (await world.Pool.Snapshots.RestoreAsync("v", "s"))!;
-        Assert.Equal([1], (await world.ReadAsync()).Distinct());
-        await world.Pool.Snapshots.RestoreAsync("v", before.Label);
-        Assert.Equal([2], (await world.ReadAsync()).Distinct());
-    });
-
-    [Fact]
-    public void A_volume_that_grows_between_its_snapshots_can_still_be_grown_and_restored() => Simulate(async world =>
-    {
-        await world.CreateFilledAsync(1, objects: 1);
-        for (int i = 1; i <= 40; i++)
+    public void A_clone_that_grows_between_its_snapshots_can_still_be_flattened() =>
+        Simulate(async world =>
         {
-            await world.Pool.Snapshots.CreateAsync("v", $"s{i}");
-            await world.Pool.ResizeAsync("v", ObjectSize + (i * Block));
-        }
+            await world.CreateCloneAsync(objects: 1);
+            for (int i = 1; i <= 25; i++)
+            {
+                await world.Pool.Snapshots.CreateAsync("c", $"s{i}");
+                await world.Pool.ResizeAsync("c", ObjectSize + (i * Block));
+            }
 
-        await world.Pool.Snapshots.RestoreAsync("v", "s3");
-        AssertBytes([.. Bytes(1, ObjectSize), .. new byte[2 * Block]], await world.ReadAsync());
-    });
+            await world.Pool.Clones.FlattenAsync("c");
+            AssertBytes([.. Bytes(7, ObjectSize), .. new byte[25 * Block]], await world.ReadAsync("c"));
+        });
 
+    /// <summary>
+    /// The objects beyond the new end still exist in the snapshot, and must stay invisible wherever it is used.
+    /// </summary>
     [Fact]
-    public void A_clone_that_grows_between_its_snapshots_can_still_be_flattened() => Simulate(async world =>
-    {
-        await world.CreateCloneAsync(objects: 1);
-        for (int i = 1; i <= 25; i++)
+    public void A_snapshot_of_a_half_shrunk_volume_can_be_cloned_and_restored() =>
+        Simulate(async world =>
         {
-            await world.Pool.Snapshots.CreateAsync("c", $"s{i}");
-            await world.Pool.ResizeAsync("c", ObjectSize + (i * Block));
-        }
+            const int Left = ObjectSize + Block;
+            await world.CreateFilledAsync(1, Objects);
+            VolumeProcess killed = await world.AddHostAsync("killed");
+            world.BlockOsds(killed.Process);
+            _ = killed.Pool.ResizeAsync("v", Left, allowShrink: true);
+            await world.DelayAsync(1);
+            killed.Process.Kill();
+            await world.Pool.Snapshots.CreateAsync("v", "half");
+            Assert.Equal(Bytes(1, Left), await world.ReadAsync());
 
-        await world.Pool.Clones.FlattenAsync("c");
-        AssertBytes([.. Bytes(7, ObjectSize), .. new byte[25 * Block]], await world.ReadAsync("c"));
-    });
+            await world.Pool.Clones.CreateAsync("v", "half", "c");
+            await world.Pool.Snapshots.RestoreAsync("v", "half");
+            foreach (string name in new[] { "v", "c" })
+            {
+                await world.Pool.ResizeAsync(name, Objects * ObjectSize);
+                await world.Pool.Clones.FlattenAsync(name);
+                AssertBytes(
+                    [.. Bytes(1, Left), .. new byte[(Objects * ObjectSize) - Left]],
+                    await world.ReadAsync(name)
+                );
+            }
+        });
 
-    /// <summary>The objects beyond the new end still exist in the snapshot, and must stay invisible wherever it is used.</summary>
     [Fact]
-    public void A_snapshot_of_a_half_shrunk_volume_can_be_cloned_and_restored() => Simulate(async world =>
-    {
-        const int Left = ObjectSize + Block;
-        await world.CreateFilledAsync(1, Objects);
-        VolumeProcess killed = await world.AddHostAsync("killed");
-        world.BlockOsds(killed.Process);
-        _ = killed.Pool.ResizeAsync("v", Left, allowShrink: true);
-        await world.DelayAsync(1);
-        killed.Process.Kill();
-        await world.Pool.Snapshots.CreateAsync("v", "half");
-        Assert.Equal(Bytes(1, Left), await world.ReadAsync());
-
-        await world.Pool.Clones.CreateAsync("v", "half", "c");
-        await world.Pool.Snapshots.RestoreAsync("v", "half");
-        foreach (string name in new[] { "v", "c" })
+    public void A_half_flattened_clone_keeps_its_parent_and_can_be_cloned_and_restored() =>
+        Simulate(async world =>
         {
-            await world.Pool.ResizeAsync(name, Objects * ObjectSize);
-            await world.Pool.Clones.FlattenAsync(name);
-            AssertBytes([.. Bytes(1, Left), .. new byte[(Objects * ObjectSize) - Left]], await world.ReadAsync(name));
-        }
-    });
+            const int Count = 40;
+            await world.CreateCloneAsync(Count);
+            VolumeProcess killed = await world.AddHostAsync("killed");
+            _ = killed.Pool.Clones.FlattenAsync("c", world.KillOnProgress(killed.Process));
+            await world.UntilAsync(() => !killed.Process.IsRunning);
+            VolumeSnapshot half = await world.Pool.Snapshots.CreateAsync("c", "half");
+            Assert.InRange(await world.CountObjectsAsync(half.Volume), 1, Count - 1);
+            await FailsAsync(ErrorCode.VolumeHasClones, world.Pool.Snapshots.RemoveAsync("v", ["s"]));
 
-    [Fact]
-    public void A_half_flattened_clone_keeps_its_parent_and_can_be_cloned_and_restored() => Simulate(async world =>
-    {
-        const int Count = 40;
-        await world.CreateCloneAsync(Count);
-        VolumeProcess killed = await world.AddHostAsync("killed");
-        _ = killed.Pool.Clones.FlattenAsync("c", world.KillOnProgress(killed.Process));
-        await world.UntilAsync(() => !killed.Process.IsRunning);
-        VolumeSnapshot half = await world.Pool.Snapshots.CreateAsync("c", "half");
-        Assert.InRange(await world.CountObjectsAsync(half.Volume), 1, Count - 1);
-        await FailsAsync(ErrorCode.VolumeHasClones, world.Pool.Snapshots.RemoveAsync("v", ["s"]));
-
-        await world.Pool.Clones.CreateAsync("c", "half", "d");
-        await world.Pool.Clones.FlattenAsync("c");
-        await world.Pool.Snapshots.RestoreAsync("c", "half");
-        Assert.Equal([7], (await world.ReadAsync("c")).Concat(await world.ReadAsync("d")).Distinct());
-    });
+            await world.Pool.Clones.CreateAsync("c", "half", "d");
+            await world.Pool.Clones.FlattenAsync("c");
+            await world.Pool.Snapshots.RestoreAsync("c", "half");
+            Assert.Equal([7], (await world.ReadAsync("c")).Concat(await world.ReadAsync("d")).Distinct());
+        });
 
     /// <summary>Leaves volume "v" partially restored. It contained twos, and ones at snapshot "s".</summary>
     private static async Task InterruptRestoreAsync(SimulatedVolumes world)
@@ -335,7 +371,10 @@ public sealed class SnapshotTests
         {
             byte[] now = _now[_name];
             int offset = random.Next(now.Length);
-            int length = random.Next(3) == 0 ? random.Next(now.Length - offset) : random.Next(Math.Min(3 * Block, now.Length - offset));
+            int length =
+                random.Next(3) == 0
+                    ? random.Next(now.Length - offset)
+                    : random.Next(Math.Min(3 * Block, now.Length - offset));
             switch (random.Next(14))
             {
                 case <= 3:
@@ -445,7 +484,11 @@ public sealed class SnapshotTests
             }
         }
 
-        private static async Task CheckChangesAsync(Volume later, (string Label, long Id, byte[] Then) since, byte[] expected)
+        private static async Task CheckChangesAsync(
+            Volume later,
+            (string Label, long Id, byte[] Then) since,
+            byte[] expected
+        )
         {
             byte[] rebuilt = new byte[expected.Length];
             since.Then.AsSpan(0, Math.Min(rebuilt.Length, since.Then.Length)).CopyTo(rebuilt);
@@ -465,7 +508,8 @@ public sealed class SnapshotTests
         private static void AssertSameBytes(byte[] expected, byte[] found, string what) =>
             Assert.True(
                 expected.AsSpan().SequenceEqual(found),
-                $"{what} has {found.Length} bytes and first differs at offset {expected.AsSpan().CommonPrefixLength(found)}");
+                $"{what} has {found.Length} bytes and first differs at offset {expected.AsSpan().CommonPrefixLength(found)}"
+            );
 
         private void Log(string what) => History.Add(what);
     }

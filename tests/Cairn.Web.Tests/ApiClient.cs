@@ -9,7 +9,10 @@ internal sealed record ApiReply(HttpStatusCode Status, JsonNode Body, HttpRespon
 {
     public JsonNode Expect(HttpStatusCode status, string text = "")
     {
-        Assert.True(Status == status && $"{Body}".Contains(text), $"{Response.RequestMessage!.RequestUri}: {Status} {Body}");
+        Assert.True(
+            Status == status && $"{Body}".Contains(text),
+            $"{Response.RequestMessage!.RequestUri}: {Status} {Body}"
+        );
         return Body;
     }
 }
@@ -18,29 +21,51 @@ internal sealed record ApiReply(HttpStatusCode Status, JsonNode Body, HttpRespon
 internal sealed class ApiClient(string url) : IDisposable
 {
     public HttpClient Http { get; } =
-        new(new SocketsHttpHandler { UseProxy = false, SslOptions = { RemoteCertificateValidationCallback = (_, _, _, _) => true } })
+        new(
+            new SocketsHttpHandler
+            {
+                UseProxy = false,
+                SslOptions = { RemoteCertificateValidationCallback = (_, _, _, _) => true },
+            }
+        )
         {
-            BaseAddress = new($"{url}/api/"), Timeout = Hang.Limit, DefaultRequestHeaders = { { "Cairn-Console", "1" } },
+            BaseAddress = new($"{url}/api/"),
+            Timeout = Hang.Limit,
+            DefaultRequestHeaders = { { "Cairn-Console", "1" } },
         };
 
-    public Task<ApiReply> RedeemAsync(string link) => PostAsync("session", new JsonObject { ["token"] = link.Split("#login=")[1] });
+    public Task<ApiReply> RedeemAsync(string link) =>
+        PostAsync("session", new JsonObject { ["token"] = link.Split("#login=")[1] });
 
     public Task<ApiReply> GetAsync(string path) => SendAsync(() => Http.GetAsync(path));
 
     public Task<ApiReply> PostAsync(string path, JsonNode body) => SendAsync(() => Http.PostAsJsonAsync(path, body));
 
-    public Task<ApiReply> ActAsync(string action, string arguments, string? confirm = null, string? identity = null) => PostAsync(
-        $"actions/{action}",
-        new JsonObject { ["arguments"] = JsonNode.Parse(arguments.Replace('\'', '"')), ["confirm"] = confirm, ["identity"] = identity });
+    public Task<ApiReply> ActAsync(string action, string arguments, string? confirm = null, string? identity = null) =>
+        PostAsync(
+            $"actions/{action}",
+            new JsonObject
+            {
+                ["arguments"] = JsonNode.Parse(arguments.Replace('\'', '"')),
+                ["confirm"] = confirm,
+                ["identity"] = identity,
+            }
+        );
 
     public void Dispose() => Http.Dispose();
 
     /// <summary>The console gives up on a slow cluster sooner than a test may.</summary>
-    private static Task<ApiReply> SendAsync(Func<Task<HttpResponseMessage>> send) => Hang.UntilAsync(
-        async () =>
-        {
-            HttpResponseMessage response = await send();
-            return new ApiReply(response.StatusCode, JsonNode.Parse(await response.Content.ReadAsStringAsync())!, response);
-        },
-        static reply => reply.Status != HttpStatusCode.ServiceUnavailable);
+    private static Task<ApiReply> SendAsync(Func<Task<HttpResponseMessage>> send) =>
+        Hang.UntilAsync(
+            async () =>
+            {
+                HttpResponseMessage response = await send();
+                return new ApiReply(
+                    response.StatusCode,
+                    JsonNode.Parse(await response.Content.ReadAsStringAsync())!,
+                    response
+                );
+            },
+            static reply => reply.Status != HttpStatusCode.ServiceUnavailable
+        );
 }

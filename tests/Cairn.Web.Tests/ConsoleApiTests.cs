@@ -15,16 +15,22 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
     [Fact]
     public async Task A_link_logs_in_once_and_cannot_be_altered()
     {
-        using ApiClient first = new(Console.Url), second = new(Console.Url);
+        using ApiClient first = new(Console.Url),
+            second = new(Console.Url);
         string link = await Console.CreateLinkAsync("--user", "client.web-viewer");
         string statement = link.Split("#login=")[1].Split('.')[0];
         string forged = Encoding.UTF8.GetString(Base64Url.DecodeFromChars(statement)).Replace("web-viewer", "admin");
-        (await first.RedeemAsync(link.Replace(statement, Base64Url.EncodeToString(Encoding.UTF8.GetBytes(forged))))).Expect(Unauthorized);
+        (
+            await first.RedeemAsync(link.Replace(statement, Base64Url.EncodeToString(Encoding.UTF8.GetBytes(forged))))
+        ).Expect(Unauthorized);
         (await first.RedeemAsync(link[..^9])).Expect(Unauthorized);
         (await first.GetAsync("overview")).Expect(Unauthorized);
 
         ApiReply reply = await first.RedeemAsync(link);
-        Assert.Matches("^__Host-.*; secure; samesite=strict; httponly$", reply.Response.Headers.GetValues("Set-Cookie").Single());
+        Assert.Matches(
+            "^__Host-.*; secure; samesite=strict; httponly$",
+            reply.Response.Headers.GetValues("Set-Cookie").Single()
+        );
         (await first.GetAsync("overview")).Expect(OK);
         (await second.RedeemAsync(link)).Expect(Unauthorized, "already been used");
 
@@ -41,10 +47,14 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
         (await Console.LogInAsync("--id", "web-operator")).Dispose();
         ErrorAssert.Printed(
             ErrorCode.PermissionDenied,
-            (await Cluster.TryCairnAsync("web", "login", "--id", "web-operator", "--user", "client.web-viewer")).Error, "allow *");
+            (await Cluster.TryCairnAsync("web", "login", "--id", "web-operator", "--user", "client.web-viewer")).Error,
+            "allow *"
+        );
         ErrorAssert.Printed(
-            ErrorCode.PermissionDenied, (await Cluster.TryCairnAsync("web", "login", "--user", "client.web-root")).Error,
-            "cairn web allow client.web-root");
+            ErrorCode.PermissionDenied,
+            (await Cluster.TryCairnAsync("web", "login", "--user", "client.web-root")).Error,
+            "cairn web allow client.web-root"
+        );
     }
 
     [Theory]
@@ -60,7 +70,10 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
         await Cluster.CairnAsync("web", "allow", $"client.{name}");
         using ApiClient user = await Console.LogInAsync("--user", $"client.{name}");
         (await user.GetAsync("pools")).Expect(OK);
-        await Cluster.CairnAsync([.. command.Replace("NAME", name).Split(' '), .. name == "caps" ? ["allow r"] : (string[])[]]);
+        await Cluster.CairnAsync([
+            .. command.Replace("NAME", name).Split(' '),
+            .. name == "caps" ? ["allow r"] : (string[])[],
+        ]);
         await Hang.UntilAsync(() => user.GetAsync("pools"), static reply => reply.Status == Unauthorized);
     }
 
@@ -69,9 +82,13 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
     {
         await Cluster.CairnAsync("auth", "add", "client.web-slow", "mon", "allow rw");
         string unused = await Console.CreateLinkAsync("--user", "client.web-slow");
-        using ApiClient slow = await Console.LogInAsync("--user", "client.web-slow"), other = new(Console.Url);
+        using ApiClient slow = await Console.LogInAsync("--user", "client.web-slow"),
+            other = new(Console.Url);
         System.IO.Pipelines.Pipe body = new();
-        Task<HttpResponseMessage> held = slow.Http.PostAsync("actions/osd-set", new StreamContent(body.Reader.AsStream()));
+        Task<HttpResponseMessage> held = slow.Http.PostAsync(
+            "actions/osd-set",
+            new StreamContent(body.Reader.AsStream())
+        );
         await body.Writer.WriteAsync(Encoding.UTF8.GetBytes(new string(' ', 60_000)));
         await Cluster.CairnAsync("auth", "revoke", "client.web-slow");
         await Hang.UntilAsync(() => slow.GetAsync("pools"), static reply => reply.Status == Unauthorized);
@@ -92,7 +109,10 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
         admin.Http.DefaultRequestHeaders.Clear();
         ApiReply reply = await admin.ActAsync("crash-archive", "{}");
         reply.Expect(Forbidden);
-        Assert.StartsWith("default-src 'none'; script-src 'self';", reply.Response.Headers.GetValues("Content-Security-Policy").Single());
+        Assert.StartsWith(
+            "default-src 'none'; script-src 'self';",
+            reply.Response.Headers.GetValues("Content-Security-Policy").Single()
+        );
     }
 
     [Fact]
@@ -100,34 +120,64 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
     {
         await Cluster.CairnAsync("volume", "create", "vms/old", "1MiB");
         await Cluster.CairnAsync("volume", "rm", "vms/old");
-        using ApiClient admin = await Console.LogInAsync(), viewer = await Console.LogInAsync("--user", "client.web-viewer");
+        using ApiClient admin = await Console.LogInAsync(),
+            viewer = await Console.LogInAsync("--user", "client.web-viewer");
         Dictionary<string, string> values = new()
         {
-            ["osd"] = "osd.1", ["osds"] = "osd.1", ["flags"] = "noout", ["host"] = "host1", ["name"] = "host8", ["id"] = "1",
+            ["osd"] = "osd.1",
+            ["osds"] = "osd.1",
+            ["flags"] = "noout",
+            ["host"] = "host1",
+            ["name"] = "host8",
+            ["id"] = "1",
             ["pool"] = "vms",
-            ["setting"] = "size", ["value"] = "2", ["code"] = "OSD_DOWN", ["who"] = "osd", ["option"] = "osd_max_backfills",
-            ["client"] = "client.web-operator", ["mon"] = "allow *", ["volume"] = "vms/db", ["size"] = "1GiB", ["rules"] = "daily=1",
-            ["snapshot"] = "vms/db@first", ["new"] = "vms/new", ["target"] = "nas", ["backup"] = fixture.Backup, ["policy"] = "p",
-            ["from"] = "vms", ["user"] = "alice", ["key"] = fixture.AccessKey, ["bucket"] = "photos",
+            ["setting"] = "size",
+            ["value"] = "2",
+            ["code"] = "OSD_DOWN",
+            ["who"] = "osd",
+            ["option"] = "osd_max_backfills",
+            ["client"] = "client.web-operator",
+            ["mon"] = "allow *",
+            ["volume"] = "vms/db",
+            ["size"] = "1GiB",
+            ["rules"] = "daily=1",
+            ["snapshot"] = "vms/db@first",
+            ["new"] = "vms/new",
+            ["target"] = "nas",
+            ["backup"] = fixture.Backup,
+            ["policy"] = "p",
+            ["from"] = "vms",
+            ["user"] = "alice",
+            ["key"] = fixture.AccessKey,
+            ["bucket"] = "photos",
         };
         await Cluster.CairnAsync("osd", "drain", "osd.3");
         foreach (JsonNode action in (await viewer.GetAsync("session")).Body["actions"]!.AsArray().Cast<JsonNode>())
         {
             string id = (string)action["id"]!;
-            values["volume"] =
-                id switch { "volume-trash-restore" => "vms/old", "volume-create" or "backup-restore" => "vms/new", _ => "vms/db" };
+            values["volume"] = id switch
+            {
+                "volume-trash-restore" => "vms/old",
+                "volume-create" or "backup-restore" => "vms/new",
+                _ => "vms/db",
+            };
             string arguments = new JsonObject(
                 from field in action["fields"]!.AsArray()
                 where (bool)field["is_required"]!
                 let value = values[(string)field["key"]!]
                 select KeyValuePair.Create<string, JsonNode?>(
-                    (string)field["key"]!, (string)field["kind"]! == "list" ? new JsonArray(value) : value)).ToJsonString();
+                    (string)field["key"]!,
+                    (string)field["kind"]! == "list" ? new JsonArray(value) : value
+                )
+            ).ToJsonString();
             string? confirm = (string?)(await admin.ActAsync($"{id}/preview", arguments)).Expect(OK)["confirm"];
             ApiReply reply = await viewer.ActAsync(id, arguments, confirm);
             if (reply.Status == Accepted)
             {
                 JsonNode job = await Hang.UntilAsync(
-                    async () => (await viewer.GetAsync("jobs")).Body.AsArray()[^1]!, static job => !(bool)job["is_running"]!);
+                    async () => (await viewer.GetAsync("jobs")).Body.AsArray()[^1]!,
+                    static job => !(bool)job["is_running"]!
+                );
                 Assert.True((bool)job["has_failed"]! && $"{job["message"]}".Contains("client.web-viewer"), $"{job}");
             }
             else
@@ -144,14 +194,35 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
     {
         await Cluster.CairnAsync("pool", "create", "team", "--pg-num", "1");
         await Cluster.CairnAsync(
-            "auth", "add", "client.web-team", "mon", "profile pool-owner pool=team", "osd", "profile pool-owner pool=team");
-        using ApiClient admin = await Console.LogInAsync(), owner = await Console.LogInAsync("--user", "client.web-team");
+            "auth",
+            "add",
+            "client.web-team",
+            "mon",
+            "profile pool-owner pool=team",
+            "osd",
+            "profile pool-owner pool=team"
+        );
+        using ApiClient admin = await Console.LogInAsync(),
+            owner = await Console.LogInAsync("--user", "client.web-team");
         using ApiClient viewer = await Console.LogInAsync("--user", "client.web-viewer");
-        foreach (string query in new[] { "s3", "objects?bucket=photos", "backups", "overview", "history", "log", "volume?path=vms/db" })
+        foreach (
+            string query in new[]
+            {
+                "s3",
+                "objects?bucket=photos",
+                "backups",
+                "overview",
+                "history",
+                "log",
+                "volume?path=vms/db",
+            }
+        )
         {
             (await admin.GetAsync(query)).Expect(OK);
             (await owner.GetAsync(query)).Expect(Forbidden);
-            (await viewer.GetAsync(query)).Expect(query is "s3" or "objects?bucket=photos" or "backups" ? Forbidden : OK);
+            (await viewer.GetAsync(query)).Expect(
+                query is "s3" or "objects?bucket=photos" or "backups" ? Forbidden : OK
+            );
         }
 
         (await owner.ActAsync("volume-create", "{'volume': 'team/mine', 'size': '1MiB'}")).Expect(OK);
@@ -192,6 +263,9 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
     public async Task A_mistyped_pool_setting_is_refused()
     {
         using ApiClient admin = await Console.LogInAsync();
-        (await admin.ActAsync("pool-set", "{'pool': 'vms', 'setting': 'min-size', 'value': '2'}")).Expect(Conflict, "min_size");
+        (await admin.ActAsync("pool-set", "{'pool': 'vms', 'setting': 'min-size', 'value': '2'}")).Expect(
+            Conflict,
+            "min_size"
+        );
     }
 }

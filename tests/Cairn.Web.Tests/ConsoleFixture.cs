@@ -66,6 +66,12 @@ public sealed class ConsoleFixture : IAsyncLifetime
         BucketStore store = await BucketStore.OpenAsync(client, new(), default);
         BucketRecord record = await store.CreateAsync(new() { Name = "photos", Owner = "alice" }, default);
         Bucket bucket = store.Open(record);
-        await bucket.PutAsync("k", new(new MemoryStream([1]), 1), static () => new() { Owner = "alice" }, null, default);
+        await bucket.PutAsync(
+            "k",
+            new(new MemoryStream([1]), 1),
+            static () => new() { Owner = "alice" },
+            null,
+            default
+        );
     }
 }

@@ -4,7 +4,8 @@ using Cairn.Web.Hosting;
 namespace Cairn.Web.Tests;
 
 /// <summary>Runs cairn-web in this process. It serves HTTPS with the certificate from <c>cairn web setup</c>.</summary>
-internal sealed class InProcessConsole(InProcessCluster cluster, IPEndPoint address, InProcessService service) : IAsyncDisposable
+internal sealed class InProcessConsole(InProcessCluster cluster, IPEndPoint address, InProcessService service)
+    : IAsyncDisposable
 {
     public string Url => $"https://{address}";
 
@@ -13,7 +14,13 @@ internal sealed class InProcessConsole(InProcessCluster cluster, IPEndPoint addr
         await cluster.CairnAsync("web", "setup");
         await cluster.CairnAsync("web", "allow", "client.admin");
         IPEndPoint address = new(IPAddress.Parse(cluster.Address), port);
-        InProcessService service = InProcessService.Start(WebCommandLine.Build(), "--conf", cluster.ConfPath, "--https", $"{address}");
+        InProcessService service = InProcessService.Start(
+            WebCommandLine.Build(),
+            "--conf",
+            cluster.ConfPath,
+            "--https",
+            $"{address}"
+        );
         await service.WaitUntilListeningAsync(address);
         return new InProcessConsole(cluster, address, service);
     }

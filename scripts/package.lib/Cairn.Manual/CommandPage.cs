@@ -3,7 +3,8 @@ using System.CommandLine;
 namespace Cairn.Manual;
 
 /// <summary>
-/// Generates the man page of an executable from its command-line definition, so that the page always matches what it accepts.
+/// Generates the man page of an executable from its command-line definition, so that the page always matches what it
+/// accepts.
 /// </summary>
 internal static class CommandPage
 {
@@ -37,26 +38,35 @@ internal static class CommandPage
 
         foreach (Command command in commands)
         {
-            page.WriteSubheading($"{RoffWriter.Bold($"{name} {GetPath(command)}")} {RoffWriter.Italic(FormatUsage(command))}".TrimEnd());
+            page.WriteSubheading(
+                $"{RoffWriter.Bold($"{name} {GetPath(command)}")} {RoffWriter.Italic(FormatUsage(command))}".TrimEnd()
+            );
             page.WriteParagraph(command.Description ?? "");
             WriteItems(page, command.Arguments, GetVisible(command.Options).Except(globalOptions));
         }
 
         page.WriteHeading("Files");
         page.WriteItem(
-            RoffWriter.Italic("/etc/cairn/cairn.conf"), "Configuration of the cluster and of this host's daemons. See cairn.conf(5).");
-        page.WriteItem(RoffWriter.Italic("/etc/cairn/tls"),
-            "The cluster's CA certificate, and the certificates and keys of this host's daemons and clients.");
+            RoffWriter.Italic("/etc/cairn/cairn.conf"),
+            "Configuration of the cluster and of this host's daemons. See cairn.conf(5)."
+        );
+        page.WriteItem(
+            RoffWriter.Italic("/etc/cairn/tls"),
+            "The cluster's CA certificate, and the certificates and keys of this host's daemons and clients."
+        );
         page.WriteHeading("See also");
         page.WriteParagraph(string.Join(", ", seeAlso.Append("/usr/share/doc/cairn/README.md")));
         return page.ToString();
     }
 
     /// <summary>Returns all commands that can be run, omitting pure groups.</summary>
-    internal static IEnumerable<Command> GetRunnableCommands(Command group) => group.Subcommands.Where(static c => !c.Hidden)
-        .SelectMany(static c => c.Action is null ? GetRunnableCommands(c) : GetRunnableCommands(c).Prepend(c));
+    internal static IEnumerable<Command> GetRunnableCommands(Command group) =>
+        group
+            .Subcommands.Where(static c => !c.Hidden)
+            .SelectMany(static c => c.Action is null ? GetRunnableCommands(c) : GetRunnableCommands(c).Prepend(c));
 
-    internal static string GetPath(Command command) => string.Join(' ', GetSelfAndAncestors(command).Reverse().Select(static c => c.Name));
+    internal static string GetPath(Command command) =>
+        string.Join(' ', GetSelfAndAncestors(command).Reverse().Select(static c => c.Name));
 
     private static IEnumerable<Command> GetSelfAndAncestors(Command command)
     {
@@ -66,16 +76,26 @@ internal static class CommandPage
         }
     }
 
-    private static string FormatUsage(Command command) => string.Join(' ', GetVisible(command.Options)
-        .Where(static o => o.Required).Select(static o => $"{o.Name} {FormatValue(o)}")
-        .Concat(command.Arguments.Where(static a => !a.Hidden).Select(
-            static a => (a.Arity.MinimumNumberOfValues, a.Arity.MaximumNumberOfValues) switch
-            {
-                (0, 1) => $"[{FormatName(a)}]",
-                (0, _) => $"[{FormatName(a)}]...",
-                (_, 1) => FormatName(a),
-                _ => $"{FormatName(a)}...",
-            })));
+    private static string FormatUsage(Command command) =>
+        string.Join(
+            ' ',
+            GetVisible(command.Options)
+                .Where(static o => o.Required)
+                .Select(static o => $"{o.Name} {FormatValue(o)}")
+                .Concat(
+                    command
+                        .Arguments.Where(static a => !a.Hidden)
+                        .Select(static a =>
+                            (a.Arity.MinimumNumberOfValues, a.Arity.MaximumNumberOfValues) switch
+                            {
+                                (0, 1) => $"[{FormatName(a)}]",
+                                (0, _) => $"[{FormatName(a)}]...",
+                                (_, 1) => FormatName(a),
+                                _ => $"{FormatName(a)}...",
+                            }
+                        )
+                )
+        );
 
     private static void WriteItems(RoffWriter page, IEnumerable<Argument> arguments, IEnumerable<Option> options)
     {
@@ -86,8 +106,12 @@ internal static class CommandPage
 
         foreach (Option option in options)
         {
-            IEnumerable<string> aliases = option.Aliases.Where(static a => a.StartsWith('-') && a != "-?"); // Omit Windows-style aliases.
-            string names = string.Join(", ", aliases.Append(option.Name).OrderBy(static n => n.Length).Select(RoffWriter.Bold));
+            // Omit Windows-style aliases.
+            IEnumerable<string> aliases = option.Aliases.Where(static a => a.StartsWith('-') && a != "-?");
+            string names = string.Join(
+                ", ",
+                aliases.Append(option.Name).OrderBy(static n => n.Length).Select(RoffWriter.Bold)
+            );
             page.WriteItem($"{names} {RoffWriter.Italic(FormatValue(option))}", option.Description ?? "");
         }
     }
@@ -95,7 +119,8 @@ internal static class CommandPage
     private static string FormatName(Argument argument) => (argument.HelpName ?? argument.Name).ToUpperInvariant();
 
     private static string FormatValue(Option option) =>
-        option.Arity.MaximumNumberOfValues == 0 || option.ValueType == typeof(bool) ? ""
+        option.Arity.MaximumNumberOfValues == 0 || option.ValueType == typeof(bool)
+            ? ""
             : option.HelpName ?? option.Name.TrimStart('-').ToUpperInvariant();
 
     private static IEnumerable<Option> GetVisible(IEnumerable<Option> options) => options.Where(static o => !o.Hidden);

@@ -11,10 +11,11 @@ internal static class OtherPages
         page.WriteHeading("Description");
         page.WriteParagraph(
             "The file has a [global] section, sections for each entity type ([mon], [osd], [client]), and sections for individual daemons "
-            + "([osd.3]). The most specific section that sets an option takes precedence. The file is overridden by environment variables "
-            + "(such as CAIRN_LOG_LEVEL), the command line, and the central configuration stored by the monitors; see 'cairn config' in "
-            + "cairn(1). In values, $name expands to the daemon's name (osd.3), $id to the part after the dot, $host to the host name, "
-            + "and $cluster_dir to the directory that contains this file.");
+                + "([osd.3]). The most specific section that sets an option takes precedence. The file is overridden by environment variables "
+                + "(such as CAIRN_LOG_LEVEL), the command line, and the central configuration stored by the monitors; see 'cairn config' in "
+                + "cairn(1). In values, $name expands to the daemon's name (osd.3), $id to the part after the dot, $host to the host name, "
+                + "and $cluster_dir to the directory that contains this file."
+        );
         page.WriteHeading("Options");
         foreach (OptionDescription option in ConfigAdmin.Describe())
         {
@@ -36,7 +37,10 @@ internal static class OtherPages
     {
         string[] help =
         [
-            .. File.ReadLines(path).Skip(1).TakeWhile(static l => l.StartsWith('#')).Select(static l => l.TrimStart('#').TrimEnd()),
+            .. File.ReadLines(path)
+                .Skip(1)
+                .TakeWhile(static l => l.StartsWith('#'))
+                .Select(static l => l.TrimStart('#').TrimEnd()),
         ];
         RoffWriter page = new(name, 8, version, help[0].Trim().Split(". ")[0].TrimEnd('.'));
         page.WriteHeading("Description");

@@ -5,8 +5,19 @@ using Cairn.Manual;
 // Cairn.Manual DIRECTORY SCRIPT...: writes the man pages of all executables and of the given scripts to DIRECTORY.
 string directory = args[0];
 string version = ReleaseVersion.Text;
-Write("cairn.1", CommandPage.Generate(
-    Cairn.Cli.Shell.CommandLine.CreateRootCommand(), "cairn", 1, version, "cairn.conf(5)", "cairn-mon(8)", "cairn-osd(8)", "cairn-nbd(8)"));
+Write(
+    "cairn.1",
+    CommandPage.Generate(
+        Cairn.Cli.Shell.CommandLine.CreateRootCommand(),
+        "cairn",
+        1,
+        version,
+        "cairn.conf(5)",
+        "cairn-mon(8)",
+        "cairn-osd(8)",
+        "cairn-nbd(8)"
+    )
+);
 WriteDaemonPage("cairn-mon", Cairn.Monitor.Hosting.MonitorCommandLine.Build());
 WriteDaemonPage("cairn-osd", Cairn.Osd.Commands.OsdCommandLine.Build());
 WriteDaemonPage("cairn-nbd", Cairn.Nbd.Commands.NbdCommandLine.Build());

@@ -7,7 +7,9 @@ internal sealed class RoffWriter
 {
     private readonly StringBuilder _text = new();
 
-    /// <param name="section">The manual section: 1 for commands, 5 for file formats, 8 for administration commands.</param>
+    /// <param name="section">
+    /// The manual section: 1 for commands, 5 for file formats, 8 for administration commands.
+    /// </param>
     public RoffWriter(string name, int section, string version, string summary)
     {
         WriteLine($".TH {Escape(name.ToUpperInvariant())} {section} \"\" \"Cairn {Escape(version)}\" \"Cairn\"");
@@ -54,10 +56,12 @@ internal sealed class RoffWriter
 
     public override string ToString() => _text.ToString();
 
-    // Escape dashes so that they can be copied from the page. A line that starts with a dot or an apostrophe would be treated as a request.
+    // Escape dashes so that they can be copied from the page. A line that starts with a dot or an apostrophe would be
+    // treated as a request.
     private static string Escape(string text)
     {
-        string escaped = text.Replace("\\", "\\e", StringComparison.Ordinal).Replace("-", "\\-", StringComparison.Ordinal);
+        string escaped = text.Replace("\\", "\\e", StringComparison.Ordinal)
+            .Replace("-", "\\-", StringComparison.Ordinal);
         return escaped.StartsWith('.') || escaped.StartsWith('\'') ? $"\\&{escaped}" : escaped;
     }
 

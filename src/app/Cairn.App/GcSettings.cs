@@ -4,28 +4,36 @@ using Cairn.Linux;
 namespace Cairn.App;
 
 /// <summary>
-/// Garbage collector settings that differ from those compiled into the executable. The runtime reads them only at startup, so a daemon
-/// puts them into its environment and re-executes itself. Variables that the administrator has set are kept. Numbers are hexadecimal.
+/// Garbage collector settings that differ from those compiled into the executable. The runtime reads them only at
+/// startup, so a daemon puts them into its environment and re-executes itself. Variables that the administrator has set
+/// are kept. Numbers are hexadecimal.
 /// </summary>
 /// <remarks>The names are case-sensitive, and the runtime silently ignores a misspelled one.</remarks>
 internal static class GcSettings
 {
-    /// <summary>Clients wait during a collection, so survivors are promoted in small steps. See docs/experiments/035.</summary>
+    /// <summary>
+    /// Clients wait during a collection, so survivors are promoted in small steps. See docs/experiments/035.
+    /// </summary>
     public static void ApplyForOsd(string[] args) =>
         Apply(args, ("DOTNET_GCGen0MaxBudget", "800000"), ("DOTNET_GCGen1MaxBudget", "100000"));
 
     /// <summary>
-    /// The heap is rarely collected, so a background thread would only cost memory. With thousands of OSDs the PG statistics take
-    /// 300 MiB, and by default the heap would grow to three times that.
+    /// The heap is rarely collected, so a background thread would only cost memory. With thousands of OSDs the PG
+    /// statistics take 300 MiB, and by default the heap would grow to three times that.
     /// </summary>
-    public static void ApplyForMonitor(string[] args) => Apply(args, ("DOTNET_gcConcurrent", "0"), ("DOTNET_GCConserveMemory", "6"));
+    public static void ApplyForMonitor(string[] args) =>
+        Apply(args, ("DOTNET_gcConcurrent", "0"), ("DOTNET_GCConserveMemory", "6"));
 
     private static void Apply(string[] args, params (string Name, string Value)[] settings)
     {
-        // For short commands, and in the managed build for development, starting the runtime twice costs more than the settings gain.
+        // For short commands, and in the managed build for development, starting the runtime twice costs more than the
+        // settings gain.
         bool isShortCommand = args is ["mkfs" or "disks" or "zap" or "--help" or "-h", ..] or ["store", "fsck", ..];
-        if (RuntimeFeature.IsDynamicCodeSupported || isShortCommand
-            || settings.All(static s => Environment.GetEnvironmentVariable(s.Name) is not null))
+        if (
+            RuntimeFeature.IsDynamicCodeSupported
+            || isShortCommand
+            || settings.All(static s => Environment.GetEnvironmentVariable(s.Name) is not null)
+        )
         {
             return;
         }
@@ -35,6 +43,8 @@ internal static class GcSettings
             CurrentProcess.Reexecute();
         }
 
-        Console.Error.WriteLine("warning: cannot re-execute the daemon; continuing with the default garbage collector settings");
+        Console.Error.WriteLine(
+            "warning: cannot re-execute the daemon; continuing with the default garbage collector settings"
+        );
     }
 }

@@ -60,7 +60,9 @@ async Task<int> RunDaemonAsync(RootCommand root, TimeSpan? shutdownTimeout = nul
     if (parsed.Action is ParseErrorAction)
     {
         string errors = string.Join(' ', parsed.Errors.Select(static e => e.Message));
-        await Console.Error.WriteLineAsync(ErrorCode.Usage.Format($"{root.HelpName}: {errors} See '{root.HelpName} --help'."));
+        await Console.Error.WriteLineAsync(
+            ErrorCode.Usage.Format($"{root.HelpName}: {errors} See '{root.HelpName} --help'.")
+        );
         return 2;
     }
 

@@ -23,8 +23,8 @@ namespace Cairn.Admin;
 
 /// <summary>Administers one cluster as one client. It is thread-safe, and connects on first use.</summary>
 /// <remarks>
-/// Any method that contacts the cluster throws <see cref="AdminException"/> if the monitors are unreachable, the client lacks the
-/// capability, or the request is refused.
+/// Any method that contacts the cluster throws <see cref="AdminException"/> if the monitors are unreachable, the client
+/// lacks the capability, or the request is refused.
 /// </remarks>
 public sealed class CairnAdmin : IAsyncDisposable
 {
@@ -32,7 +32,9 @@ public sealed class CairnAdmin : IAsyncDisposable
 
     /// <summary>Creates the object. It reads no file and opens no connection yet.</summary>
     /// <param name="options">The cluster and the client's identity.</param>
-    /// <param name="notify">Receives warnings and progress messages for the user, such as that the monitors have no quorum.</param>
+    /// <param name="notify">
+    /// Receives warnings and progress messages for the user, such as that the monitors have no quorum.
+    /// </param>
     public CairnAdmin(CairnClientOptions options, Action<string>? notify = null) => _connection = new(options, notify);
 
     private CairnAdmin(MonitorConnection connection) => _connection = connection;
@@ -98,32 +100,46 @@ public sealed class CairnAdmin : IAsyncDisposable
     public BenchAdmin Bench => new(_connection);
 
     /// <summary>
-    /// Returns an object that makes all calls on behalf of a user: the user's capabilities apply, and the cluster log names both clients.
-    /// This client needs the mon capability <c>profile gateway user=NAME</c>. Secrets and the CA key cannot be accessed that way.
+    /// Returns an object that makes all calls on behalf of a user: the user's capabilities apply, and the cluster log
+    /// names both clients. This client needs the mon capability <c>profile gateway user=NAME</c>. Secrets and the CA
+    /// key cannot be accessed that way.
     /// </summary>
-    /// <remarks>The result is cheap. It opens connections of its own only for objects and volumes, and must then be disposed.</remarks>
+    /// <remarks>
+    /// The result is cheap. It opens connections of its own only for objects and volumes, and must then be disposed.
+    /// </remarks>
     /// <param name="user">A client name, such as "client.alice".</param>
-    public CairnAdmin ActAs(string user) => EntityName.TryParse(user, out EntityName name) && name.Type == EntityType.Client
-        ? new(_connection.ActAs(user))
-        : throw new AdminException(ErrorCode.InvalidName, $"invalid user '{user}': expected client.NAME");
+    public CairnAdmin ActAs(string user) =>
+        EntityName.TryParse(user, out EntityName name) && name.Type == EntityType.Client
+            ? new(_connection.ActAs(user))
+            : throw new AdminException(ErrorCode.InvalidName, $"invalid user '{user}': expected client.NAME");
 
     /// <summary>Opens a pool for transferring files.</summary>
     /// <param name="nspace">The namespace within the pool.</param>
-    public async Task<FileTransfer> OpenFilesAsync(string pool, string nspace = "", CancellationToken cancellationToken = default)
+    public async Task<FileTransfer> OpenFilesAsync(
+        string pool,
+        string nspace = "",
+        CancellationToken cancellationToken = default
+    )
     {
-        PoolContext context = await (await _connection.GetClientAsync(cancellationToken)).OpenPoolAsync(pool, cancellationToken);
+        PoolContext context = await (await _connection.GetClientAsync(cancellationToken)).OpenPoolAsync(
+            pool,
+            cancellationToken
+        );
         return new FileTransfer(nspace.Length == 0 ? context : context.WithNamespace(nspace));
     }
 
     /// <summary>
-    /// Writes an archive for troubleshooting, with the daemons' state and this host's configuration and logs. It never reads a key, a store
-    /// or an object, and it redacts anything that looks like a secret. Whatever cannot be collected is listed instead of failing the call.
+    /// Writes an archive for troubleshooting, with the daemons' state and this host's configuration and logs. It never
+    /// reads a key, a store or an object, and it redacts anything that looks like a secret. Whatever cannot be
+    /// collected is listed instead of failing the call.
     /// </summary>
     /// <param name="path">The .tar.gz file to create. It must not exist.</param>
     /// <param name="reports">Further files by name, such as printed results. They are produced concurrently.</param>
     public Task<SupportBundle> WriteSupportBundleAsync(
-        string path, IReadOnlyDictionary<string, Func<Task<string>>> reports, CancellationToken cancellationToken = default) =>
-        SupportBundleCollector.WriteAsync(_connection, path, reports, cancellationToken);
+        string path,
+        IReadOnlyDictionary<string, Func<Task<string>>> reports,
+        CancellationToken cancellationToken = default
+    ) => SupportBundleCollector.WriteAsync(_connection, path, reports, cancellationToken);
 
     /// <summary>Closes all connections.</summary>
     public ValueTask DisposeAsync() => _connection.DisposeAsync();

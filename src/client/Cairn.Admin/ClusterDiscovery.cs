@@ -14,24 +14,42 @@ public static class ClusterDiscovery
 
     /// <summary>Tries $CAIRN_CONF, the running dev cluster and this host's configuration file, in that order.</summary>
     /// <exception cref="AdminException">There is none.</exception>
-    public static string FindConfigFile() => EnvironmentConfigFile ?? DevClusterPointerFile.FindRunning()?.ConfPath
-        ?? (File.Exists(SystemConfigFile) ? SystemConfigFile : throw new AdminException(
-            ErrorCode.ConfigUnreadable,
-            $"no cluster configuration found: {SystemConfigFile} does not exist; "
-            + "specify a file with --conf or $CAIRN_CONF, or start a dev cluster with 'cairn dev up'"));
+    public static string FindConfigFile() =>
+        EnvironmentConfigFile
+        ?? DevClusterPointerFile.FindRunning()?.ConfPath
+        ?? (
+            File.Exists(SystemConfigFile)
+                ? SystemConfigFile
+                : throw new AdminException(
+                    ErrorCode.ConfigUnreadable,
+                    $"no cluster configuration found: {SystemConfigFile} does not exist; "
+                        + "specify a file with --conf or $CAIRN_CONF, or start a dev cluster with 'cairn dev up'"
+                )
+        );
 
-    /// <summary>Returns the ID of the default client: "admin", or the short host name if this host has only its own key.</summary>
-    /// <param name="configFile">The configuration file. The keys are looked for in the directory "tls" next to it.</param>
+    /// <summary>
+    /// Returns the ID of the default client: "admin", or the short host name if this host has only its own key.
+    /// </summary>
+    /// <param name="configFile">
+    /// The configuration file. The keys are looked for in the directory "tls" next to it.
+    /// </param>
     public static string FindClientId(string configFile)
     {
-        bool HasKey(string id) => File.Exists(Path.Combine(Path.GetDirectoryName(configFile) ?? "", "tls", $"client.{id}.key"));
+        bool HasKey(string id) =>
+            File.Exists(Path.Combine(Path.GetDirectoryName(configFile) ?? "", "tls", $"client.{id}.key"));
         return !HasKey("admin") && HasKey(Environment.MachineName) ? Environment.MachineName : "admin";
     }
 
     /// <summary>Finds a Cairn executable, such as cairn-nbd, next to this one or in the PATH.</summary>
     /// <exception cref="AdminException">It is not installed.</exception>
     public static string FindExecutable(string name) =>
-        (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':').Prepend(AppContext.BaseDirectory)
-            .Select(directory => Path.Combine(directory, name)).FirstOrDefault(File.Exists)
-        ?? throw new AdminException(ErrorCode.ProgramFailed, $"cannot find {name} in {AppContext.BaseDirectory} or in the PATH");
+        (Environment.GetEnvironmentVariable("PATH") ?? "")
+            .Split(':')
+            .Prepend(AppContext.BaseDirectory)
+            .Select(directory => Path.Combine(directory, name))
+            .FirstOrDefault(File.Exists)
+        ?? throw new AdminException(
+            ErrorCode.ProgramFailed,
+            $"cannot find {name} in {AppContext.BaseDirectory} or in the PATH"
+        );
 }

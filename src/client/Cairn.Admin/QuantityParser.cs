@@ -8,21 +8,23 @@ public static class QuantityParser
     /// <summary>Parses a duration. Returns null if the text is invalid, negative or too large.</summary>
     public static TimeSpan? ParseDuration(string text)
     {
-        double? ms = SplitNumberAndUnit(text, out string unit) * unit switch
-        {
-            "ms" => 1,
-            "" or "s" => 1000,
-            "m" or "min" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            _ => null as double?,
-        };
+        double? ms =
+            SplitNumberAndUnit(text, out string unit)
+            * unit switch
+            {
+                "ms" => 1,
+                "" or "s" => 1000,
+                "m" or "min" => 60_000,
+                "h" => 3_600_000,
+                "d" => 86_400_000,
+                _ => null as double?,
+            };
         return ms < TimeSpan.MaxValue.TotalMilliseconds ? TimeSpan.FromMilliseconds(ms.Value) : null;
     }
 
     /// <summary>
-    /// Parses a size. Units are powers of 1024, so K, KB and KiB are equivalent. Returns null if the text is invalid or is not an integral
-    /// number of bytes.
+    /// Parses a size. Units are powers of 1024, so K, KB and KiB are equivalent. Returns null if the text is invalid or
+    /// is not an integral number of bytes.
     /// </summary>
     public static long? ParseBytes(string text)
     {
@@ -50,7 +52,12 @@ public static class QuantityParser
     {
         int digits = text.TakeWhile(c => char.IsAsciiDigit(c) || c == '.').Count();
         unit = text[digits..].Trim();
-        return double.TryParse(text.AsSpan(0, digits), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double number)
+        return double.TryParse(
+            text.AsSpan(0, digits),
+            NumberStyles.AllowDecimalPoint,
+            CultureInfo.InvariantCulture,
+            out double number
+        )
             ? number
             : null;
     }

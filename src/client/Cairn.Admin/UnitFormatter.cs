@@ -22,23 +22,27 @@ public static class UnitFormatter
     public static string FormatPercent(double part, double total) =>
         (total > 0 ? 100 * part / total : 0).ToString("0.000", CultureInfo.InvariantCulture);
 
-    /// <summary>Formats a duration with its two most significant units, for example "3h12m", "45s" or "0.35s".</summary>
-    public static string FormatDuration(TimeSpan duration) => duration switch
-    {
-        { TotalSeconds: < 0 } => "0s",
-        { TotalSeconds: < 10 } => string.Create(CultureInfo.InvariantCulture, $"{duration.TotalSeconds:0.##}s"),
-        { TotalMinutes: < 1 } => $"{(int)duration.TotalSeconds}s",
-        { TotalHours: < 1 } => $"{duration.Minutes}m{duration.Seconds:00}s",
-        { TotalDays: < 1 } => $"{duration.Hours}h{duration.Minutes:00}m",
-        _ => $"{(int)duration.TotalDays}d{duration.Hours:00}h",
-    };
+    /// <summary>
+    /// Formats a duration with its two most significant units, for example "3h12m", "45s" or "0.35s".
+    /// </summary>
+    public static string FormatDuration(TimeSpan duration) =>
+        duration switch
+        {
+            { TotalSeconds: < 0 } => "0s",
+            { TotalSeconds: < 10 } => string.Create(CultureInfo.InvariantCulture, $"{duration.TotalSeconds:0.##}s"),
+            { TotalMinutes: < 1 } => $"{(int)duration.TotalSeconds}s",
+            { TotalHours: < 1 } => $"{duration.Minutes}m{duration.Seconds:00}s",
+            { TotalDays: < 1 } => $"{duration.Hours}h{duration.Minutes:00}m",
+            _ => $"{(int)duration.TotalDays}d{duration.Hours:00}h",
+        };
 
     /// <summary>Formats a time as ISO 8601 with the local UTC offset, or as "-" if it is not set.</summary>
     public static string FormatTimestamp(long unixMs) =>
         unixMs <= 0 ? "-" : Timestamp.Format(DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToLocalTime());
 
     /// <summary>Formats a number with a .NET format string.</summary>
-    public static string FormatNumber(double value, string format = "0.00") => value.ToString(format, CultureInfo.InvariantCulture);
+    public static string FormatNumber(double value, string format = "0.00") =>
+        value.ToString(format, CultureInfo.InvariantCulture);
 
     private static string FormatWithUnit(double value, double factor, string[] units, string separator)
     {
@@ -50,8 +54,10 @@ public static class UnitFormatter
         }
 
         // Values below 10 get one decimal, as in 1.2, 12 and 123. The base unit gets none.
-        string digits = unit == 0
-            || value >= 10 ? value.ToString("0", CultureInfo.InvariantCulture) : value.ToString("0.0", CultureInfo.InvariantCulture);
+        string digits =
+            unit == 0 || value >= 10
+                ? value.ToString("0", CultureInfo.InvariantCulture)
+                : value.ToString("0.0", CultureInfo.InvariantCulture);
         return units[unit].Length == 0 ? digits : digits + separator + units[unit];
     }
 }

@@ -9,11 +9,12 @@ namespace Cairn.Backups;
 
 /// <summary>The objects of one volume's backups in a target. protos/cairn/backups.proto has the layout.</summary>
 /// <remarks>
-/// The target needs no locks or conditional writes, because names are never reused. A writer lists what it builds on in its start record,
-/// and only then reads that. The collector reads the records after it has chosen its candidates. So either the collector sees the new
-/// references, or the writer sees the removal.
+/// The target needs no locks or conditional writes, because names are never reused. A writer lists what it builds on in
+/// its start record, and only then reads that. The collector reads the records after it has chosen its candidates. So
+/// either the collector sees the new references, or the writer sees the removal.
 /// <para>
-/// <see cref="ChainState"/> and <see cref="CollectionPlan"/> make the decisions, and allow for a target that hides files.
+/// <see cref="ChainState"/> and <see cref="CollectionPlan"/> make the decisions, and allow for a target that hides
+/// files.
 /// </para>
 /// </remarks>
 internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec codec, string id)
@@ -41,20 +42,29 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public static string GetName(string backupId) => backupId[(IdLength + 1)..];
 
     /// <summary>Whether several processes may write this object at the same time.</summary>
-    public static bool HasSeveralWriters(string path) => Path.GetFileName(path) == InventoryFile || Path.GetExtension(path) == Tombstone;
+    public static bool HasSeveralWriters(string path) =>
+        Path.GetFileName(path) == InventoryFile || Path.GetExtension(path) == Tombstone;
 
     public static ParallelOptions InParallel(CancellationToken token, int limit = Concurrency) =>
         new() { MaxDegreeOfParallelism = limit, CancellationToken = token };
 
-    /// <summary>Returns a new name that sorts after all of these. A record that cannot be read may have been planted.</summary>
+    /// <summary>
+    /// Returns a new name that sorts after all of these. A record that cannot be read may have been planted.
+    /// </summary>
     public static string CreateName(IEnumerable<BackupInfo> backups) =>
-        backups.Max(static b => b.Record is null ? null : (int?)int.Parse(b.Name[..8], CultureInfo.InvariantCulture)) + 1 is var next
+        backups.Max(static b => b.Record is null ? null : (int?)int.Parse(b.Name[..8], CultureInfo.InvariantCulture))
+            + 1
+            is var next
         && next is not > 99_999_999
             ? $"{next ?? 1:d8}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}"
-            : throw new BackupException(ErrorCode.LimitExceeded, "the volume's backups have used up their sequence numbers");
+            : throw new BackupException(
+                ErrorCode.LimitExceeded,
+                "the volume's backups have used up their sequence numbers"
+            );
 
     /// <summary>Lists the backups, oldest first, including those that have lost one or both of their records.</summary>
-    public async Task<BackupInfo[]> ListAsync(CancellationToken token) => await ListAsync(await ReadStateAsync(token), token);
+    public async Task<BackupInfo[]> ListAsync(CancellationToken token) =>
+        await ListAsync(await ReadStateAsync(token), token);
 
     public async Task<BackupInfo[]> ListAsync(ChainState state, CancellationToken token)
     {
@@ -69,10 +79,13 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             bool hasBothRecords = isStarted && state.Has(name + End);
 
             // While the inventory calls it unfinished, the next backup would remove it if the target hid its manifest.
-            bool isComplete = hasBothRecords && !state.Inventory.Unfinished.ContainsKey(name) && !removed.Contains(name);
+            bool isComplete =
+                hasBothRecords && !state.Inventory.Unfinished.ContainsKey(name) && !removed.Contains(name);
             BackupInfo backup = new($"{id}-{name}", isComplete)
             {
-                Damage = removed.Contains(name) ? "it was removed, but still has records; repeat 'cairn backup rm'" : "",
+                Damage = removed.Contains(name)
+                    ? "it was removed, but still has records; repeat 'cairn backup rm'"
+                    : "",
                 CanBeParent = hasBothRecords && usable.Contains(name),
                 CanBeResumed = isStarted && state.IsUnfinished(name) && usable.Contains(name),
                 HasBothRecords = hasBothRecords,
@@ -99,7 +112,12 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         StartAsync(name, record, resumed: "", token);
 
     /// <param name="resumed">The name of the attempt that the backup continues, or an empty string.</param>
-    public async Task<(BackupInfo Backup, int Bytes)> StartAsync(string name, StartRecord record, string resumed, CancellationToken token)
+    public async Task<(BackupInfo Backup, int Bytes)> StartAsync(
+        string name,
+        StartRecord record,
+        string resumed,
+        CancellationToken token
+    )
     {
         ChainState state = await ReadStateAsync(token);
         string[] sources = [record.Parent, resumed];
@@ -108,7 +126,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         {
             throw new BackupException(
                 ErrorCode.ConcurrentChange,
-                $"cannot build on backup {id}-{unusable}: it was removed, or {InventoryPath} was lost or replaced; try again");
+                $"cannot build on backup {id}-{unusable}: it was removed, or {InventoryPath} was lost or replaced; try again"
+            );
         }
 
         Inventory inventory = state.GetNextInventory();
@@ -124,7 +143,9 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     }
 
     /// <summary>Records that a backup has its manifest, so that it is never taken for an interrupted one.</summary>
-    /// <exception cref="BackupException">The inventory no longer protects the backup, which has therefore been removed.</exception>
+    /// <exception cref="BackupException">
+    /// The inventory no longer protects the backup, which has therefore been removed.
+    /// </exception>
     public async Task<int> FinishAsync(string name, CancellationToken token)
     {
         ChainState state = await ReadStateAsync(token);
@@ -133,7 +154,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             await RemoveAsync(name, token);
             throw new BackupException(
                 ErrorCode.ConcurrentChange,
-                $"backup {id}-{name} was removed while it ran, or {InventoryPath} was lost or replaced; check the target, and try again");
+                $"backup {id}-{name} was removed while it ran, or {InventoryPath} was lost or replaced; check the target, and try again"
+            );
         }
 
         await store.WriteAsync(GetMarkerPath(name), ArraySegment<byte>.Empty, token);
@@ -149,8 +171,12 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         return await WriteAsync(InventoryPath, inventory.ToByteArray(), token);
     }
 
-    /// <summary>Frees space and makes the inventory cover all data, once the user has confirmed that a state shows every backup.</summary>
-    /// <remarks>The inventory is written last, because the target may be full, and because a repeat looks for uncovered data.</remarks>
+    /// <summary>
+    /// Frees space and makes the inventory cover all data, once the user has confirmed that a state shows every backup.
+    /// </summary>
+    /// <remarks>
+    /// The inventory is written last, because the target may be full, and because a repeat looks for uncovered data.
+    /// </remarks>
     public async Task AdoptAsync(ChainState confirmed, CancellationToken token)
     {
         ChainState adopted = confirmed.Adopt();
@@ -159,7 +185,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         await RequireUnchangedAsync(confirmed, token);
         CollectionPlan plan = CollectionPlan.Create(adopted, references, stored);
 
-        // Uncovered data goes last, so that a repeat finds the chain. The tombstones stay, because the stored inventory needs them.
+        // Uncovered data goes last, so that a repeat finds the chain. The tombstones stay, because the stored inventory
+        // needs them.
         HashSet<string> covered = [.. confirmed.Inventory.Covered];
         await DeleteGarbageAsync(plan.Garbage.Where(file => covered.Contains(file.Owner)), token);
         await DeleteGarbageAsync(plan.Garbage.Where(file => !covered.Contains(file.Owner)), token);
@@ -174,7 +201,10 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         List<string> directories = await store.ListAsync($"data/{id}", token);
         List<string> listed = await store.ListAsync(Records, token);
         Inventory inventory = await ReadInventoryAsync(token);
-        ChainState state = new(id, [.. listed], [.. directories.Where(IsName)], inventory) { PendingTombstones = [.. _pendingTombstones] };
+        ChainState state = new(id, [.. listed], [.. directories.Where(IsName)], inventory)
+        {
+            PendingTombstones = [.. _pendingTombstones],
+        };
 
         string[] backups = state.GetBackups();
         IEnumerable<string> expected = backups.Union(state.Owners.Except(inventory.Covered));
@@ -182,7 +212,9 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         state.Unlisted.UnionWith(await FindExistingAsync([.. records.Except(listed)], token));
 
         // A removal writes the tombstone before it deletes the start record, so they are read in the opposite order.
-        IEnumerable<string> tombstones = backups.Where(name => !state.Has(name + Start)).Select(static name => name + Tombstone);
+        IEnumerable<string> tombstones = backups
+            .Where(name => !state.Has(name + Start))
+            .Select(static name => name + Tombstone);
         state.Unlisted.UnionWith(await FindExistingAsync([.. tombstones.Except(listed)], token));
 
         foreach (string name in backups.Where(state.IsUnfinished))
@@ -212,9 +244,13 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     }
 
     public async Task<IEnumerable<SegmentObjects>> ReadManifestAsync(string name, CancellationToken token) =>
-        SegmentObjects.Decode(await ReadAsync($"{Records}/{name}{End}", Manifest.Parser, SegmentObjects.IsValid, token));
+        SegmentObjects.Decode(
+            await ReadAsync($"{Records}/{name}{End}", Manifest.Parser, SegmentObjects.IsValid, token)
+        );
 
-    /// <summary>Reads a manifest to build on. A backup without a marker may have been removed, so its objects are checked first.</summary>
+    /// <summary>
+    /// Reads a manifest to build on. A backup without a marker may have been removed, so its objects are checked first.
+    /// </summary>
     public async Task<IEnumerable<SegmentObjects>> ReadParentManifestAsync(string name, CancellationToken token)
     {
         SegmentObjects[] segments = [.. await ReadManifestAsync(name, token)];
@@ -237,20 +273,32 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     }
 
     /// <param name="size">The size of the volume, which the index must not exceed.</param>
-    public Task<SegmentIndex> ReadIndexAsync(string owner, long segment, long size, CancellationToken token) => ReadAsync(
-        GetDataPath(owner, segment, "index"), SegmentIndex.Parser,
-        index => SegmentMap.IsValid(index, (size - (segment * SegmentMap.Bytes)) / SegmentMap.BlockBytes), token);
+    public Task<SegmentIndex> ReadIndexAsync(string owner, long segment, long size, CancellationToken token) =>
+        ReadAsync(
+            GetDataPath(owner, segment, "index"),
+            SegmentIndex.Parser,
+            index => SegmentMap.IsValid(index, (size - (segment * SegmentMap.Bytes)) / SegmentMap.BlockBytes),
+            token
+        );
 
     public async Task<byte[]> ReadPackAsync(long segment, SegmentIndex.Types.Pack pack, CancellationToken token)
     {
-        (string path, int bytes) = (GetDataPath(pack.Owner, segment, $"{pack.Number}"), pack.Blocks * SegmentMap.BlockBytes);
-        return await ReadAsync(path, bytes, token) is var data && data.Length == bytes ? data : throw CreateDamage(path, "is corrupt");
+        (string path, int bytes) = (
+            GetDataPath(pack.Owner, segment, $"{pack.Number}"),
+            pack.Blocks * SegmentMap.BlockBytes
+        );
+        return await ReadAsync(path, bytes, token) is var data && data.Length == bytes
+            ? data
+            : throw CreateDamage(path, "is corrupt");
     }
 
     /// <summary>Lists the names of the files in a backup's data directory.</summary>
-    public Task<List<string>> ListDataAsync(string name, CancellationToken token) => store.ListAsync(GetDataDirectory(name), token);
+    public Task<List<string>> ListDataAsync(string name, CancellationToken token) =>
+        store.ListAsync(GetDataDirectory(name), token);
 
-    /// <summary>Removes a backup, but not its data. If this is interrupted, the start record still shows when it expires.</summary>
+    /// <summary>
+    /// Removes a backup, but not its data. If this is interrupted, the start record still shows when it expires.
+    /// </summary>
     public async Task RemoveAsync(string name, CancellationToken token)
     {
         // The manifest goes first, so that no new backup can build on one that has a tombstone.
@@ -271,11 +319,16 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
     }
 
-    public Task DeleteDataAsync(string name, IEnumerable<string> files, CancellationToken token) => Parallel.ForEachAsync(
-        files.Where(static file => DataPattern().IsMatch(file)), InParallel(token),
-        async (file, limit) => await store.DeleteAsync($"{GetDataDirectory(name)}/{file}", limit));
+    public Task DeleteDataAsync(string name, IEnumerable<string> files, CancellationToken token) =>
+        Parallel.ForEachAsync(
+            files.Where(static file => DataPattern().IsMatch(file)),
+            InParallel(token),
+            async (file, limit) => await store.DeleteAsync($"{GetDataDirectory(name)}/{file}", limit)
+        );
 
-    /// <summary>Deletes the objects that no backup needs. It deletes nothing if it cannot determine what one of them needs.</summary>
+    /// <summary>
+    /// Deletes the objects that no backup needs. It deletes nothing if it cannot determine what one of them needs.
+    /// </summary>
     /// <returns>The path of an object that a backup needs, but that does not exist, or null.</returns>
     public async Task<string?> CollectAsync(CancellationToken token)
     {
@@ -295,10 +348,12 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         return plan.Missing;
     }
 
-    private static BackupException CreateDamage(string path, string problem) => new(ErrorCode.DataCorrupt, $"{path} {problem}");
+    private static BackupException CreateDamage(string path, string problem) =>
+        new(ErrorCode.DataCorrupt, $"{path} {problem}");
 
     private static bool IsValid(StartRecord record) =>
-        record is { Size: >= 0, CreatedUnixMs: >= 0 and < 253_402_300_800_000 } && record.Size % SegmentMap.BlockBytes == 0;
+        record is { Size: >= 0, CreatedUnixMs: >= 0 and < 253_402_300_800_000 }
+        && record.Size % SegmentMap.BlockBytes == 0;
 
     private async Task WriteTombstoneAsync(string name, CancellationToken token)
     {
@@ -318,7 +373,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             ChainReferences references = await ReadReferencesAsync(state, token);
             List<DataFile> stored = await ListStoredAsync(state.Owners, references, token);
 
-            // Reading is not atomic, so a single pass could miss both a backup that is being removed and its new successor.
+            // Reading is not atomic, so a single pass could miss both a backup that is being removed and its new
+            // successor.
             ChainState after = await ReadStateAsync(token);
             if (state.HasSameRecords(after))
             {
@@ -332,13 +388,17 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         ChainState state = await ReadStateAsync(token);
         if (!state.HasSameRecords(confirmed))
         {
-            throw new BackupException(ErrorCode.ConcurrentChange, $"{Records} has changed during the adoption; try again");
+            throw new BackupException(
+                ErrorCode.ConcurrentChange,
+                $"{Records} has changed during the adoption; try again"
+            );
         }
     }
 
     private async Task DeleteGarbageAsync(IEnumerable<DataFile> garbage, CancellationToken token)
     {
-        // The markers go first, because a new backup takes its parent's marker as a sign that the parent's data has not been collected.
+        // The markers go first, because a new backup takes its parent's marker as a sign that the parent's data has not
+        // been collected.
         ILookup<bool, DataFile> byKind = garbage.ToLookup(static file => file.Name == ChainState.Marker);
         foreach (DataFile marker in byKind[true])
         {
@@ -351,13 +411,19 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
     }
 
-    private async Task<List<DataFile>> ListStoredAsync(string[] owners, ChainReferences references, CancellationToken token)
+    private async Task<List<DataFile>> ListStoredAsync(
+        string[] owners,
+        ChainReferences references,
+        CancellationToken token
+    )
     {
         List<DataFile> stored = [];
         foreach (string owner in owners.Union(references.Needed.Select(static file => file.Owner)))
         {
             List<string> files = await ListDataAsync(owner, token);
-            stored.AddRange(files.Where(static file => DataPattern().IsMatch(file)).Select(file => new DataFile(owner, file)));
+            stored.AddRange(
+                files.Where(static file => DataPattern().IsMatch(file)).Select(file => new DataFile(owner, file))
+            );
         }
 
         return stored;
@@ -392,7 +458,12 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     {
         try
         {
-            return await ReadAsync(InventoryPath, Inventory.Parser, i => i.Backups.All(IsName) && i.Unfinished.Values.All(IsValid), token);
+            return await ReadAsync(
+                InventoryPath,
+                Inventory.Parser,
+                i => i.Backups.All(IsName) && i.Unfinished.Values.All(IsValid),
+                token
+            );
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
@@ -439,11 +510,13 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
 
     private string GetMarkerPath(string name) => $"{GetDataDirectory(name)}/{ChainState.Marker}";
 
-    private string GetDataPath(string owner, long segment, string suffix) => $"{GetDataDirectory(owner)}/{segment}.{suffix}";
+    private string GetDataPath(string owner, long segment, string suffix) =>
+        $"{GetDataDirectory(owner)}/{segment}.{suffix}";
 
-    private Task<int> WriteAsync(string path, byte[] content, CancellationToken token) => content.Length <= MaxManifestBytes
-        ? StoreAsync(path, codec.Encode(path, content), token)
-        : throw new BackupException(ErrorCode.LimitExceeded, "the volume has too much data for one backup");
+    private Task<int> WriteAsync(string path, byte[] content, CancellationToken token) =>
+        content.Length <= MaxManifestBytes
+            ? StoreAsync(path, codec.Encode(path, content), token)
+            : throw new BackupException(ErrorCode.LimitExceeded, "the volume has too much data for one backup");
 
     private async Task<int> StoreAsync(string path, ArraySegment<byte> stored, CancellationToken token)
     {
@@ -455,7 +528,12 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         codec.TryDecode(path, await store.ReadAsync(path, token) ?? throw CreateDamage(path, "is missing"), maxBytes)
         ?? throw CreateDamage(path, "is corrupt");
 
-    private async Task<T> ReadAsync<T>(string path, MessageParser<T> parser, Func<T, bool> isValid, CancellationToken token)
+    private async Task<T> ReadAsync<T>(
+        string path,
+        MessageParser<T> parser,
+        Func<T, bool> isValid,
+        CancellationToken token
+    )
         where T : IMessage<T>
     {
         try

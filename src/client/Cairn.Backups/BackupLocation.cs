@@ -2,8 +2,12 @@ using Cairn.Backups.Stores;
 
 namespace Cairn.Backups;
 
-/// <summary>Where backups are stored, and what is needed to access them. Unlike a record, it does not print its secrets.</summary>
-/// <param name="url">The path of a directory, or <c>https://HOST[:PORT]/BUCKET[/PREFIX]</c>. <c>http</c> is also accepted.</param>
+/// <summary>
+/// Where backups are stored, and what is needed to access them. Unlike a record, it does not print its secrets.
+/// </summary>
+/// <param name="url">
+/// The path of a directory, or <c>https://HOST[:PORT]/BUCKET[/PREFIX]</c>. <c>http</c> is also accepted.
+/// </param>
 public sealed class BackupLocation(string url)
 {
     public string Url { get; } = url.Contains("://", StringComparison.Ordinal) ? url : Path.GetFullPath(url);
@@ -25,9 +29,13 @@ public sealed class BackupLocation(string url)
     /// <param name="key">The content of a key file. A final line break is not part of the key.</param>
     public static BackupLocation FromEnvironment(string url, byte[]? key)
     {
-        string Get(string name) => url.Contains("://", StringComparison.Ordinal) ? Environment.GetEnvironmentVariable(name) ?? "" : "";
+        string Get(string name) =>
+            url.Contains("://", StringComparison.Ordinal) ? Environment.GetEnvironmentVariable(name) ?? "" : "";
         return Get("AWS_SESSION_TOKEN") != ""
-            ? throw new BackupException(ErrorCode.NotSupported, "temporary credentials (AWS_SESSION_TOKEN) are not supported")
+            ? throw new BackupException(
+                ErrorCode.NotSupported,
+                "temporary credentials (AWS_SESSION_TOKEN) are not supported"
+            )
             : new(url)
             {
                 AccessKey = Get("AWS_ACCESS_KEY_ID"),
@@ -38,17 +46,29 @@ public sealed class BackupLocation(string url)
             };
     }
 
-    internal static BackupLocation From(TargetRecord target) => new(target.Url)
-    {
-        AccessKey = target.AccessKey, SecretKey = target.SecretKey, Region = target.Region, TrustedCas = target.TrustedCas,
-        Key = target.HasKey ? target.Key.ToByteArray() : null,
-    };
+    internal static BackupLocation From(TargetRecord target) =>
+        new(target.Url)
+        {
+            AccessKey = target.AccessKey,
+            SecretKey = target.SecretKey,
+            Region = target.Region,
+            TrustedCas = target.TrustedCas,
+            Key = target.HasKey ? target.Key.ToByteArray() : null,
+        };
 
     internal TargetRecord ToRecord()
     {
-        TargetRecord record = new() { Url = Url, AccessKey = AccessKey, SecretKey = SecretKey, Region = Region, TrustedCas = TrustedCas };
+        TargetRecord record = new()
+        {
+            Url = Url,
+            AccessKey = AccessKey,
+            SecretKey = SecretKey,
+            Region = Region,
+            TrustedCas = TrustedCas,
+        };
         return Key is null ? record : new(record) { Key = ByteString.CopyFrom(Key) };
     }
 
-    internal IBackupStore OpenStore(TimeProvider time) => Url[0] == '/' ? new DirectoryBackupStore(Url) : new S3BackupStore(this, time);
+    internal IBackupStore OpenStore(TimeProvider time) =>
+        Url[0] == '/' ? new DirectoryBackupStore(Url) : new S3BackupStore(this, time);
 }

@@ -2,7 +2,9 @@ namespace Cairn.Backups;
 
 /// <summary>A backup in a target. If its start record is missing or damaged, only its ID is known.</summary>
 /// <param name="Id">Identifies it within the target.</param>
-/// <param name="IsComplete">Whether it has been finished, and has not been removed. Only a verification reads its data.</param>
+/// <param name="IsComplete">
+/// Whether it has been finished, and has not been removed. Only a verification reads its data.
+/// </param>
 public sealed record BackupInfo(string Id, bool IsComplete)
 {
     /// <summary>The volume's name at the time, as POOL/NAME.</summary>
@@ -12,7 +14,8 @@ public sealed record BackupInfo(string Id, bool IsComplete)
     public long Size => Record?.Size ?? 0;
 
     /// <summary>When its snapshot was taken, by the monitors' clock.</summary>
-    public DateTimeOffset? Created => Record is null ? null : DateTimeOffset.FromUnixTimeMilliseconds(Record.CreatedUnixMs);
+    public DateTimeOffset? Created =>
+        Record is null ? null : DateTimeOffset.FromUnixTimeMilliseconds(Record.CreatedUnixMs);
 
     /// <summary>The name of its snapshot, which the volume keeps until the next backup.</summary>
     public string Snapshot => Record?.Snapshot ?? "";
@@ -28,10 +31,14 @@ public sealed record BackupInfo(string Id, bool IsComplete)
     /// <summary>Whether a new backup may build on it, provided that the volume still has its snapshot.</summary>
     internal bool CanBeParent { get; init; }
 
-    /// <summary>Whether a new backup may continue it, provided that its snapshot and its parent are still usable.</summary>
+    /// <summary>
+    /// Whether a new backup may continue it, provided that its snapshot and its parent are still usable.
+    /// </summary>
     internal bool CanBeResumed { get; init; }
 
-    /// <summary>Whether the target has shown its start record and its manifest. A restore does not depend on the inventory.</summary>
+    /// <summary>
+    /// Whether the target has shown its start record and its manifest. A restore does not depend on the inventory.
+    /// </summary>
     internal bool HasBothRecords { get; init; }
 
     /// <summary>Whether it is known to be running or interrupted. A missing manifest does not prove that.</summary>
@@ -41,31 +48,49 @@ public sealed record BackupInfo(string Id, bool IsComplete)
 }
 
 /// <summary>A backup that has just been completed.</summary>
-/// <param name="IsFull">Whether all data was read, because there was no earlier backup to build on or this was requested.</param>
+/// <param name="IsFull">
+/// Whether all data was read, because there was no earlier backup to build on or this was requested.
+/// </param>
 /// <param name="IsResumed">Whether it continued an interrupted backup, and so has that backup's snapshot.</param>
 /// <param name="ReadBytes">The data that this run read from the volume.</param>
 /// <param name="StoredBytes">What this run wrote to the target, after compression and including metadata.</param>
 public sealed record BackupResult(BackupInfo Backup, bool IsFull, bool IsResumed, long ReadBytes, long StoredBytes)
 {
-    /// <summary>For a target that is a cluster: a description of the copy that has been updated. Otherwise an empty string.</summary>
+    /// <summary>
+    /// For a target that is a cluster: a description of the copy that has been updated. Otherwise an empty string.
+    /// </summary>
     public string Standby { get; init; } = "";
 }
 
-/// <summary>The volumes that have data which their inventory does not cover, so that their space cannot be freed.</summary>
-/// <param name="Chains">For each volume, the digits with which the IDs of its backups start. It may have no backups left.</param>
+/// <summary>
+/// The volumes that have data which their inventory does not cover, so that their space cannot be freed.
+/// </summary>
+/// <param name="Chains">
+/// For each volume, the digits with which the IDs of its backups start. It may have no backups left.
+/// </param>
 /// <param name="Backups">All backups of those volumes that the target shows.</param>
-/// <param name="Lost">The IDs of the backups that an inventory names, but that have no records. The adoption removes them.</param>
+/// <param name="Lost">
+/// The IDs of the backups that an inventory names, but that have no records. The adoption removes them.
+/// </param>
 /// <param name="Code">Confirms exactly this list.</param>
 public sealed record BackupAdoption(
-    IReadOnlyList<string> Chains, IReadOnlyList<BackupInfo> Backups, IReadOnlyList<string> Lost, string Code);
+    IReadOnlyList<string> Chains,
+    IReadOnlyList<BackupInfo> Backups,
+    IReadOnlyList<string> Lost,
+    string Code
+);
 
 /// <param name="Problem">Why the backup cannot be restored, or an empty string.</param>
 public sealed record BackupVerification(BackupInfo Backup, string Problem);
 
-/// <param name="DutyCycle">The percentage of the time for which a backup reads from a volume that is open for writing.</param>
+/// <param name="DutyCycle">
+/// The percentage of the time for which a backup reads from a volume that is open for writing.
+/// </param>
 public sealed record BackupTarget(string Name, string Url, bool IsEncrypted, int DutyCycle)
 {
-    /// <summary>The pool if the target is a cluster, whose configuration file is then the URL. Otherwise an empty string.</summary>
+    /// <summary>
+    /// The pool if the target is a cluster, whose configuration file is then the URL. Otherwise an empty string.
+    /// </summary>
     public string Pool { get; init; } = "";
 }
 
@@ -73,14 +98,28 @@ public sealed record BackupTarget(string Name, string Url, bool IsEncrypted, int
 /// <param name="Sources">Pools, and volumes as POOL/NAME. The policy follows them if they are renamed.</param>
 /// <param name="Labels">The labels that a volume must have.</param>
 public sealed record BackupPolicy(
-    string Name, string Target, IReadOnlyList<string> Rules, IReadOnlyList<string> Sources, IReadOnlyDictionary<string, string> Labels);
+    string Name,
+    string Target,
+    IReadOnlyList<string> Rules,
+    IReadOnlyList<string> Sources,
+    IReadOnlyDictionary<string, string> Labels
+);
 
 /// <summary>How a policy is doing for one volume.</summary>
 /// <param name="LastSuccess">When the last run that produced a backup started, or null.</param>
-/// <param name="IsLate">Whether there has been no backup for more than two periods of the shortest rule, and a minute.</param>
+/// <param name="IsLate">
+/// Whether there has been no backup for more than two periods of the shortest rule, and a minute.
+/// </param>
 /// <param name="Error">Why the last run failed, or an empty string.</param>
 public sealed record BackupStatus(
-    string Policy, string Target, string Volume, DateTimeOffset? LastSuccess, string LastBackup, bool IsLate, string Error)
+    string Policy,
+    string Target,
+    string Volume,
+    DateTimeOffset? LastSuccess,
+    string LastBackup,
+    bool IsLate,
+    string Error
+)
 {
     /// <summary>The seconds since <see cref="LastSuccess"/>, whose changes the target lacks, or null.</summary>
     public long? LagSeconds { get; init; }

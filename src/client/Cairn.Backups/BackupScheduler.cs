@@ -2,7 +2,9 @@ using System.Collections.Concurrent;
 
 namespace Cairn.Backups;
 
-/// <summary>Carries out the policies. Any number of schedulers can run: a lock on each volume and target divides the work.</summary>
+/// <summary>
+/// Carries out the policies. Any number of schedulers can run: a lock on each volume and target divides the work.
+/// </summary>
 /// <param name="pool">The pool <see cref="BackupCatalog.PoolName"/>.</param>
 public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimeProvider time)
 {
@@ -43,12 +45,19 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
                 try
                 {
                     (List<Job> jobs, string[] obsolete) = await ListJobsAsync(token);
-                    intervalMs = jobs.Count == 0 ? 2000 : Math.Min(MaxIntervalMs, jobs.Min(static j => j.Schedule.ShortestPeriodMs) / 10);
-                    var schedules = jobs.ToLookup(static job => (job.Policy.Target, job.Volume?.Id), static job => job.Schedule);
+                    intervalMs =
+                        jobs.Count == 0
+                            ? 2000
+                            : Math.Min(MaxIntervalMs, jobs.Min(static j => j.Schedule.ShortestPeriodMs) / 10);
+                    var schedules = jobs.ToLookup(
+                        static job => (job.Policy.Target, job.Volume?.Id),
+                        static job => job.Schedule
+                    );
                     _due = jobs.Where(job => job.Volume is not null && job.IsDue(job.Status, NowMs))
                         .Select(job => job with { Retention = [.. schedules[(job.Policy.Target, job.Volume!.Id)]] })
                         .OrderBy(static job => Math.Max(job.Status.SuccessUnixMs, job.Status.FailureUnixMs))
-                        .GroupBy(static job => job.Policy.Target).ToDictionary(static g => g.Key, static g => new ConcurrentQueue<Job>(g));
+                        .GroupBy(static job => job.Policy.Target)
+                        .ToDictionary(static g => g.Key, static g => new ConcurrentQueue<Job>(g));
                     workers.RemoveAll(static worker => worker.Task.IsCompleted);
                     foreach (string target in _due.Keys)
                     {
@@ -57,7 +66,11 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
                     }
 
                     await report([.. jobs.Select(Describe)]);
-                    await (obsolete.Length == 0 ? Task.CompletedTask : pool.RemoveOmapKeysAsync(Status, obsolete.Take(1000), token));
+                    await (
+                        obsolete.Length == 0
+                            ? Task.CompletedTask
+                            : pool.RemoveOmapKeysAsync(Status, obsolete.Take(1000), token)
+                    );
                 }
                 catch (IOException e) when (!token.IsCancellationRequested && pool.PoolExists)
                 {
@@ -68,23 +81,31 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         }
         finally
         {
-            await Task.WhenAll(workers.Select(static worker => worker.Task)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.WhenAll(workers.Select(static worker => worker.Task))
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
     internal static string GetStatusKey(PolicyRecord policy, VolumeInfo? volume) => $"{policy.Id}/{volume?.OriginalId}";
 
-    private BackupStatus Describe(Job job) => new(
-        job.Name, job.Policy.Target, job.Path,
-        job.Status.SuccessUnixMs == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(job.Status.SuccessUnixMs), job.Status.Backup,
-        job.Schedule.IsLate(
-            job.Status.SuccessUnixMs > 0 ? job.Status.SuccessUnixMs
-                : Math.Max(job.Policy.CreatedUnixMs, job.Volume?.Created.ToUnixTimeMilliseconds() ?? 0),
-            NowMs),
-        job.Status.Error)
-    {
-        LagSeconds = job.Status.SuccessUnixMs == 0 ? null : Math.Max(0, NowMs - job.Status.SuccessUnixMs) / 1000,
-    };
+    private BackupStatus Describe(Job job) =>
+        new(
+            job.Name,
+            job.Policy.Target,
+            job.Path,
+            job.Status.SuccessUnixMs == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(job.Status.SuccessUnixMs),
+            job.Status.Backup,
+            job.Schedule.IsLate(
+                job.Status.SuccessUnixMs > 0
+                    ? job.Status.SuccessUnixMs
+                    : Math.Max(job.Policy.CreatedUnixMs, job.Volume?.Created.ToUnixTimeMilliseconds() ?? 0),
+                NowMs
+            ),
+            job.Status.Error
+        )
+        {
+            LagSeconds = job.Status.SuccessUnixMs == 0 ? null : Math.Max(0, NowMs - job.Status.SuccessUnixMs) / 1000,
+        };
 
     /// <returns>The jobs, and the keys of status records that belong to none.</returns>
     private async Task<(List<Job> Jobs, string[] Obsolete)> ListJobsAsync(CancellationToken token)
@@ -104,27 +125,58 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
                 try
                 {
                     jobs.AddRange(
-                        from volume in source.VolumeId != "" ? [await GetVolumeAsync(source, token)]
-                            : await (pools[source.Pool] = pools.GetValueOrDefault(source.Pool) ?? ListVolumesAsync(source.Pool, token))
-                        where volume.Operation != VolumeOperation.Import && policy.Labels.All(volume.Labels.Contains)
-                            && !(volume is { MirrorRole: not MirrorRole.None, MirrorName: "" }
-                                && config.Targets[policy.Target].ClusterPool != "")
-                        let job = template with { Path = $"{volume}", Volume = volume }
-                        select job with { Status = StatusRecord.Parser.ParseFrom(records.GetValueOrDefault(job.Key, [])) });
+                        from volume in source.VolumeId != ""
+                            ? [await GetVolumeAsync(source, token)]
+                            : await (
+                                pools[source.Pool] = pools.GetValueOrDefault(source.Pool)
+                                    ?? ListVolumesAsync(source.Pool, token)
+                            )
+                        where
+                            volume.Operation != VolumeOperation.Import
+                            && policy.Labels.All(volume.Labels.Contains)
+                            && !(
+                                volume is { MirrorRole: not MirrorRole.None, MirrorName: "" }
+                                && config.Targets[policy.Target].ClusterPool != ""
+                            )
+                        let job = template with
+                        {
+                            Path = $"{volume}",
+                            Volume = volume,
+                        }
+                        select job with
+                        {
+                            Status = StatusRecord.Parser.ParseFrom(records.GetValueOrDefault(job.Key, [])),
+                        }
+                    );
                 }
                 catch (CairnException e)
                 {
                     string error = e is VolumeNotFoundException or PoolNotFoundException
-                        ? "it no longer exists; replace or remove the policy" : e.Message;
-                    jobs.Add(template with { Path = source.Name, Status = new() { Error = error } });
+                        ? "it no longer exists; replace or remove the policy"
+                        : e.Message;
+                    jobs.Add(
+                        template with
+                        {
+                            Path = source.Name,
+                            Status = new() { Error = error },
+                        }
+                    );
                     uncertain.Add(policy.Id);
                 }
             }
         }
 
         return (
-            [.. jobs.DistinctBy(static job => (job.Name, job.Path, job.Key)).OrderBy(static job => (job.Name, job.Path))],
-            [.. records.Keys.Except(jobs.Select(static job => job.Key)).Where(key => !uncertain.Contains(key.Split('/')[0]))]);
+            [
+                .. jobs.DistinctBy(static job => (job.Name, job.Path, job.Key))
+                    .OrderBy(static job => (job.Name, job.Path)),
+            ],
+            [
+                .. records
+                    .Keys.Except(jobs.Select(static job => job.Key))
+                    .Where(key => !uncertain.Contains(key.Split('/')[0])),
+            ]
+        );
     }
 
     private Task<VolumePool> OpenPoolAsync(long id, CancellationToken token) =>
@@ -141,7 +193,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
     {
         try
         {
-            return key is null ? await pool.EnumerateOmapAsync(Status, token).ToDictionaryAsync(cancellationToken: token)
+            return key is null
+                ? await pool.EnumerateOmapAsync(Status, token).ToDictionaryAsync(cancellationToken: token)
                 : new(await pool.GetOmapAsync(Status, [key], token));
         }
         catch (ObjectNotFoundException)
@@ -157,10 +210,16 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
             try
             {
                 await using IObjectLock? held = await _catalog.TryLockAsync(job.Policy.Target, job.Volume!, token);
-                StatusRecord status = StatusRecord.Parser.ParseFrom((await ReadStatusAsync(job.Key, token)).GetValueOrDefault(job.Key, []));
+                StatusRecord status = StatusRecord.Parser.ParseFrom(
+                    (await ReadStatusAsync(job.Key, token)).GetValueOrDefault(job.Key, [])
+                );
                 if (held is not null && job.IsDue(status, NowMs))
                 {
-                    await pool.SetOmapAsync(Status, [new(job.Key, (await RunAsync(job, status, token)).ToByteArray())], token);
+                    await pool.SetOmapAsync(
+                        Status,
+                        [new(job.Key, (await RunAsync(job, status, token)).ToByteArray())],
+                        token
+                    );
                 }
             }
             catch (IOException e) when (!token.IsCancellationRequested)
@@ -182,7 +241,15 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         try
         {
             await _catalog.RunAsync(
-                job.Policy.Target, job.Volume!, job.Name, job.Retention, isFull: false, progress: null, Complete, token);
+                job.Policy.Target,
+                job.Volume!,
+                job.Name,
+                job.Retention,
+                isFull: false,
+                progress: null,
+                Complete,
+                token
+            );
         }
         catch (Exception e) when (!token.IsCancellationRequested)
         {
@@ -197,17 +264,30 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
 
     /// <param name="Volume">Null for a source that cannot be listed.</param>
     private sealed record Job(
-        string Name, PolicyRecord Policy, BackupSchedule Schedule, string Path, VolumeInfo? Volume, StatusRecord Status)
+        string Name,
+        PolicyRecord Policy,
+        BackupSchedule Schedule,
+        string Path,
+        VolumeInfo? Volume,
+        StatusRecord Status
+    )
     {
         public string Key => GetStatusKey(Policy, Volume);
 
         /// <summary>The rules of all policies that back up this volume to this target.</summary>
         public BackupSchedule[] Retention { get; init; } = [];
 
-        /// <summary>A demoted volume is waiting for its last backup, but not for another if that has run since it was listed.</summary>
-        public bool IsDue(StatusRecord status, long nowMs) => Schedule.IsDue(
-            Volume is { MirrorRole: MirrorRole.Demoted or MirrorRole.Released } && Volume.MirrorName == Policy.Target
-                && status.SuccessUnixMs == Status.SuccessUnixMs ? new(status) { SuccessUnixMs = 0 } : status,
-            nowMs);
+        /// <summary>
+        /// A demoted volume is waiting for its last backup, but not for another if that has run since it was listed.
+        /// </summary>
+        public bool IsDue(StatusRecord status, long nowMs) =>
+            Schedule.IsDue(
+                Volume is { MirrorRole: MirrorRole.Demoted or MirrorRole.Released }
+                && Volume.MirrorName == Policy.Target
+                && status.SuccessUnixMs == Status.SuccessUnixMs
+                    ? new(status) { SuccessUnixMs = 0 }
+                    : status,
+                nowMs
+            );
     }
 }

@@ -1,13 +1,17 @@
 namespace Cairn.Backups;
 
-/// <summary>What a target has shown of one volume's backups, and what follows from that. It may have hidden any file.</summary>
+/// <summary>
+/// What a target has shown of one volume's backups, and what follows from that. It may have hidden any file.
+/// </summary>
 /// <remarks>
-/// A backup enters the inventory before it uses any data, and leaves it only with a tombstone or by a confirmed adoption. So the inventory
-/// that a backup has entered names every backup that can need its data: it <i>covers</i> that data. A writer that cannot read the inventory
-/// starts a new one, which covers nothing older. Hiding a file can therefore keep space from being freed, but cannot make data look unused.
+/// A backup enters the inventory before it uses any data, and leaves it only with a tombstone or by a confirmed
+/// adoption. So the inventory that a backup has entered names every backup that can need its data: it <i>covers</i>
+/// that data. A writer that cannot read the inventory starts a new one, which covers nothing older. Hiding a file can
+/// therefore keep space from being freed, but cannot make data look unused.
 /// <para>
-/// An older inventory can replace a newer one. So a backup builds only on what its own inventory covers, and leaves a marker in its data
-/// directory before it reports success. The marker contradicts any inventory that omits the backup or calls it unfinished.
+/// An older inventory can replace a newer one. So a backup builds only on what its own inventory covers, and leaves a
+/// marker in its data directory before it reports success. The marker contradicts any inventory that omits the backup
+/// or calls it unfinished.
 /// </para>
 /// </remarks>
 /// <param name="Listed">The files that were listed in the directory of the records.</param>
@@ -20,13 +24,19 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
     public const string Tombstone = ".removed";
     public const string Marker = "finished";
 
-    /// <summary>How many removed backups without data an inventory keeps covering, and so recognizes if their records return.</summary>
+    /// <summary>
+    /// How many removed backups without data an inventory keeps covering, and so recognizes if their records return.
+    /// </summary>
     private const int RememberedRemovals = 10_000;
 
-    /// <summary>The backups that have a marker, although the inventory calls them unfinished and they have no manifest.</summary>
+    /// <summary>
+    /// The backups that have a marker, although the inventory calls them unfinished and they have no manifest.
+    /// </summary>
     public HashSet<string> Marked { get; init; } = [];
 
-    /// <summary>The files that could be read although they were not listed. They are new, or the listing is incomplete.</summary>
+    /// <summary>
+    /// The files that could be read although they were not listed. They are new, or the listing is incomplete.
+    /// </summary>
     public HashSet<string> Unlisted { get; init; } = [];
 
     /// <summary>The backups that this process has removed while the target had no room for their tombstones.</summary>
@@ -41,14 +51,24 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
 
     public bool Has(string file) => Listed.Contains(file) || Unlisted.Contains(file);
 
-    /// <summary>The backups that were removed, even if they have records. Covering one without naming it replaces its tombstone.</summary>
-    public HashSet<string> GetRemoved() => [.. GetNames(Tombstone), .. PendingTombstones, .. Inventory.Covered.Except(Inventory.Backups)];
+    /// <summary>
+    /// The backups that were removed, even if they have records. Covering one without naming it replaces its tombstone.
+    /// </summary>
+    public HashSet<string> GetRemoved() =>
+        [.. GetNames(Tombstone), .. PendingTombstones, .. Inventory.Covered.Except(Inventory.Backups)];
 
-    /// <summary>The backups that the inventory names and covers, unless removed. No other may be built on, resumed or finished.</summary>
+    /// <summary>
+    /// The backups that the inventory names and covers, unless removed. No other may be built on, resumed or finished.
+    /// </summary>
     public HashSet<string> GetProtected() => [.. Inventory.Backups.Intersect(Inventory.Covered).Except(GetRemoved())];
 
-    /// <summary>Whether the inventory says that a backup is running or was interrupted, and no marker or manifest contradicts it.</summary>
-    /// <remarks>Each backup first removes the attempts before it, so a later manifest shows that the inventory is outdated.</remarks>
+    /// <summary>
+    /// Whether the inventory says that a backup is running or was interrupted, and no marker or manifest contradicts
+    /// it.
+    /// </summary>
+    /// <remarks>
+    /// Each backup first removes the attempts before it, so a later manifest shows that the inventory is outdated.
+    /// </remarks>
     public bool IsUnfinished(string name) =>
         Inventory.Unfinished.ContainsKey(name)
         && !Marked.Contains(name)
@@ -76,10 +96,14 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
         return next;
     }
 
-    /// <summary>The backups that only the inventory names. A removal leaves them if the target has no room for tombstones.</summary>
+    /// <summary>
+    /// The backups that only the inventory names. A removal leaves them if the target has no room for tombstones.
+    /// </summary>
     public string[] GetLostBackups() => [.. GetBackups().Where(name => !Has(name + Start) && !Has(name + Manifest))];
 
-    /// <summary>Returns the state after an adoption, whose inventory covers all data and omits the lost backups.</summary>
+    /// <summary>
+    /// Returns the state after an adoption, whose inventory covers all data and omits the lost backups.
+    /// </summary>
     public ChainState Adopt()
     {
         // The user has confirmed that the lost backups are gone, so they count as removed by this process.
@@ -92,8 +116,10 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
     }
 
     /// <summary>The backups that have a file with this suffix.</summary>
-    public IEnumerable<string> GetNames(string suffix) => Listed.Concat(Unlisted)
-        .Where(file => file.EndsWith(suffix, StringComparison.Ordinal))
-        .Select(file => file[..^suffix.Length])
-        .Where(name => BackupChain.IsBackupId($"{Id}-{name}"));
+    public IEnumerable<string> GetNames(string suffix) =>
+        Listed
+            .Concat(Unlisted)
+            .Where(file => file.EndsWith(suffix, StringComparison.Ordinal))
+            .Select(file => file[..^suffix.Length])
+            .Where(name => BackupChain.IsBackupId($"{Id}-{name}"));
 }

@@ -4,8 +4,8 @@ namespace Cairn.Backups;
 
 /// <summary>Decides what may be deleted from a chain, without I/O.</summary>
 /// <remarks>
-/// Nothing is deleted because something is absent. An object is garbage only if the inventory covers it, and each backup has either a
-/// tombstone or a record which shows that it does not need the object.
+/// Nothing is deleted because something is absent. An object is garbage only if the inventory covers it, and each
+/// backup has either a tombstone or a record which shows that it does not need the object.
 /// </remarks>
 /// <param name="Garbage">The objects that no backup needs.</param>
 /// <param name="Tombstones">The backups whose tombstones are no longer needed.</param>
@@ -14,14 +14,19 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
 {
     /// <param name="stored">The objects in the data directories.</param>
     /// <exception cref="BackupException">Nothing may be deleted until the user has intervened.</exception>
-    public static CollectionPlan Create(ChainState state, ChainReferences references, IReadOnlyCollection<DataFile> stored)
+    public static CollectionPlan Create(
+        ChainState state,
+        ChainReferences references,
+        IReadOnlyCollection<DataFile> stored
+    )
     {
         if (state.Unlisted.Count > 0)
         {
             throw CreateRefusal(
                 ErrorCode.IoError,
                 $"the target's listing omits backups/{state.Id}/{state.Unlisted.First()}, which exists",
-                "Check the target, and try again");
+                "Check the target, and try again"
+            );
         }
 
         string[] backups = state.GetBackups();
@@ -33,7 +38,8 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
                 throw CreateRefusal(
                     ErrorCode.DataCorrupt,
                     $"the records of backup {state.Id}-{name} are missing or corrupt, and nothing shows that it was removed",
-                    "Check that the target is complete, or remove that backup with 'cairn backup rm'");
+                    "Check that the target is complete, or remove that backup with 'cairn backup rm'"
+                );
             }
 
             // A backup without a manifest may need anything that its parent needs.
@@ -42,13 +48,17 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
                 throw CreateRefusal(
                     state.IsUnfinished(name) ? ErrorCode.InUse : ErrorCode.DataCorrupt,
                     $"backup {state.Id}-{name} may need any data, because neither it nor the backup that it builds on has a manifest",
-                    "If it is running, try again later. Otherwise check that the target is complete, or remove it with 'cairn backup rm'");
+                    "If it is running, try again later. Otherwise check that the target is complete, or remove it with 'cairn backup rm'"
+                );
             }
 
             keptOwners.UnionWith(start.Resumes);
         }
 
-        DataFile[] garbage = [.. stored.Where(file => !keptOwners.Contains(file.Owner) && !references.Needed.Contains(file))];
+        DataFile[] garbage =
+        [
+            .. stored.Where(file => !keptOwners.Contains(file.Owner) && !references.Needed.Contains(file)),
+        ];
         string? uncovered = garbage.Select(static file => file.Owner).Except(state.Inventory.Covered).FirstOrDefault();
         if (uncovered is not null)
         {
@@ -56,10 +66,14 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
                 ErrorCode.NotFound,
                 $"backups/{state.Id}/inventory does not show which backups need data/{state.Id}/{uncovered}",
                 "Release 0.1 wrote that data, or the inventory is lost or outdated. "
-                + "Check that the target is complete, and run 'cairn backup adopt'");
+                    + "Check that the target is complete, and run 'cairn backup adopt'"
+            );
         }
 
-        string? missing = references.Needed.Except(stored).Select(file => $"data/{state.Id}/{file.Owner}/{file.Name}").FirstOrDefault();
+        string? missing = references
+            .Needed.Except(stored)
+            .Select(file => $"data/{state.Id}/{file.Owner}/{file.Name}")
+            .FirstOrDefault();
         return new CollectionPlan(garbage, FindObsoleteTombstones(state), missing);
     }
 

@@ -1,8 +1,8 @@
 namespace Cairn.Backups;
 
 /// <summary>
-/// Runs steps one at a time, and for only a share of the time. Unlike a limit in bytes per second, this needs no tuning: the busier the
-/// cluster is, the longer a step takes, and the longer the pause after it.
+/// Runs steps one at a time, and for only a share of the time. Unlike a limit in bytes per second, this needs no
+/// tuning: the busier the cluster is, the longer a step takes, and the longer the pause after it.
 /// </summary>
 /// <param name="percent">1 to 100. At 100, steps run concurrently.</param>
 internal sealed class DutyCycle(int percent, TimeProvider time) : IDisposable
@@ -32,7 +32,8 @@ internal sealed class DutyCycle(int percent, TimeProvider time) : IDisposable
             long started = time.GetTimestamp();
             T result = await step();
             TimeSpan took = time.GetElapsedTime(started, _endedAt = time.GetTimestamp());
-            _pause = (left > TimeSpan.Zero && left < MinPause ? left : default)
+            _pause =
+                (left > TimeSpan.Zero && left < MinPause ? left : default)
                 + ((took < MaxStep ? took : MaxStep) * (100 - percent) / percent);
             return result;
         }

@@ -3,7 +3,9 @@ using System.Security.Cryptography;
 namespace Cairn.Backups;
 
 /// <summary>Backs up one volume to one target, and maintains the snapshot that the next increment needs.</summary>
-/// <remarks>That snapshot has a name, so schedules do not remove it. If a user does, the next backup is a full one.</remarks>
+/// <remarks>
+/// That snapshot has a name, so schedules do not remove it. If a user does, the next backup is a full one.
+/// </remarks>
 /// <param name="target">The target's name, which marks its snapshots.</param>
 internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInfo volume, string target, DutyCycle pace)
 {
@@ -12,10 +14,16 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
     public IProgress<long>? Progress { get; init; }
 
     public static bool IsSnapshotFor(string target, VolumeSnapshot snapshot) =>
-        snapshot.Name is { Length: > 8 } name && name[..^8] == GetPrefix(target) && name[^8..].All(char.IsAsciiHexDigitLower);
+        snapshot.Name is { Length: > 8 } name
+        && name[..^8] == GetPrefix(target)
+        && name[^8..].All(char.IsAsciiHexDigitLower);
 
     /// <summary>Removes snapshots, except those that are open or have clones. The next backup tries again.</summary>
-    public static async Task RemoveSnapshotsAsync(VolumePool pool, IEnumerable<VolumeSnapshot> snapshots, CancellationToken token)
+    public static async Task RemoveSnapshotsAsync(
+        VolumePool pool,
+        IEnumerable<VolumeSnapshot> snapshots,
+        CancellationToken token
+    )
     {
         foreach (VolumeSnapshot snapshot in snapshots)
         {
@@ -23,8 +31,13 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
             {
                 await pool.Snapshots.RemoveAsync(snapshot.Volume, [snapshot.Name], cancellationToken: token);
             }
-            catch (VolumeException e) when (e is VolumeNotFoundException
-                || ErrorCodes.FromName(e.Code) is ErrorCode.VolumeInUse or ErrorCode.VolumeHasClones or ErrorCode.VolumeIncomplete)
+            catch (VolumeException e)
+                when (e is VolumeNotFoundException
+                    || ErrorCodes.FromName(e.Code)
+                        is ErrorCode.VolumeInUse
+                            or ErrorCode.VolumeHasClones
+                            or ErrorCode.VolumeIncomplete
+                )
             {
                 // It has been removed, or is still needed.
             }
@@ -40,8 +53,11 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
 
         // Neither the volume's ID nor the snapshot's present ID survives a move.
-        bool HasSnapshot(BackupInfo backup) => backup.Record is { } record
-            && snapshots.Any(s => s.Name == record.Snapshot && s.OriginalId == record.SnapshotId && s.Created == backup.Created);
+        bool HasSnapshot(BackupInfo backup) =>
+            backup.Record is { } record
+            && snapshots.Any(s =>
+                s.Name == record.Snapshot && s.OriginalId == record.SnapshotId && s.Created == backup.Created
+            );
         BackupInfo? newest = backups.LastOrDefault(backup => backup.CanBeParent && HasSnapshot(backup));
         BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];
         BackupInfo? last = unfinished.LastOrDefault(static backup => backup.CanBeResumed);
@@ -58,26 +74,42 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         {
             StartRecord resumed = resumable.Record!.Clone();
             resumed.Resumes.Clear();
-            results.Add(await WriteAsync(backups, snapshots, resumed, resumed.Parent == "" ? null : newest, resumable, token));
+            results.Add(
+                await WriteAsync(backups, snapshots, resumed, resumed.Parent == "" ? null : newest, resumable, token)
+            );
             backups.Add(newest = results[0].Backup);
         }
 
         // This also keeps attempts that fail early from leaving a snapshot each.
         await RemoveOtherSnapshotsAsync(newest, token);
-        VolumeSnapshot snapshot =
-            await pool.Snapshots.CreateAsync(volume, GetPrefix(target) + RandomNumberGenerator.GetHexString(8, lowercase: true), token);
+        VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(
+            volume,
+            GetPrefix(target) + RandomNumberGenerator.GetHexString(8, lowercase: true),
+            token
+        );
         StartRecord start = new()
         {
-            Pool = volume.Pool, Volume = volume.Name, VolumeId = volume.Id, Size = snapshot.Volume.Size,
-            ObjectSize = volume.ObjectSize, SnapshotId = snapshot.Id, Snapshot = snapshot.Name,
-            CreatedUnixMs = snapshot.Created.ToUnixTimeMilliseconds(), Policy = policy, Parent = isFull ? "" : newest?.Name ?? "",
+            Pool = volume.Pool,
+            Volume = volume.Name,
+            VolumeId = volume.Id,
+            Size = snapshot.Volume.Size,
+            ObjectSize = volume.ObjectSize,
+            SnapshotId = snapshot.Id,
+            Snapshot = snapshot.Name,
+            CreatedUnixMs = snapshot.Created.ToUnixTimeMilliseconds(),
+            Policy = policy,
+            Parent = isFull ? "" : newest?.Name ?? "",
         };
-        results.Add(await WriteAsync(backups, [snapshot, .. snapshots], start, isFull ? null : newest, interrupted: null, token));
+        results.Add(
+            await WriteAsync(backups, [snapshot, .. snapshots], start, isFull ? null : newest, interrupted: null, token)
+        );
         await RemoveOtherSnapshotsAsync(results[^1].Backup, token);
         return results;
     }
 
-    /// <summary>Removes a policy's expired backups, and frees their space. A damaged backup stays as long as it would if intact.</summary>
+    /// <summary>
+    /// Removes a policy's expired backups, and frees their space. A damaged backup stays as long as it would if intact.
+    /// </summary>
     public async Task PruneAsync(string policy, BackupSchedule? schedule, CancellationToken token)
     {
         BackupInfo[] expired = [];
@@ -98,13 +130,16 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
             throw new BackupException(
                 ErrorCode.DataCorrupt,
                 $"backups are damaged: {missing} is missing; run 'cairn backup create {target} {volume} --full' unless you have, and "
-                + $"remove those that fail 'cairn backup verify {target}'");
+                    + $"remove those that fail 'cairn backup verify {target}'"
+            );
         }
     }
 
     private static string GetPrefix(string target) => $"cairn-backup-{target}-";
 
-    /// <summary>An incomplete backup may never have been finished, so it must not take the place of any other.</summary>
+    /// <summary>
+    /// An incomplete backup may never have been finished, so it must not take the place of any other.
+    /// </summary>
     private static BackupInfo[] FindExpired(BackupInfo[] backups, string policy, BackupSchedule schedule)
     {
         static long GetTimeMs(BackupInfo backup) => backup.Record!.CreatedUnixMs;
@@ -124,28 +159,47 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         return [.. expired];
     }
 
-    private async Task RemoveOtherSnapshotsAsync(BackupInfo? kept, CancellationToken token) => await RemoveSnapshotsAsync(
-        pool, (await pool.Snapshots.ListAsync(volume, token)).Where(s => IsSnapshotFor(target, s) && s.Name != kept?.Snapshot), token);
+    private async Task RemoveOtherSnapshotsAsync(BackupInfo? kept, CancellationToken token) =>
+        await RemoveSnapshotsAsync(
+            pool,
+            (await pool.Snapshots.ListAsync(volume, token)).Where(s =>
+                IsSnapshotFor(target, s) && s.Name != kept?.Snapshot
+            ),
+            token
+        );
 
     private async Task<BackupResult> WriteAsync(
-        List<BackupInfo> backups, IReadOnlyList<VolumeSnapshot> snapshots, StartRecord record, BackupInfo? parent, BackupInfo? interrupted,
-        CancellationToken token)
+        List<BackupInfo> backups,
+        IReadOnlyList<VolumeSnapshot> snapshots,
+        StartRecord record,
+        BackupInfo? parent,
+        BackupInfo? interrupted,
+        CancellationToken token
+    )
     {
         // By ID, because the name may have been given to another snapshot since it was checked.
-        Task<Volume> OpenAsync(string name) => pool.Snapshots.OpenAsync(volume, $"{snapshots.First(s => s.Name == name).Id}", token);
+        Task<Volume> OpenAsync(string name) =>
+            pool.Snapshots.OpenAsync(volume, $"{snapshots.First(s => s.Name == name).Id}", token);
 
         // The parent's snapshot is not read, but must not be removed in the meantime.
         await using Volume? held = parent is null ? null : await OpenAsync(parent.Snapshot);
         await using Volume source = await OpenAsync(record.Snapshot);
         try
         {
-            return await new BackupWriter(chain, source, parent, pace, Progress) { ParentSnapshot = held }
-                .RunAsync(BackupChain.CreateName(backups), record, interrupted, token);
+            return await new BackupWriter(chain, source, parent, pace, Progress) { ParentSnapshot = held }.RunAsync(
+                BackupChain.CreateName(backups),
+                record,
+                interrupted,
+                token
+            );
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
             throw new BackupException(
-                e.Code, $"the previous backup is damaged: {e.Message}; run 'cairn backup create {target} {volume} --full'", e);
+                e.Code,
+                $"the previous backup is damaged: {e.Message}; run 'cairn backup create {target} {volume} --full'",
+                e
+            );
         }
     }
 }

@@ -15,11 +15,18 @@ public enum ListingKind
 /// <param name="AfterKey">The key or common prefix to continue after.</param>
 /// <param name="AfterId">The version or upload of that key to continue after, or empty to skip the entire key.</param>
 public sealed record ListingQuery(
-    ListingKind Kind, int Max, string Prefix = "", string Delimiter = "", string AfterKey = "", string AfterId = "")
+    ListingKind Kind,
+    int Max,
+    string Prefix = "",
+    string Delimiter = "",
+    string AfterKey = "",
+    string AfterId = ""
+)
 {
     /// <returns>Null if the key is listed itself.</returns>
     internal string? GetCommonPrefix(string key) =>
-        Delimiter.Length > 0 && key.StartsWith(Prefix, StringComparison.Ordinal)
+        Delimiter.Length > 0
+        && key.StartsWith(Prefix, StringComparison.Ordinal)
         && key.IndexOf(Delimiter, Prefix.Length, StringComparison.Ordinal) is >= 0 and var index
             ? key[..(index + Delimiter.Length)]
             : null;
@@ -35,10 +42,15 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
 {
     internal static async Task<BucketListing> ReadAsync(BucketIndex index, ListingQuery query, CancellationToken token)
     {
-        string id = query.AfterId == VersionRules.NullId && query.Kind == ListingKind.Versions
-            ? await index.RunAsync(
-                query.AfterKey, VersionRules.GetNames(query.AfterKey), static key => key.GetLatest()?.NullId ?? "", token)
-            : query.AfterId;
+        string id =
+            query.AfterId == VersionRules.NullId && query.Kind == ListingKind.Versions
+                ? await index.RunAsync(
+                    query.AfterKey,
+                    VersionRules.GetNames(query.AfterKey),
+                    static key => key.GetLatest()?.NullId ?? "",
+                    token
+                )
+                : query.AfterId;
         Space[] spaces = query.Kind switch
         {
             ListingKind.Objects => [Space.Current],
@@ -46,10 +58,14 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
             _ => [Space.Upload],
         };
         IndexCursor cursor = new(
-            index.Map, spaces, query.Prefix, query.AfterId.Length > 0 ? $"{query.AfterKey}\0{id}" : IndexNames.After(query.AfterKey),
-            query.Max + 2);
+            index.Map,
+            spaces,
+            query.Prefix,
+            query.AfterId.Length > 0 ? $"{query.AfterKey}\0{id}" : IndexNames.After(query.AfterKey),
+            query.Max + 2
+        );
         List<ListedItem> items = [];
-        for (string? last = query.GetCommonPrefix(query.AfterKey); await cursor.NextAsync(token) is { } item;)
+        for (string? last = query.GetCommonPrefix(query.AfterKey); await cursor.NextAsync(token) is { } item; )
         {
             string? common = query.GetCommonPrefix(item.Key);
             if (item.Entry.Upload is { IsFinished: true })
@@ -66,7 +82,11 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
 
                 ObjectRecord listed = item.Entry.Object ?? item.Entry.Upload.Template;
                 listed.Content = null; // A page would otherwise hold on to megabytes of inline data.
-                items.Add(common is null ? new(item.Key, listed, item.IsLatest, item.Entry.Upload?.Initiator ?? "") : new(common, null));
+                items.Add(
+                    common is null
+                        ? new(item.Key, listed, item.IsLatest, item.Entry.Upload?.Initiator ?? "")
+                        : new(common, null)
+                );
             }
 
             if (common is not null)

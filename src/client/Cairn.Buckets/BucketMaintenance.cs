@@ -5,15 +5,17 @@ using Cairn.Buckets.Index;
 namespace Cairn.Buckets;
 
 /// <summary>
-/// Collects garbage, and finishes whatever dead gateways have left. Every step is a transaction, so it is safe to run several passes at
-/// once, and clocks only decide when a step is attempted.
+/// Collects garbage, and finishes whatever dead gateways have left. Every step is a transaction, so it is safe to run
+/// several passes at once, and clocks only decide when a step is attempted.
 /// </summary>
 public sealed class BucketMaintenance(BucketStore store)
 {
     internal const string ObjectName = "maintenance";
     private const int Concurrency = 8;
 
-    /// <summary>How much faster than real time the trusted clock can run to catch up, for example after all gateways were down.</summary>
+    /// <summary>
+    /// How much faster than real time the trusted clock can run to catch up, for example after all gateways were down.
+    /// </summary>
     private const int CatchUpRate = 10;
 
     private (long Timestamp, long ClockMs)? _seen;
@@ -28,14 +30,17 @@ public sealed class BucketMaintenance(BucketStore store)
     }
 
     /// <summary>
-    /// Returns the time to use for expiry. It is stored in the cluster and follows this host's clock at a limited rate, so a clock that is
-    /// years ahead for a minute expires nothing more than ten minutes early.
+    /// Returns the time to use for expiry. It is stored in the cluster and follows this host's clock at a limited rate,
+    /// so a clock that is years ahead for a minute expires nothing more than ten minutes early.
     /// </summary>
     public async Task<long> AdvanceClockAsync(CancellationToken token)
     {
-        long now = store.NowMs, stored = await ReadTimeAsync("clock", token);
-        long allowed = stored == 0 ? now
-            : _seen is var (timestamp, clockMs) ? clockMs + (long)(store.Time.GetElapsedTime(timestamp).TotalMilliseconds * CatchUpRate)
+        long now = store.NowMs,
+            stored = await ReadTimeAsync("clock", token);
+        long allowed =
+            stored == 0 ? now
+            : _seen is var (timestamp, clockMs)
+                ? clockMs + (long)(store.Time.GetElapsedTime(timestamp).TotalMilliseconds * CatchUpRate)
             : stored;
         long next = Math.Max(stored, Math.Min(now, allowed));
         _seen = (store.Time.GetTimestamp(), next);
@@ -56,7 +61,9 @@ public sealed class BucketMaintenance(BucketStore store)
         return store.Pool.SetOmapAsync(ObjectName, [new(name, value)], token).SkipIfFullAsync();
     }
 
-    /// <summary>Visits every bucket once. A failure in one is reported, and does not keep the others from being visited.</summary>
+    /// <summary>
+    /// Visits every bucket once. A failure in one is reported, and does not keep the others from being visited.
+    /// </summary>
     /// <param name="visit">Further work for each bucket.</param>
     public async Task RunAsync(long nowMs, Func<Bucket, Task>? visit, CancellationToken token)
     {
@@ -75,7 +82,13 @@ public sealed class BucketMaintenance(BucketStore store)
         }
     }
 
-    internal static async Task CollectAsync(Bucket bucket, string key, string id, GarbageRecord found, CancellationToken token)
+    internal static async Task CollectAsync(
+        Bucket bucket,
+        string key,
+        string id,
+        GarbageRecord found,
+        CancellationToken token
+    )
     {
         string[] names = [IndexNames.Format(Space.Garbage, key, id)];
         GarbageRecord garbage = found.Clone();
@@ -104,19 +117,22 @@ public sealed class BucketMaintenance(BucketStore store)
 
         await ReplaceAsync(garbage, null);
 
-        Task<bool> ReplaceAsync(GarbageRecord expected, IndexEntry? next) => bucket.Index.ForCleanup.RunAsync(
-            key, names,
-            entries =>
-            {
-                bool isUnchanged = expected.Equals(entries.Get(Space.Garbage, id)?.Garbage);
-                if (isUnchanged)
+        Task<bool> ReplaceAsync(GarbageRecord expected, IndexEntry? next) =>
+            bucket.Index.ForCleanup.RunAsync(
+                key,
+                names,
+                entries =>
                 {
-                    entries.Set(Space.Garbage, id, next);
-                }
+                    bool isUnchanged = expected.Equals(entries.Get(Space.Garbage, id)?.Garbage);
+                    if (isUnchanged)
+                    {
+                        entries.Set(Space.Garbage, id, next);
+                    }
 
-                return isUnchanged;
-            },
-            token);
+                    return isUnchanged;
+                },
+                token
+            );
     }
 
     /// <summary>A time far in the future comes from a wrong clock, and would keep the garbage for years.</summary>
@@ -144,32 +160,47 @@ public sealed class BucketMaintenance(BucketStore store)
         ShardMap map = bucket.Index.Map;
         IndexCursor cursor = new(map, [Space.Garbage, Space.Upload], "", "", 1000);
         List<IndexItem> due = [];
-        for (IndexItem? item = await cursor.NextAsync(token); item is not null || due.Count > 0; item = await cursor.NextAsync(token))
+        for (
+            IndexItem? item = await cursor.NextAsync(token);
+            item is not null || due.Count > 0;
+            item = await cursor.NextAsync(token)
+        )
         {
             if (item?.Entry.Upload is { } upload && (upload.IsFinished || isRemoved))
             {
-                await (upload.IsFinished ? bucket.Uploads.CleanUpAsync(item.Key, item.Suffix, token)
-                    : bucket.Uploads.AbortIfOpenAsync(item.Key, item.Suffix, token));
+                await (
+                    upload.IsFinished
+                        ? bucket.Uploads.CleanUpAsync(item.Key, item.Suffix, token)
+                        : bucket.Uploads.AbortIfOpenAsync(item.Key, item.Suffix, token)
+                );
             }
-            else if (item?.Entry.Garbage is { } garbage
-                && IsOlder(garbage.SinceMs, nowMs, garbage.IsPending ? store.Options.PendingTimeout : store.Options.GarbageDelay))
+            else if (
+                item?.Entry.Garbage is { } garbage
+                && IsOlder(
+                    garbage.SinceMs,
+                    nowMs,
+                    garbage.IsPending ? store.Options.PendingTimeout : store.Options.GarbageDelay
+                )
+            )
             {
                 due.Add(item);
             }
 
             if (item is null || due.Count == Concurrency)
             {
-                await Task.WhenAll(due.Select(async next =>
-                {
-                    try
+                await Task.WhenAll(
+                    due.Select(async next =>
                     {
-                        await CollectAsync(bucket, next.Key, next.Suffix, next.Entry.Garbage, token);
-                    }
-                    catch (CairnException e) when (e.Status == CairnStatus.IoError)
-                    {
-                        store.Options.OnDeferred($"collect garbage in the bucket '{bucket.Record.Name}'", e);
-                    }
-                }));
+                        try
+                        {
+                            await CollectAsync(bucket, next.Key, next.Suffix, next.Entry.Garbage, token);
+                        }
+                        catch (CairnException e) when (e.Status == CairnStatus.IoError)
+                        {
+                            store.Options.OnDeferred($"collect garbage in the bucket '{bucket.Record.Name}'", e);
+                        }
+                    })
+                );
                 due.Clear();
             }
         }
@@ -181,13 +212,16 @@ public sealed class BucketMaintenance(BucketStore store)
             if (shard.Steps[1].Info?.Size != weight)
             {
                 // A pool's quota and statistics ignore omaps, but count the size of a sparse object.
-                await map.TryAsync(shard.Id, new ObjectOperation().AssertExists().Truncate(weight), token).SkipIfFullAsync();
+                await map.TryAsync(shard.Id, new ObjectOperation().AssertExists().Truncate(weight), token)
+                    .SkipIfFullAsync();
             }
 
-            await (shard.Header.State != ShardState.Active ? map.Editor.FinishAsync(shard, token)
+            await (
+                shard.Header.State != ShardState.Active ? map.Editor.FinishAsync(shard, token)
                 : weight > store.Options.ShardWeight ? map.Editor.SplitAsync(shard.Header.Low, token)
                 : weight == 0 && shard.Id.Length > 0 ? map.Editor.RetireAsync(shard, token)
-                : Task.CompletedTask).SkipIfFullAsync();
+                : Task.CompletedTask
+            ).SkipIfFullAsync();
         }
     }
 
@@ -214,17 +248,19 @@ public sealed class BucketMaintenance(BucketStore store)
 
         await SetOrphanAsync(null);
 
-        Task<bool> SetOrphanAsync(OrphanRecord? next) => store.Catalog.UpdateAsync(
-            async transaction =>
-            {
-                OrphanRecord? old = await transaction.GetAsync<OrphanRecord>(S3Catalog.Orphans + bucket.Record.Id);
-                if (old is not null && !old.Equals(next))
+        Task<bool> SetOrphanAsync(OrphanRecord? next) =>
+            store.Catalog.UpdateAsync(
+                async transaction =>
                 {
-                    transaction.Set(S3Catalog.Orphans + bucket.Record.Id, next);
-                }
+                    OrphanRecord? old = await transaction.GetAsync<OrphanRecord>(S3Catalog.Orphans + bucket.Record.Id);
+                    if (old is not null && !old.Equals(next))
+                    {
+                        transaction.Set(S3Catalog.Orphans + bucket.Record.Id, next);
+                    }
 
-                return old is not null;
-            },
-            token);
+                    return old is not null;
+                },
+                token
+            );
     }
 }

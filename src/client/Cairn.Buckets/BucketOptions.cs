@@ -2,7 +2,9 @@ using System.Security.Cryptography;
 
 namespace Cairn.Buckets;
 
-/// <summary>The limits of a <see cref="BucketStore"/>. The simulator lowers them, so that small histories reach every case.</summary>
+/// <summary>
+/// The limits of a <see cref="BucketStore"/>. The simulator lowers them, so that small histories reach every case.
+/// </summary>
 public sealed record BucketOptions
 {
     /// <summary>Returns 32 random hexadecimal digits.</summary>
@@ -17,13 +19,19 @@ public sealed record BucketOptions
     /// <summary>The time for which deleted data remains for the downloads that are in progress.</summary>
     public TimeSpan GarbageDelay { get; init; } = TimeSpan.FromHours(1);
 
-    /// <summary>The time after which the writer of uncommitted data is presumed dead. If it is not, its commit fails.</summary>
+    /// <summary>
+    /// The time after which the writer of uncommitted data is presumed dead. If it is not, its commit fails.
+    /// </summary>
     public TimeSpan PendingTimeout { get; init; } = TimeSpan.FromDays(1);
 
-    /// <summary>The weight at which a shard splits. Up to half of it, about 4,000 entries, is copied while writers wait.</summary>
+    /// <summary>
+    /// The weight at which a shard splits. Up to half of it, about 4,000 entries, is copied while writers wait.
+    /// </summary>
     public int ShardWeight { get; init; } = 4 << 20;
 
-    /// <summary>Objects of up to this size are stored in the index, which saves two writes and the padding of erasure coding.</summary>
+    /// <summary>
+    /// Objects of up to this size are stored in the index, which saves two writes and the padding of erasure coding.
+    /// </summary>
     public int InlineBytes { get; init; } = 4 << 10;
 
     /// <summary>An index entry lists up to this many parts. More are listed in a manifest.</summary>
@@ -31,6 +39,8 @@ public sealed record BucketOptions
 
     public int PieceBytes { get; init; } = 4 << 20;
 
-    /// <summary>The number of 1 MiB buffers that all transfers share. A transfer that gets none continues with 64 KiB.</summary>
+    /// <summary>
+    /// The number of 1 MiB buffers that all transfers share. A transfer that gets none continues with 64 KiB.
+    /// </summary>
     public int LargeBuffers { get; init; } = 96;
 }

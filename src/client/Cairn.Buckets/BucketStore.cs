@@ -4,11 +4,15 @@ using Cairn.Buckets.Index;
 
 namespace Cairn.Buckets;
 
-/// <summary>The users and buckets of a cluster. It is thread-safe, and any number of processes can use them at once.</summary>
+/// <summary>
+/// The users and buckets of a cluster. It is thread-safe, and any number of processes can use them at once.
+/// </summary>
 /// <param name="pool">A replicated pool for the catalog and the indexes.</param>
 public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOptions options)
 {
-    /// <summary>The name of the pool for the catalog and the indexes, and of the namespace for data in any pool.</summary>
+    /// <summary>
+    /// The name of the pool for the catalog and the indexes, and of the namespace for data in any pool.
+    /// </summary>
     public const string Name = "s3";
 
     private readonly BoundedCache<ShardMap> _maps = new(1024);
@@ -32,7 +36,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     /// <summary>A manifest has up to 1 MB, and is needed for each range that a client reads.</summary>
     internal BoundedCache<Content> Manifests { get; } = new(16);
 
-    private UserUsageCache UserUsage => LazyInitializer.EnsureInitialized(ref _userUsage, () => new(client.Time, ScanUserAsync));
+    private UserUsageCache UserUsage =>
+        LazyInitializer.EnsureInitialized(ref _userUsage, () => new(client.Time, ScanUserAsync));
 
     /// <exception cref="CairnException">S3 has not been set up.</exception>
     public static async Task<BucketStore> OpenAsync(CairnClient client, BucketOptions options, CancellationToken token)
@@ -55,9 +60,14 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
     /// <summary>Opens a bucket for one request.</summary>
     /// <param name="owner">The bucket's owner, if its quota applies.</param>
-    public Bucket Open(BucketRecord record, UserRecord? owner = null) => new(
-        this, record, owner, GetMap(record),
-        new BlobStore(new(() => client.OpenPool(record.DataPool).WithNamespace(Name)), record, _buffers));
+    public Bucket Open(BucketRecord record, UserRecord? owner = null) =>
+        new(
+            this,
+            record,
+            owner,
+            GetMap(record),
+            new BlobStore(new(() => client.OpenPool(record.DataPool).WithNamespace(Name)), record, _buffers)
+        );
 
     /// <param name="template">The name, the owner and the configuration.</param>
     public async Task<BucketRecord> CreateAsync(BucketRecord template, CancellationToken token)
@@ -74,7 +84,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
                 transaction.Set(S3Catalog.Orphans + bucket.Id, new OrphanRecord { Bucket = bucket, IsPending = true });
                 return await CheckCreationAsync(transaction, bucket);
             },
-            token);
+            token
+        );
         await GetMap(bucket).Editor.CreateRootAsync(token);
         try
         {
@@ -82,7 +93,10 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
                 async transaction =>
                 {
                     UserRecord owner = await CheckCreationAsync(transaction, bucket);
-                    if (await transaction.GetAsync<OrphanRecord>(S3Catalog.Orphans + bucket.Id) is not { IsPending: true })
+                    if (
+                        await transaction.GetAsync<OrphanRecord>(S3Catalog.Orphans + bucket.Id)
+                        is not { IsPending: true }
+                    )
                     {
                         throw new S3Exception(S3Error.RequestTimeout, "The creation of the bucket took too long.");
                     }
@@ -90,7 +104,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
                     Link(transaction, bucket, owner, exists: true);
                     return bucket;
                 },
-                token);
+                token
+            );
         }
         catch (S3Exception)
         {
@@ -100,17 +115,22 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         }
     }
 
-    /// <summary>Removes a bucket that has no objects. Maintenance removes its open uploads, its garbage and its index.</summary>
+    /// <summary>
+    /// Removes a bucket that has no objects. Maintenance removes its open uploads, its garbage and its index.
+    /// </summary>
     /// <remarks>
-    /// The shards are sealed one by one. A writer that meets a seal cancels the attempt, so no acknowledged write is lost.
+    /// The shards are sealed one by one. A writer that meets a seal cancels the attempt, so no acknowledged write is
+    /// lost.
     /// </remarks>
     public async Task RemoveAsync(BucketRecord bucket, CancellationToken token)
     {
         ShardMap map = GetMap(bucket);
-        for (bool isRemoved = false; !isRemoved;)
+        for (bool isRemoved = false; !isRemoved; )
         {
             string id = options.NewId();
-            id = (await Catalog.UpdateBucketAsync(bucket, b => b.Removal = b.Removal.Length > 0 ? b.Removal : id, token)).Removal;
+            id = (
+                await Catalog.UpdateBucketAsync(bucket, b => b.Removal = b.Removal.Length > 0 ? b.Removal : id, token)
+            ).Removal;
             if (!await map.Editor.TrySealAsync(token))
             {
                 throw new S3Exception(S3Error.BucketNotEmpty, $"The bucket '{bucket.Name}' is not empty.");
@@ -127,7 +147,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
                     return current.Removal == id;
                 },
-                token);
+                token
+            );
         }
     }
 
@@ -139,25 +160,34 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     internal async Task<BucketUsage> GetHeadroomAsync(BucketRecord bucket, UserRecord? owner, CancellationToken token)
     {
         // In this order, because a scan of the other buckets can take long.
-        BucketUsage others = owner?.Quota is null ? default : await UserUsage.GetOthersAsync(owner.Name, bucket.Id, token);
-        BucketUsage own = (bucket.Quota ?? owner?.Quota) is null ? default : await GetMap(bucket).GetTotalAsync(token), all = own + others;
+        BucketUsage others = owner?.Quota is null
+            ? default
+            : await UserUsage.GetOthersAsync(owner.Name, bucket.Id, token);
+        BucketUsage own = (bucket.Quota ?? owner?.Quota) is null ? default : await GetMap(bucket).GetTotalAsync(token),
+            all = own + others;
         (BucketUsage a, BucketUsage b) = (GetLimit(bucket.Quota) - own, GetLimit(owner?.Quota) - all);
         return new(Math.Min(a.Objects, b.Objects), Math.Min(a.Bytes, b.Bytes));
 
-        static BucketUsage GetLimit(QuotaRecord? quota) => new(
-            quota is { HasMaxObjects: true } ? quota.MaxObjects : long.MaxValue,
-            quota is { HasMaxBytes: true } ? quota.MaxBytes : long.MaxValue);
+        static BucketUsage GetLimit(QuotaRecord? quota) =>
+            new(
+                quota is { HasMaxObjects: true } ? quota.MaxObjects : long.MaxValue,
+                quota is { HasMaxBytes: true } ? quota.MaxBytes : long.MaxValue
+            );
     }
 
     private static async Task<UserRecord> CheckCreationAsync(CatalogTransaction transaction, BucketRecord bucket)
     {
         UserRecord owner = await transaction.GetUserAsync(bucket.Owner);
         return await transaction.GetAsync<BucketRecord>(S3Catalog.Buckets + bucket.Name) is { } existing
-            ? throw new S3Exception(
-                existing.Owner == bucket.Owner ? S3Error.BucketAlreadyOwnedByYou : S3Error.BucketAlreadyExists,
-                $"The bucket '{bucket.Name}' already exists.")
+                ? throw new S3Exception(
+                    existing.Owner == bucket.Owner ? S3Error.BucketAlreadyOwnedByYou : S3Error.BucketAlreadyExists,
+                    $"The bucket '{bucket.Name}' already exists."
+                )
             : owner.Buckets < owner.MaxBuckets ? owner
-            : throw new S3Exception(S3Error.TooManyBuckets, $"The user '{owner.Name}' can own {owner.MaxBuckets} buckets.");
+            : throw new S3Exception(
+                S3Error.TooManyBuckets,
+                $"The user '{owner.Name}' can own {owner.MaxBuckets} buckets."
+            );
     }
 
     private static void Link(CatalogTransaction transaction, BucketRecord bucket, UserRecord owner, bool exists)
@@ -168,10 +198,12 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         transaction.Set(S3Catalog.Orphans + bucket.Id, exists ? null : new OrphanRecord { Bucket = bucket });
         transaction.Set(
             $"{S3Catalog.Owned}{owner.Name}/{bucket.Name}",
-            exists ? new ReferenceRecord { Name = bucket.Name, CreatedMs = bucket.CreatedMs } : null);
+            exists ? new ReferenceRecord { Name = bucket.Name, CreatedMs = bucket.CreatedMs } : null
+        );
     }
 
-    private ShardMap GetMap(BucketRecord bucket) => _maps.Find(bucket.Id) ?? _maps.Add(bucket.Id, new ShardMap(pool, bucket.Id, options));
+    private ShardMap GetMap(BucketRecord bucket) =>
+        _maps.Find(bucket.Id) ?? _maps.Add(bucket.Id, new ShardMap(pool, bucket.Id, options));
 
     /// <summary>It cannot be canceled, because requests share it.</summary>
     private async Task ScanUserAsync(string user)

@@ -3,8 +3,8 @@ using Cairn.Buckets.Index;
 namespace Cairn.Buckets;
 
 /// <summary>
-/// The multipart uploads of a bucket. An upload and its parts are entries of the key, so completing, aborting and adding a part are
-/// transactions on one shard, and only one of two that conflict succeeds.
+/// The multipart uploads of a bucket. An upload and its parts are entries of the key, so completing, aborting and
+/// adding a part are transactions on one shard, and only one of two that conflict succeeds.
 /// </summary>
 public readonly struct MultipartUploads(Bucket bucket)
 {
@@ -20,13 +20,16 @@ public readonly struct MultipartUploads(Bucket bucket)
         upload.Template.ModifiedMs = bucket.Store.NowMs;
         string id = upload.Template.Id = $"{upload.Template.ModifiedMs:x12}{bucket.Store.Options.NewId()[..20]}";
         return bucket.CommitAsync(
-            key, [.. GetNames(key, id), .. VersionRules.GetNames(key)], upload.CalculateSize(),
+            key,
+            [.. GetNames(key, id), .. VersionRules.GetNames(key)],
+            upload.CalculateSize(),
             entries =>
             {
                 entries.Set(Space.Upload, id, new() { Upload = upload });
                 return id;
             },
-            token);
+            token
+        );
     }
 
     /// <returns>Null if the upload is not open.</returns>
@@ -35,31 +38,57 @@ public readonly struct MultipartUploads(Bucket bucket)
 
     /// <param name="describe">Returns the part's ETag and checksum after the payload has been read.</param>
     public Task<PartRecord> PutPartAsync(
-        string key, string id, int number, Payload payload, Func<(string ETag, ChecksumRecord Checksum)> describe, CancellationToken token)
+        string key,
+        string id,
+        int number,
+        Payload payload,
+        Func<(string ETag, ChecksumRecord Checksum)> describe,
+        CancellationToken token
+    )
     {
         (BucketStore store, string suffix) = (bucket.Store, GetSuffix(id, number));
         return bucket.StoreAsync(
-            key, payload, isInline: false,
+            key,
+            payload,
+            isInline: false,
             [.. GetNames(key, id), .. VersionRules.GetNames(key), IndexNames.Format(Space.Part, key, suffix)],
             (entries, blob) =>
             {
                 UploadRecord upload = GetOpen(entries, id).Clone();
                 upload.Revision++;
                 (string etag, ChecksumRecord checksum) = describe();
-                PartRecord part =
-                    new() { Blob = blob.Clone(), Etag = etag, ModifiedMs = store.NowMs, ChecksumAlgorithm = checksum.Algorithm };
+                PartRecord part = new()
+                {
+                    Blob = blob.Clone(),
+                    Etag = etag,
+                    ModifiedMs = store.NowMs,
+                    ChecksumAlgorithm = checksum.Algorithm,
+                };
                 (part.Blob.PartNumber, part.Blob.Checksum) = (number, checksum.Value);
                 Discard(entries, entries.Get(Space.Part, suffix), store.NowMs);
                 entries.Set(Space.Part, suffix, new() { Part = part });
                 entries.Set(Space.Upload, id, new() { Upload = upload });
                 return part;
             },
-            token);
+            token
+        );
     }
 
-    public async Task<List<PartRecord>> ListPartsAsync(string key, string id, int after, int max, CancellationToken token)
+    public async Task<List<PartRecord>> ListPartsAsync(
+        string key,
+        string id,
+        int after,
+        int max,
+        CancellationToken token
+    )
     {
-        IndexCursor cursor = new(bucket.Index.Map, [Space.Part], $"{key}\0{id}", $"{key}\0{GetSuffix(id, Math.Min(after, MaxParts))}", max);
+        IndexCursor cursor = new(
+            bucket.Index.Map,
+            [Space.Part],
+            $"{key}\0{id}",
+            $"{key}\0{GetSuffix(id, Math.Min(after, MaxParts))}",
+            max
+        );
         List<PartRecord> parts = [];
         while (parts.Count < max && await cursor.NextAsync(token) is { } item)
         {
@@ -73,8 +102,12 @@ public readonly struct MultipartUploads(Bucket bucket)
     /// <param name="assemble">Gets all parts, and returns those to keep and the attributes of the object.</param>
     /// <param name="check">Examines the latest version.</param>
     public async Task<ObjectRecord> CompleteAsync(
-        string key, string id, Func<UploadRecord, List<PartRecord>, (ObjectRecord, List<Blob>)> assemble, Action<ObjectRecord?>? check,
-        CancellationToken token)
+        string key,
+        string id,
+        Func<UploadRecord, List<PartRecord>, (ObjectRecord, List<Blob>)> assemble,
+        Action<ObjectRecord?>? check,
+        CancellationToken token
+    )
     {
         while (true)
         {
@@ -103,7 +136,12 @@ public readonly struct MultipartUploads(Bucket bucket)
 
     public async Task AbortAsync(string key, string id, CancellationToken token)
     {
-        await bucket.Index.ForCleanup.RunAsync(key, GetNames(key, id), entries => Finish(entries, GetOpen(entries, id), []), token);
+        await bucket.Index.ForCleanup.RunAsync(
+            key,
+            GetNames(key, id),
+            entries => Finish(entries, GetOpen(entries, id), []),
+            token
+        );
         await CleanUpLaterAsync(key, id);
     }
 
@@ -124,12 +162,19 @@ public readonly struct MultipartUploads(Bucket bucket)
     internal async Task CleanUpAsync(string key, string id, CancellationToken token)
     {
         BucketStore store = bucket.Store;
-        for (bool isLast = false; !isLast;)
+        for (bool isLast = false; !isLast; )
         {
-            int[] numbers = [.. (await ListPartsAsync(key, id, 0, CleanupBatch, token)).Select(static part => part.Blob.PartNumber)];
+            int[] numbers =
+            [
+                .. (await ListPartsAsync(key, id, 0, CleanupBatch, token)).Select(static part => part.Blob.PartNumber),
+            ];
             isLast = numbers.Length < CleanupBatch;
             await bucket.Index.ForCleanup.RunAsync(
-                key, [.. GetNames(key, id), .. numbers.Select(number => IndexNames.Format(Space.Part, key, GetSuffix(id, number)))],
+                key,
+                [
+                    .. GetNames(key, id),
+                    .. numbers.Select(number => IndexNames.Format(Space.Part, key, GetSuffix(id, number))),
+                ],
                 entries =>
                 {
                     if (entries.Get(Space.Upload, id)?.Upload is not { IsFinished: true, KeptParts: var kept })
@@ -151,15 +196,17 @@ public readonly struct MultipartUploads(Bucket bucket)
 
                     return true;
                 },
-                token);
+                token
+            );
         }
     }
 
     private static string GetSuffix(string id, int number) => $"{id}{number:d5}";
 
-    private static string[] GetNames(string key, string id) => id.Length == 32 && VersionRules.IsValidId(id)
-        ? [IndexNames.Format(Space.Upload, key, id)]
-        : throw CreateNoSuchUpload();
+    private static string[] GetNames(string key, string id) =>
+        id.Length == 32 && VersionRules.IsValidId(id)
+            ? [IndexNames.Format(Space.Upload, key, id)]
+            : throw CreateNoSuchUpload();
 
     private static S3Exception CreateNoSuchUpload() =>
         new(S3Error.NoSuchUpload, "The upload does not exist. It may have been completed or aborted.");
@@ -170,7 +217,8 @@ public readonly struct MultipartUploads(Bucket bucket)
     private static UploadRecord? FindOpen(KeyTransaction entries, string id) =>
         entries.Get(Space.Upload, id)?.Upload is { IsFinished: false } upload ? upload : null;
 
-    private static UploadRecord GetOpen(KeyTransaction entries, string id) => FindOpen(entries, id) ?? throw CreateNoSuchUpload();
+    private static UploadRecord GetOpen(KeyTransaction entries, string id) =>
+        FindOpen(entries, id) ?? throw CreateNoSuchUpload();
 
     private static bool Finish(KeyTransaction entries, UploadRecord upload, IEnumerable<Blob> kept)
     {
@@ -181,25 +229,46 @@ public readonly struct MultipartUploads(Bucket bucket)
         }
 
         entries.Set(
-            Space.Upload, upload.Template.Id, new() { Upload = new() { IsFinished = true, KeptParts = ByteString.CopyFrom(bitmap) } });
+            Space.Upload,
+            upload.Template.Id,
+            new()
+            {
+                Upload = new() { IsFinished = true, KeptParts = ByteString.CopyFrom(bitmap) },
+            }
+        );
         return true;
     }
 
     private Task CleanUpLaterAsync(string key, string id)
     {
         MultipartUploads uploads = this;
-        return bucket.Index.DeferOnFailureAsync("remove the entries of an upload", token => uploads.CleanUpAsync(key, id, token));
+        return bucket.Index.DeferOnFailureAsync("remove the entries of an upload", token =>
+            uploads.CleanUpAsync(key, id, token)
+        );
     }
 
     private Task<ObjectRecord> CommitAsync(
-        string key, UploadRecord upload, ObjectRecord result, Content content, Action<ObjectRecord?>? check, CancellationToken token)
+        string key,
+        UploadRecord upload,
+        ObjectRecord result,
+        Content content,
+        Action<ObjectRecord?>? check,
+        CancellationToken token
+    )
     {
         (BucketStore store, bool isVersioned) = (bucket.Store, bucket.IsVersioned);
         string[] names = [.. GetNames(key, upload.Template.Id), .. VersionRules.GetNames(key)];
         byte[]? manifest = content.Blobs.Count > store.Options.InlineParts ? content.ToByteArray() : null;
         return manifest is null
             ? bucket.CommitAsync(key, names, 0, entries => Decide(entries, null), token)
-            : bucket.StoreAsync(key, new Payload(new MemoryStream(manifest), manifest.Length), isInline: false, names, Decide, token);
+            : bucket.StoreAsync(
+                key,
+                new Payload(new MemoryStream(manifest), manifest.Length),
+                isInline: false,
+                names,
+                Decide,
+                token
+            );
 
         ObjectRecord Decide(KeyTransaction entries, Blob? stored)
         {

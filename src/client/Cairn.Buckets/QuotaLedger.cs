@@ -26,7 +26,9 @@ internal sealed class QuotaLedger(TimeProvider time, TimeSpan garbageDelay)
         }
     }
 
-    /// <summary>Returns whether data can remain as garbage. Without a limit, overwriting one key could fill the cluster.</summary>
+    /// <summary>
+    /// Returns whether data can remain as garbage. Without a limit, overwriting one key could fill the cluster.
+    /// </summary>
     public bool TryKeepGarbage(string account, long bytes, long limit)
     {
         lock (_garbage)

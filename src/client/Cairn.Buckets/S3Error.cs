@@ -1,7 +1,9 @@
 namespace Cairn.Buckets;
 
 /// <summary>The error codes of S3. Each value is the HTTP status times 100, plus a serial number.</summary>
-/// <remarks>Source: Amazon S3 API Reference, "Error responses". A few, such as QuotaExceeded, are those of Ceph's RGW.</remarks>
+/// <remarks>
+/// Source: Amazon S3 API Reference, "Error responses". A few, such as QuotaExceeded, are those of Ceph's RGW.
+/// </remarks>
 public enum S3Error
 {
     AccessControlListNotSupported = 400_00,

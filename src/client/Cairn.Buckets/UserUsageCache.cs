@@ -4,8 +4,9 @@ namespace Cairn.Buckets;
 
 /// <summary>The usage of each bucket of the users who have a quota and are active.</summary>
 /// <remarks>
-/// All requests of a user share one scan of its buckets. Every read of a bucket's usage is numbered before it starts, and never replaces
-/// one with a higher number, so a slow scan cannot hide the commits that this process made meanwhile.
+/// All requests of a user share one scan of its buckets. Every read of a bucket's usage is numbered before it starts,
+/// and never replaces one with a higher number, so a slow scan cannot hide the commits that this process made
+/// meanwhile.
 /// </remarks>
 /// <param name="scan">Calls <see cref="RefreshAsync"/> for each bucket of a user.</param>
 internal sealed class UserUsageCache(TimeProvider time, Func<string, Task> scan)
@@ -37,7 +38,9 @@ internal sealed class UserUsageCache(TimeProvider time, Func<string, Task> scan)
             {
                 if (_users.GetValueOrDefault(user) == entry)
                 {
-                    return entry.Buckets.Aggregate(default(BucketUsage), (sum, b) => b.Key == bucket ? sum : sum + b.Value.Usage);
+                    return entry.Buckets.Aggregate(default(BucketUsage), (sum, b) =>
+                        b.Key == bucket ? sum : sum + b.Value.Usage
+                    );
                 }
             }
         }
@@ -58,12 +61,14 @@ internal sealed class UserUsageCache(TimeProvider time, Func<string, Task> scan)
             BucketUsage usage = await read();
             lock (_users)
             {
-                entry.Buckets[bucket] = entry.Buckets.GetValueOrDefault(bucket) is var old && old.Read > number ? old : (number, usage);
+                entry.Buckets[bucket] =
+                    entry.Buckets.GetValueOrDefault(bucket) is var old && old.Read > number ? old : (number, usage);
             }
         }
     }
 
-    private bool IsExpired(Entry entry) => entry.HasFailed || (entry.ScannedAt is { } at && time.GetElapsedTime(at) >= Lifetime);
+    private bool IsExpired(Entry entry) =>
+        entry.HasFailed || (entry.ScannedAt is { } at && time.GetElapsedTime(at) >= Lifetime);
 
     private async Task ScanAsync(string user, Entry entry)
     {

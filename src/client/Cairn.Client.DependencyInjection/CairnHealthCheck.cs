@@ -5,7 +5,10 @@ namespace Cairn.Client.DependencyInjection;
 /// <summary>Resolves its client within the check, so that invalid options are reported as a failure.</summary>
 internal sealed class CairnHealthCheck(Func<ICairnClient> getClient, string? pool) : IHealthCheck
 {
-    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    public async Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default
+    )
     {
         try
         {

@@ -2,9 +2,9 @@ namespace Cairn.Client;
 
 /// <summary>Extension methods that block a thread until an operation completes.</summary>
 /// <remarks>
-/// This works like <c>GetAwaiter().GetResult()</c> but uses less CPU, because it does not spin before sleeping: no write completes within
-/// the spin. This applies only to dedicated threads. A thread-pool thread waits in the usual way, because the pool must detect that it is
-/// blocked in order to inject another thread.
+/// This works like <c>GetAwaiter().GetResult()</c> but uses less CPU, because it does not spin before sleeping: no
+/// write completes within the spin. This applies only to dedicated threads. A thread-pool thread waits in the usual
+/// way, because the pool must detect that it is blocked in order to inject another thread.
 /// </remarks>
 public static class BlockingWait
 {

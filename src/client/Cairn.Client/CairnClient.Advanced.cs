@@ -18,9 +18,10 @@ public sealed partial class CairnClient
     /// <param name="id">See <see cref="PoolContext.PoolId"/>.</param>
     /// <returns>The context for the pool's default namespace.</returns>
     /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
-    public PoolContext OpenPool(long id) => _isDisposed ? throw new ObjectDisposedException(nameof(CairnClient))
+    public PoolContext OpenPool(long id) =>
+        _isDisposed ? throw new ObjectDisposedException(nameof(CairnClient))
         : LatestMap is { } map && map.Pools.GetValueOrDefault(id) is { } pool
-        ? new PoolContext(_objecter, new PoolHandle(map, pool), "", this)
+            ? new PoolContext(_objecter, new PoolHandle(map, pool), "", this)
         : throw new PoolNotFoundException($"pool {id} no longer exists");
 
     /// <summary>Waits until the client has the map of an epoch, or a later one.</summary>
@@ -39,10 +40,17 @@ public sealed partial class CairnClient
     /// <summary>Sends a command to the monitors, retrying with the same ID until there is a response.</summary>
     /// <param name="command">A serialized <c>cairn.commands.Command</c>; see commands.proto.</param>
     /// <param name="cancellationToken">Cancels the wait. The command may still be applied.</param>
-    /// <returns>A serialized <c>cairn.commands.CommandResult</c>, which may be a refusal. The client has the map of its epoch.</returns>
-    /// <exception cref="OperationTimeoutException">The monitors had no quorum within <c>rados_mon_op_timeout</c>.</exception>
+    /// <returns>
+    /// A serialized <c>cairn.commands.CommandResult</c>, which may be a refusal. The client has the map of its epoch.
+    /// </returns>
+    /// <exception cref="OperationTimeoutException">
+    /// The monitors had no quorum within <c>rados_mon_op_timeout</c>.
+    /// </exception>
     /// <remarks>Source: librados, <c>rados_mon_command</c>.</remarks>
-    public async Task<byte[]> SendCommandAsync(ReadOnlyMemory<byte> command, CancellationToken cancellationToken = default)
+    public async Task<byte[]> SendCommandAsync(
+        ReadOnlyMemory<byte> command,
+        CancellationToken cancellationToken = default
+    )
     {
         await ConnectAsync(cancellationToken).NoContext();
         (Command parsed, OsdMap map) = (Command.Parser.ParseFrom(command.Span), Map);
@@ -51,8 +59,11 @@ public sealed partial class CairnClient
             (volume.KnownEpoch, volume.KnownDigest) = (map.Epoch.Value, map.Digest);
         }
 
-        CommandResult result =
-            await AwaitMonitorCallAsync(Monitors.SubmitCommandAsync(parsed, cancellationToken), isChange: true).NoContext();
+        CommandResult result = await AwaitMonitorCallAsync(
+                Monitors.SubmitCommandAsync(parsed, cancellationToken),
+                isChange: true
+            )
+            .NoContext();
         await WaitForEpochAsync(result.Epoch, cancellationToken).NoContext();
         return result.ToByteArray();
     }

@@ -11,24 +11,39 @@ public sealed partial class CairnClient
     /// <param name="copies">
     /// The number of replicas of each object, or null for the cluster's default (<c>osd_pool_default_size</c>).
     /// </param>
-    /// <param name="pgNum">The number of placement groups. If null, the cluster chooses it and adds more as the pool grows.</param>
+    /// <param name="pgNum">
+    /// The number of placement groups. If null, the cluster chooses it and adds more as the pool grows.
+    /// </param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
     /// <returns>The context for reading and writing the pool's objects.</returns>
     /// <exception cref="CommandRefusedException">
     /// The monitors rejected the command. The status is <see cref="CairnStatus.Exists"/> if the name is already in use.
     /// </exception>
     public async Task<PoolContext> CreatePoolAsync(
-        string name, int? copies = null, int? pgNum = null, CancellationToken cancellationToken = default)
+        string name,
+        int? copies = null,
+        int? pgNum = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(name);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(copies ?? 1, nameof(copies));
-        PoolCreate create = new() { Name = name, Size = copies ?? 0, PgNum = (uint)ObjectOperation.RequireNonNegative(pgNum ?? 0) };
+        PoolCreate create = new()
+        {
+            Name = name,
+            Size = copies ?? 0,
+            PgNum = (uint)ObjectOperation.RequireNonNegative(pgNum ?? 0),
+        };
         await ExecuteCommandAsync(new Command { PoolCreate = create }, cancellationToken).NoContext();
         return await OpenPoolAsync(name, cancellationToken).NoContext();
     }
 
-    async Task<IPoolContext> ICairnClient.CreatePoolAsync(string name, int? copies, int? pgNum, CancellationToken cancellationToken) =>
-        await CreatePoolAsync(name, copies, pgNum, cancellationToken).NoContext();
+    async Task<IPoolContext> ICairnClient.CreatePoolAsync(
+        string name,
+        int? copies,
+        int? pgNum,
+        CancellationToken cancellationToken
+    ) => await CreatePoolAsync(name, copies, pgNum, cancellationToken).NoContext();
 
     async Task<IPoolContext> ICairnClient.OpenPoolAsync(string name, CancellationToken cancellationToken) =>
         await OpenPoolAsync(name, cancellationToken).NoContext();
@@ -43,7 +58,12 @@ public sealed partial class CairnClient
     public Task RemovePoolAsync(string name, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
-        PoolRemove remove = new() { Name = name, ConfirmName = name, Confirm = true };
+        PoolRemove remove = new()
+        {
+            Name = name,
+            ConfirmName = name,
+            Confirm = true,
+        };
         return ExecuteCommandAsync(new Command { PoolRemove = remove }, cancellationToken);
     }
 
@@ -54,11 +74,21 @@ public sealed partial class CairnClient
     {
         ObjectDisposedException.ThrowIf(_isDisposed, this);
         DfReply df = await AwaitMonitorCallAsync(
-            Monitors.CallAsync(static (monitor, call) => monitor.DfAsync(new DfRequest(), call), cancellationToken)).NoContext();
+                Monitors.CallAsync(static (monitor, call) => monitor.DfAsync(new DfRequest(), call), cancellationToken)
+            )
+            .NoContext();
         return new ClusterUsage(
             (long)df.CapacityBytes,
             (long)df.UsedBytes,
             (long)df.AvailableBytes,
-            [.. df.Pools.Select(static p => new PoolUsage(p.Name, (long)p.Objects, (long)p.Bytes, (long)p.AvailableBytes))]);
+            [
+                .. df.Pools.Select(static p => new PoolUsage(
+                    p.Name,
+                    (long)p.Objects,
+                    (long)p.Bytes,
+                    (long)p.AvailableBytes
+                )),
+            ]
+        );
     }
 }

@@ -11,8 +11,9 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client;
 
 /// <summary>
-/// A connection to a cluster. It tracks the cluster's maps and sends operations directly to the OSDs that store the objects. It is
-/// thread-safe, and one instance is enough for an entire process. It connects on first use, so it can be created before the cluster is up.
+/// A connection to a cluster. It tracks the cluster's maps and sends operations directly to the OSDs that store the
+/// objects. It is thread-safe, and one instance is enough for an entire process. It connects on first use, so it can be
+/// created before the cluster is up.
 /// </summary>
 /// <remarks>Source: Ceph's librados, which also has a cluster handle and one I/O context for each pool.</remarks>
 public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, IDisposable
@@ -46,7 +47,13 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         _ownsIdentity = options.SharedIdentity is null;
         _identity = options.Simulated is null ? options.SharedIdentity ?? options.LoadIdentity(Config) : null;
         ClientEnvironment = options.Simulated
-            ?? new SystemEnvironment(DataPlaneOptions.From(Config, _identity!) with { GetMap = () => _objecter!.Map, User = options.User });
+            ?? new SystemEnvironment(
+                DataPlaneOptions.From(Config, _identity!) with
+                {
+                    GetMap = () => _objecter!.Map,
+                    User = options.User,
+                }
+            );
         _logger = options.LoggerFactory.CreateLogger<CairnClient>();
         Monitors = ClientEnvironment.CreateMonitorSession(Config, _logger);
         _objecter = new OsdObjecter(ObjecterOptions.From(Config), ClientEnvironment, _logger);
@@ -55,14 +62,16 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     }
 
     /// <summary>
-    /// The ID of this client instance, as used in the cluster's blocklist. It is random and different for every instance.
+    /// The ID of this client instance, as used in the cluster's blocklist. It is random and different for every
+    /// instance.
     /// </summary>
     public ulong Id => _objecter.ClientId;
 
     internal Configuration.CairnConfig Config { get; }
 
     /// <summary>The client's identity. Its certificate is renewed for as long as the client is connected.</summary>
-    internal EntityIdentity Identity => _identity ?? throw new InvalidOperationException("a simulated client has no certificate");
+    internal EntityIdentity Identity =>
+        _identity ?? throw new InvalidOperationException("a simulated client has no certificate");
 
     internal IClientEnvironment ClientEnvironment { get; }
 
@@ -81,14 +90,19 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     /// <summary>The session with the monitors, for calls other than <see cref="ExecuteCommandAsync"/>.</summary>
     internal IMonitorSession Monitors { get; private set; }
 
-    /// <summary>Creates a client and connects it immediately. This suits applications that cannot work without the cluster.</summary>
+    /// <summary>
+    /// Creates a client and connects it immediately. This suits applications that cannot work without the cluster.
+    /// </summary>
     /// <param name="options">The cluster's address and the client's identity.</param>
     /// <param name="cancellationToken">Cancels the connection attempt.</param>
     /// <returns>The client.</returns>
     /// <exception cref="CairnException">
     /// No monitor responded in time, the monitors rejected the client, or the options are invalid.
     /// </exception>
-    public static async Task<CairnClient> ConnectAsync(CairnClientOptions options, CancellationToken cancellationToken = default)
+    public static async Task<CairnClient> ConnectAsync(
+        CairnClientOptions options,
+        CancellationToken cancellationToken = default
+    )
     {
         CairnClient client = new(options);
         try
@@ -103,11 +117,14 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         }
     }
 
-    /// <summary>Connects now rather than on first use. Like every method that connects, it may be called again after a failure.</summary>
+    /// <summary>
+    /// Connects now rather than on first use. Like every method that connects, it may be called again after a failure.
+    /// </summary>
     /// <param name="cancellationToken">Cancels the connection attempt.</param>
     /// <returns>A task that completes when the client has received the cluster's map.</returns>
     /// <exception cref="CairnException">
-    /// No monitor responded within <see cref="CairnClientOptions.ConnectTimeout"/>, or the monitors rejected the client.
+    /// No monitor responded within <see cref="CairnClientOptions.ConnectTimeout"/>, or the monitors rejected the
+    /// client.
     /// </exception>
     public Task ConnectAsync(CancellationToken cancellationToken = default) =>
         _isDisposed ? Task.FromException(new ObjectDisposedException(nameof(CairnClient)))
@@ -115,13 +132,16 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         : Task.CompletedTask;
 
     /// <summary>
-    /// Opens a pool by name. A pool that was just created is found too, because the client refreshes its map before it fails.
+    /// Opens a pool by name. A pool that was just created is found too, because the client refreshes its map before it
+    /// fails.
     /// </summary>
     /// <param name="name">The pool name.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <returns>The context for reading and writing the pool's objects.</returns>
     /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
-    /// <exception cref="CairnException">The pool is not in this client's map, and the monitors could not be reached.</exception>
+    /// <exception cref="CairnException">
+    /// The pool is not in this client's map, and the monitors could not be reached.
+    /// </exception>
     public async Task<PoolContext> OpenPoolAsync(string name, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
@@ -185,18 +205,30 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
 
     Task IMonitorCommandClient.RefreshAsync(CancellationToken cancellationToken) => RefreshAsync(cancellationToken);
 
-    Task<CommandResult> IMonitorCommandClient.SubmitCommandAsync(Command command, CancellationToken cancellationToken) =>
-        ExecuteCommandAsync(command, cancellationToken);
+    Task<CommandResult> IMonitorCommandClient.SubmitCommandAsync(
+        Command command,
+        CancellationToken cancellationToken
+    ) => ExecuteCommandAsync(command, cancellationToken);
 
-    /// <summary>Submits an administrative command to the monitors, retrying with the same ID until there is a response.</summary>
+    /// <summary>
+    /// Submits an administrative command to the monitors, retrying with the same ID until there is a response.
+    /// </summary>
     /// <returns>The result, once this client has the map that contains the change.</returns>
     /// <exception cref="CommandRefusedException">The monitors rejected the command. Nothing was changed.</exception>
-    /// <exception cref="OperationTimeoutException">The monitors had no quorum within <c>rados_mon_op_timeout</c>.</exception>
-    internal async Task<CommandResult> ExecuteCommandAsync(Command command, CancellationToken cancellationToken = default)
+    /// <exception cref="OperationTimeoutException">
+    /// The monitors had no quorum within <c>rados_mon_op_timeout</c>.
+    /// </exception>
+    internal async Task<CommandResult> ExecuteCommandAsync(
+        Command command,
+        CancellationToken cancellationToken = default
+    )
     {
         await ConnectAsync(cancellationToken).NoContext();
-        CommandResult result =
-            await AwaitMonitorCallAsync(Monitors.SubmitCommandAsync(command, cancellationToken), isChange: true).NoContext();
+        CommandResult result = await AwaitMonitorCallAsync(
+                Monitors.SubmitCommandAsync(command, cancellationToken),
+                isChange: true
+            )
+            .NoContext();
         if (result.Status != CommandStatus.Ok)
         {
             throw new CommandRefusedException(result);
@@ -207,7 +239,9 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     }
 
     /// <summary>Awaits a call to the monitors and translates its errors.</summary>
-    /// <param name="isChange">Whether the request is a change, which may take effect even if no response arrives.</param>
+    /// <param name="isChange">
+    /// Whether the request is a change, which may take effect even if no response arrives.
+    /// </param>
     internal static async Task<T> AwaitMonitorCallAsync<T>(Task<T> call, bool isChange = false)
     {
         try
@@ -234,7 +268,8 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         // Poll at short intervals to detect a rejected subscription promptly.
         while (!first.IsCompleted && Monitors.Fault is null && Time.GetElapsedTime(started) < limit)
         {
-            await Task.WhenAny(first, Task.Delay(TimeSpan.FromMilliseconds(50), Time, cancellationToken).Combinable()).NoContext();
+            await Task.WhenAny(first, Task.Delay(TimeSpan.FromMilliseconds(50), Time, cancellationToken).Combinable())
+                .NoContext();
         }
 
         if (!first.IsCompleted)
@@ -245,15 +280,16 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
                 : new CairnException(
                     CairnStatus.Unreachable,
                     $"timed out after {limit.TotalSeconds} s (client_mount_timeout) waiting for a map from the monitors at "
-                    + $"{string.Join(", ", Config.MonitorHosts)}");
+                        + $"{string.Join(", ", Config.MonitorHosts)}"
+                );
         }
 
         await first.NoContext();
     }
 
     /// <summary>
-    /// Subscribes to maps once. If the monitors rejected the subscription, tries again, because an administrator may have granted access
-    /// since.
+    /// Subscribes to maps once. If the monitors rejected the subscription, tries again, because an administrator may
+    /// have granted access since.
     /// </summary>
     private async Task SubscribeToMapsAsync()
     {

@@ -8,15 +8,13 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Cairn.Client;
 
 /// <summary>
-/// Specifies the cluster to connect to and the client's identity. These options override the configuration file. If all are set, no file is
-/// needed.
+/// Specifies the cluster to connect to and the client's identity. These options override the configuration file. If all
+/// are set, no file is needed.
 /// </summary>
 public sealed record CairnClientOptions
 {
     /// <summary>Creates empty options.</summary>
-    public CairnClientOptions()
-    {
-    }
+    public CairnClientOptions() { }
 
     [SetsRequiredMembers]
     internal CairnClientOptions(CairnConfig config)
@@ -25,26 +23,31 @@ public sealed record CairnClientOptions
         Entity = config.Entity.ToString();
     }
 
-    /// <summary>The client's entity name, such as <c>client.web</c>. <c>cairn auth issue client.web</c> creates its certificate.</summary>
+    /// <summary>
+    /// The client's entity name, such as <c>client.web</c>. <c>cairn auth issue client.web</c> creates its certificate.
+    /// </summary>
     public required string Entity { get; init; }
 
     /// <summary>The cluster's configuration file, such as <c>/etc/cairn/cairn.conf</c>, or null to use none.</summary>
     public string? ConfigFile { get; init; }
 
     /// <summary>
-    /// The monitor addresses, such as <c>10.0.0.1:3300</c> (<c>mon_host</c>). One reachable monitor is enough, because it supplies the
-    /// addresses of the others.
+    /// The monitor addresses, such as <c>10.0.0.1:3300</c> (<c>mon_host</c>). One reachable monitor is enough, because
+    /// it supplies the addresses of the others.
     /// </summary>
     public IReadOnlyList<string>? Monitors { get; init; }
 
     /// <summary>The cluster ID (<c>fsid</c>). Monitors of another cluster are rejected.</summary>
     public Guid? Fsid { get; init; }
 
-    /// <summary>The directory that contains <c>ca.crt</c>, <c>ENTITY.crt</c> and <c>ENTITY.key</c> (<c>tls_dir</c>).</summary>
+    /// <summary>
+    /// The directory that contains <c>ca.crt</c>, <c>ENTITY.crt</c> and <c>ENTITY.key</c> (<c>tls_dir</c>).
+    /// </summary>
     public string? TlsDirectory { get; init; }
 
     /// <summary>
-    /// The entity's certificate with its private key, for applications that do not store them in files. Requires <see cref="Authority"/>.
+    /// The entity's certificate with its private key, for applications that do not store them in files. Requires
+    /// <see cref="Authority"/>.
     /// </summary>
     public X509Certificate2? Certificate { get; init; }
 
@@ -52,19 +55,22 @@ public sealed record CairnClientOptions
     public X509Certificate2? Authority { get; init; }
 
     /// <summary>
-    /// The time after which an operation without a reply fails, although it may still be applied (<c>rados_osd_op_timeout</c>). If zero,
-    /// the default, the operation waits until an OSD can serve it.
+    /// The time after which an operation without a reply fails, although it may still be applied
+    /// (<c>rados_osd_op_timeout</c>). If zero, the default, the operation waits until an OSD can serve it.
     /// </summary>
     public TimeSpan? OperationTimeout { get; init; }
 
     /// <summary>The maximum time to wait for a monitor when connecting (<c>client_mount_timeout</c>).</summary>
     public TimeSpan? ConnectTimeout { get; init; }
 
-    /// <summary>Any other options, by their names in the configuration file. <c>cairn config help</c> lists them.</summary>
+    /// <summary>
+    /// Any other options, by their names in the configuration file. <c>cairn config help</c> lists them.
+    /// </summary>
     public IReadOnlyDictionary<string, string> Settings { get; init; } = new Dictionary<string, string>();
 
     /// <summary>
-    /// The factory for the client's logger. When operations have been blocked for 30 seconds, a warning states what they are waiting for.
+    /// The factory for the client's logger. When operations have been blocked for 30 seconds, a warning states what
+    /// they are waiting for.
     /// </summary>
     public ILoggerFactory LoggerFactory { get; init; } = NullLoggerFactory.Instance;
 
@@ -76,21 +82,26 @@ public sealed record CairnClientOptions
     /// <summary>The identity of the daemon that the client runs in. The daemon keeps ownership of it.</summary>
     internal EntityIdentity? SharedIdentity { get; init; }
 
-    /// <summary>The client that this one acts for, as a gateway, or null. The daemons then apply that client's capabilities.</summary>
+    /// <summary>
+    /// The client that this one acts for, as a gateway, or null. The daemons then apply that client's capabilities.
+    /// </summary>
     internal string? User { get; init; }
 
-    /// <summary>A simulated environment, which replaces the certificate and <see cref="Time"/>. If null, the real one is used.</summary>
+    /// <summary>
+    /// A simulated environment, which replaces the certificate and <see cref="Time"/>. If null, the real one is used.
+    /// </summary>
     internal IClientEnvironment? Simulated { get; init; }
 
     /// <summary>Creates options that refer to a configuration file.</summary>
     /// <param name="configFile">The path of the file, such as <c>/etc/cairn/cairn.conf</c>.</param>
     /// <param name="entity">The client's entity name, such as <c>client.web</c>.</param>
     /// <returns>The options. The file is read when a client is created from them.</returns>
-    public static CairnClientOptions FromFile(string configFile, string entity) => new() { Entity = entity, ConfigFile = configFile };
+    public static CairnClientOptions FromFile(string configFile, string entity) =>
+        new() { Entity = entity, ConfigFile = configFile };
 
     /// <summary>
-    /// Creates options for the cluster that <c>cairn</c> would use: the one in <c>$CAIRN_CONF</c>, otherwise the one created by <c>cairn
-    /// dev up</c>, otherwise the one that this host belongs to (<c>/etc/cairn/cairn.conf</c>).
+    /// Creates options for the cluster that <c>cairn</c> would use: the one in <c>$CAIRN_CONF</c>, otherwise the one
+    /// created by <c>cairn dev up</c>, otherwise the one that this host belongs to (<c>/etc/cairn/cairn.conf</c>).
     /// </summary>
     /// <param name="entity">The client's entity name, such as <c>client.web</c>.</param>
     /// <returns>The options. The file is read when a client is created from them.</returns>
@@ -106,7 +117,8 @@ public sealed record CairnClientOptions
     {
         try
         {
-            CairnConfig config = Config ?? CairnConfig.Load(ConfigFile, Entity, GetOverrides(), nameof(CairnClientOptions));
+            CairnConfig config = Config
+                ?? CairnConfig.Load(ConfigFile, Entity, GetOverrides(), nameof(CairnClientOptions));
             _ = (config.Fsid, config.MonitorHosts); // Fail early if either is missing: both are required to connect.
             return config;
         }
@@ -126,7 +138,9 @@ public sealed record CairnClientOptions
                 ({ } certificate, { } authority) => EntityIdentity.Create(config.Entity, certificate, authority, Time),
                 (null, null) => EntityIdentity.Load(config.TlsDirectory, config.Entity, time: Time),
                 _ => throw new IdentityException(
-                    ErrorCode.CertificateInvalid, $"{nameof(Certificate)} and {nameof(Authority)} must be set together"),
+                    ErrorCode.CertificateInvalid,
+                    $"{nameof(Certificate)} and {nameof(Authority)} must be set together"
+                ),
             };
         }
         catch (IdentityException e)
@@ -155,5 +169,7 @@ public sealed record CairnClientOptions
     }
 
     private static string? FormatSeconds(TimeSpan? time) =>
-        time is { } set ? string.Create(System.Globalization.CultureInfo.InvariantCulture, $"{set.TotalSeconds:0.###}s") : null;
+        time is { } set
+            ? string.Create(System.Globalization.CultureInfo.InvariantCulture, $"{set.TotalSeconds:0.###}s")
+            : null;
 }

@@ -14,7 +14,9 @@ internal static partial class ClientLog
     public static partial void ConnectFailed(ILogger logger, OsdId osd, HostPort address, string reason);
 
     [LoggerMessage(
-        7003, LogLevel.Warning,
-        "pg {Pg}: {Count} operation(s) waiting for {Target}, the oldest for {Seconds} s; see 'cairn health detail'")]
+        7003,
+        LogLevel.Warning,
+        "pg {Pg}: {Count} operation(s) waiting for {Target}, the oldest for {Seconds} s; see 'cairn health detail'"
+    )]
     public static partial void OperationsStalled(ILogger logger, PgId pg, int count, string target, long seconds);
 }

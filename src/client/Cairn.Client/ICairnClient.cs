@@ -1,6 +1,8 @@
 namespace Cairn.Client;
 
-/// <summary>The members of <see cref="CairnClient"/> that applications use, so that unit tests can substitute it.</summary>
+/// <summary>
+/// The members of <see cref="CairnClient"/> that applications use, so that unit tests can substitute it.
+/// </summary>
 public interface ICairnClient : IAsyncDisposable
 {
     /// <inheritdoc cref="CairnClient.Id"/>
@@ -13,7 +15,12 @@ public interface ICairnClient : IAsyncDisposable
     Task<IPoolContext> OpenPoolAsync(string name, CancellationToken cancellationToken = default);
 
     /// <inheritdoc cref="CairnClient.CreatePoolAsync"/>
-    Task<IPoolContext> CreatePoolAsync(string name, int? copies = null, int? pgNum = null, CancellationToken cancellationToken = default);
+    Task<IPoolContext> CreatePoolAsync(
+        string name,
+        int? copies = null,
+        int? pgNum = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <inheritdoc cref="CairnClient.RemovePoolAsync"/>
     Task RemovePoolAsync(string name, CancellationToken cancellationToken = default);
@@ -22,7 +29,10 @@ public interface ICairnClient : IAsyncDisposable
     Task<ClusterUsage> GetUsageAsync(CancellationToken cancellationToken = default);
 
     /// <inheritdoc cref="CairnClient.CreateSnapshotAsync(IEnumerable{PoolContext}, CancellationToken)"/>
-    Task<SnapshotInfo> CreateSnapshotAsync(IEnumerable<IPoolContext> namespaces, CancellationToken cancellationToken = default);
+    Task<SnapshotInfo> CreateSnapshotAsync(
+        IEnumerable<IPoolContext> namespaces,
+        CancellationToken cancellationToken = default
+    );
 
     /// <inheritdoc cref="CairnClient.Entity"/>
     string Entity { get; }

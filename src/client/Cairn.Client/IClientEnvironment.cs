@@ -8,8 +8,9 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client;
 
 /// <summary>
-/// The client's only access to the network, the clock and randomness. <see cref="SystemEnvironment"/> is the real one. The simulator has
-/// its own, in which the client runs deterministically on one thread (see <see cref="Messaging.TaskContextExtensions"/>).
+/// The client's only access to the network, the clock and randomness. <see cref="SystemEnvironment"/> is the real one.
+/// The simulator has its own, in which the client runs deterministically on one thread (see
+/// <see cref="Messaging.TaskContextExtensions"/>).
 /// </summary>
 internal interface IClientEnvironment
 {
@@ -25,7 +26,9 @@ internal interface IClientEnvironment
 
     IMonitorSession CreateMonitorSession(CairnConfig config, ILogger logger);
 
-    /// <summary>Connects to the session's OSD. The session receives the connection's frames, and is notified when it closes.</summary>
+    /// <summary>
+    /// Connects to the session's OSD. The session receives the connection's frames, and is notified when it closes.
+    /// </summary>
     /// <inheritdoc cref="DataConnector.ConnectAsync" path="/exception"/>
     Task<IDataConnection> ConnectAsync(OsdSession session, CancellationToken cancellationToken);
 

@@ -1,19 +1,23 @@
 namespace Cairn.Client;
 
 /// <summary>
-/// A lock that this client has acquired. Disposing it releases it, and never fails: if the cluster cannot be reached, the lease expires.
+/// A lock that this client has acquired. Disposing it releases it, and never fails: if the cluster cannot be reached,
+/// the lease expires.
 /// </summary>
 public interface IObjectLock : IAsyncDisposable
 {
     /// <summary>Identifies this acquisition of the lock.</summary>
     ulong Id { get; }
 
-    /// <summary>A value that is higher than that of every earlier holder, with which another system can reject former holders.</summary>
+    /// <summary>
+    /// A value that is higher than that of every earlier holder, with which another system can reject former holders.
+    /// </summary>
     ObjectVersion FencingToken { get; }
 
     /// <summary>
-    /// Canceled before the lease can expire, on release, when the client is disposed, and when a renewal finds the lock broken. A process
-    /// that is suspended sees that too late, so guard writes with <see cref="ObjectOperation.AssertLock"/>.
+    /// Canceled before the lease can expire, on release, when the client is disposed, and when a renewal finds the lock
+    /// broken. A process that is suspended sees that too late, so guard writes with
+    /// <see cref="ObjectOperation.AssertLock"/>.
     /// </summary>
     CancellationToken Lost { get; }
 

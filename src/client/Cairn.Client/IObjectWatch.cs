@@ -1,13 +1,15 @@
 namespace Cairn.Client;
 
 /// <summary>
-/// A watch on an object, which yields its notifications to one enumerator at a time. It survives failovers, and registers itself again if
-/// it has expired. The enumeration ends when the watch is disposed. It throws a <see cref="CairnException"/> if the object is removed or
-/// the client loses access.
+/// A watch on an object, which yields its notifications to one enumerator at a time. It survives failovers, and
+/// registers itself again if it has expired. The enumeration ends when the watch is disposed. It throws a
+/// <see cref="CairnException"/> if the object is removed or the client loses access.
 /// </summary>
 public interface IObjectWatch : IAsyncEnumerable<WatchEvent>, IAsyncDisposable
 {
-    /// <summary>Identifies the watch in listings and replies. It changes when the watch registers itself again.</summary>
+    /// <summary>
+    /// Identifies the watch in listings and replies. It changes when the watch registers itself again.
+    /// </summary>
     ulong Id { get; }
 }
 
@@ -22,15 +24,19 @@ public sealed class WatchEvent
     /// <param name="senderId">See <see cref="SenderId"/>.</param>
     /// <param name="acknowledge">Receives the first reply.</param>
     public WatchEvent(
-        ReadOnlyMemory<byte> payload, string sender = "", ulong senderId = 0, Action<ReadOnlyMemory<byte>>? acknowledge = null) =>
-        (Payload, Sender, SenderId, _acknowledge) = (payload, sender, senderId, acknowledge);
+        ReadOnlyMemory<byte> payload,
+        string sender = "",
+        ulong senderId = 0,
+        Action<ReadOnlyMemory<byte>>? acknowledge = null
+    ) => (Payload, Sender, SenderId, _acknowledge) = (payload, sender, senderId, acknowledge);
 
     /// <summary>The event for which <see cref="IsMissed"/> is true.</summary>
     public static WatchEvent Missed { get; } = new(default);
 
     /// <summary>
-    /// Whether this is not a notification, but the signal that some may have been missed: read again whatever they describe. It follows
-    /// a failover, a lost registration or a notification that timed out undelivered, and comes when the OSD is silent for too long.
+    /// Whether this is not a notification, but the signal that some may have been missed: read again whatever they
+    /// describe. It follows a failover, a lost registration or a notification that timed out undelivered, and comes
+    /// when the OSD is silent for too long.
     /// </summary>
     public bool IsMissed => this == Missed;
 
@@ -44,13 +50,17 @@ public sealed class WatchEvent
     public ulong SenderId { get; }
 
     /// <summary>
-    /// Acknowledges the notification. Otherwise that happens, with an empty reply, when the enumerator is asked for the next event, but not
-    /// if the loop is left. Further calls have no effect.
+    /// Acknowledges the notification. Otherwise that happens, with an empty reply, when the enumerator is asked for the
+    /// next event, but not if the loop is left. Further calls have no effect.
     /// </summary>
     /// <param name="reply">Up to 4 KiB for the notifier. The bytes are copied.</param>
     public void Acknowledge(ReadOnlyMemory<byte> reply = default)
     {
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(reply.Length, Objects.ObjectLimits.MaxNotifyReplyBytes, nameof(reply));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(
+            reply.Length,
+            Objects.ObjectLimits.MaxNotifyReplyBytes,
+            nameof(reply)
+        );
         Interlocked.Exchange(ref _acknowledge, null)?.Invoke(reply);
     }
 }
@@ -68,5 +78,7 @@ public sealed record NotifyReply(WatcherInfo Watcher, ReadOnlyMemory<byte> Paylo
 
 /// <summary>The outcome of a notification. Each watcher that the object had is in one of the lists.</summary>
 /// <param name="Replies">The acknowledgements.</param>
-/// <param name="TimedOut">The watchers that did not acknowledge it before the timeout, or before their watch ended.</param>
+/// <param name="TimedOut">
+/// The watchers that did not acknowledge it before the timeout, or before their watch ended.
+/// </param>
 public sealed record NotifyResult(IReadOnlyList<NotifyReply> Replies, IReadOnlyList<WatcherInfo> TimedOut);

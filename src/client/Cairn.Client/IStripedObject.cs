@@ -1,6 +1,8 @@
 namespace Cairn.Client;
 
-/// <summary>The members of <see cref="StripedObject"/> that applications use, so that unit tests can substitute it.</summary>
+/// <summary>
+/// The members of <see cref="StripedObject"/> that applications use, so that unit tests can substitute it.
+/// </summary>
 public interface IStripedObject
 {
     /// <inheritdoc cref="StripedObject.Name"/>
@@ -8,8 +10,11 @@ public interface IStripedObject
 
     /// <inheritdoc cref="StripedObject.UploadAsync"/>
     Task<long> UploadAsync(
-        Stream source, IReadOnlyDictionary<string, byte[]>? xattrs = null, IProgress<long>? progress = null,
-        CancellationToken cancellationToken = default);
+        Stream source,
+        IReadOnlyDictionary<string, byte[]>? xattrs = null,
+        IProgress<long>? progress = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <inheritdoc cref="StripedObject.WriteAsync"/>
     Task<long> WriteAsync(long offset, ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default);
@@ -24,7 +29,11 @@ public interface IStripedObject
     Task<Stream> OpenWriteAsync(FileMode mode = FileMode.OpenOrCreate, CancellationToken cancellationToken = default);
 
     /// <inheritdoc cref="StripedObject.DownloadToAsync"/>
-    Task<StripedInfo> DownloadToAsync(Stream destination, IProgress<long>? progress = null, CancellationToken cancellationToken = default);
+    Task<StripedInfo> DownloadToAsync(
+        Stream destination,
+        IProgress<long>? progress = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <inheritdoc cref="StripedObject.OpenReadAsync"/>
     Task<Stream> OpenReadAsync(CancellationToken cancellationToken = default);

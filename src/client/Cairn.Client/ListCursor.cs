@@ -4,8 +4,9 @@ using Cairn.Objects;
 namespace Cairn.Client;
 
 /// <summary>
-/// The remaining part of a listing. It is only a position, and holds nothing in the cluster, so it stays valid when processes restart and
-/// when PGs split. Store it with <see cref="ToString"/>, which contains the name of the last object and is safe to use in a URL.
+/// The remaining part of a listing. It is only a position, and holds nothing in the cluster, so it stays valid when
+/// processes restart and when PGs split. Store it with <see cref="ToString"/>, which contains the name of the last
+/// object and is safe to use in a URL.
 /// </summary>
 public sealed record ListCursor
 {
@@ -25,7 +26,9 @@ public sealed record ListCursor
         return new(Position.After(new ObjectId(0, listed.Namespace, listed.Name)));
     }
 
-    /// <summary>Returns one of several parts of about equal size, for parallel workers. Each object is in exactly one.</summary>
+    /// <summary>
+    /// Returns one of several parts of about equal size, for parallel workers. Each object is in exactly one.
+    /// </summary>
     /// <param name="index">The number of the part, from 0.</param>
     /// <param name="count">The number of parts.</param>
     /// <returns>The cursor for that part.</returns>
@@ -41,7 +44,9 @@ public sealed record ListCursor
     /// <returns>The cursor.</returns>
     /// <exception cref="ArgumentException">The text is not a cursor.</exception>
     public static ListCursor Parse(string text) =>
-        TryParse(text, out ListCursor? cursor) ? cursor : throw new ArgumentException("the text is not a listing cursor", nameof(text));
+        TryParse(text, out ListCursor? cursor)
+            ? cursor
+            : throw new ArgumentException("the text is not a listing cursor", nameof(text));
 
     /// <summary>Parses the output of <see cref="ToString"/>.</summary>
     /// <param name="text">The text.</param>

@@ -6,7 +6,9 @@ public sealed record LockOptions
     /// <summary>The name of the lock. An object's locks of different names are independent.</summary>
     public string Name { get; init; } = "";
 
-    /// <summary>Whether others can hold the lock at the same time, if they also share it and have the same <see cref="Tag"/>.</summary>
+    /// <summary>
+    /// Whether others can hold the lock at the same time, if they also share it and have the same <see cref="Tag"/>.
+    /// </summary>
     public bool Shared { get; init; }
 
     /// <summary>Distinguishes groups of shared holders that exclude each other.</summary>
@@ -16,8 +18,9 @@ public sealed record LockOptions
     public string Description { get; init; } = "";
 
     /// <summary>
-    /// How long the lock lasts without a renewal: from a second to a day, or <see cref="Timeout.InfiniteTimeSpan"/> until it is released
-    /// or broken. Choose more than a failover takes. The default is 30 seconds, like Ceph's <c>osd_client_watch_timeout</c>.
+    /// How long the lock lasts without a renewal: from a second to a day, or <see cref="Timeout.InfiniteTimeSpan"/>
+    /// until it is released or broken. Choose more than a failover takes. The default is 30 seconds, like Ceph's
+    /// <c>osd_client_watch_timeout</c>.
     /// </summary>
     public TimeSpan Lease { get; init; } = TimeSpan.FromSeconds(30);
 
@@ -36,5 +39,13 @@ public sealed record LockOptions
 /// <param name="Lease">See <see cref="LockOptions.Lease"/>.</param>
 /// <param name="FencingToken">See <see cref="IObjectLock.FencingToken"/>.</param>
 public sealed record LockInfo(
-    ulong Id, string Name, bool Shared, string Tag, string Description, string Entity, ulong ClientId, TimeSpan Lease,
-    ObjectVersion FencingToken);
+    ulong Id,
+    string Name,
+    bool Shared,
+    string Tag,
+    string Description,
+    string Entity,
+    ulong ClientId,
+    TimeSpan Lease,
+    ObjectVersion FencingToken
+);

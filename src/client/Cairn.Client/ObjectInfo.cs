@@ -9,7 +9,5 @@ namespace Cairn.Client;
 public readonly record struct ObjectInfo(long Size, DateTimeOffset Modified, ObjectVersion Version)
 {
     internal ObjectInfo(ObjectStat stat)
-        : this((long)stat.Size, DateTimeOffset.FromUnixTimeMilliseconds(stat.ModifiedUnixMs), new(stat.Version))
-    {
-    }
+        : this((long)stat.Size, DateTimeOffset.FromUnixTimeMilliseconds(stat.ModifiedUnixMs), new(stat.Version)) { }
 }

@@ -15,11 +15,15 @@ internal static class ObjectNameValidator
             // An unpaired surrogate would be sent as U+FFFD, so two different names could collide.
             throw new CairnException(
                 CairnStatus.InvalidArgument,
-                "the object name or namespace contains an unpaired surrogate, which cannot be encoded as UTF-8");
+                "the object name or namespace contains an unpaired surrogate, which cannot be encoded as UTF-8"
+            );
         }
 
         // A character takes at most 3 bytes. Most names are so short that their bytes need not be counted.
-        if (name.Length is > 0 and <= ObjectLimits.MaxNameBytes / 3 && nspace.Length <= ObjectLimits.MaxNamespaceBytes / 3)
+        if (
+            name.Length is > 0 and <= ObjectLimits.MaxNameBytes / 3
+            && nspace.Length <= ObjectLimits.MaxNamespaceBytes / 3
+        )
         {
             return;
         }
@@ -33,17 +37,20 @@ internal static class ObjectNameValidator
         {
             throw new CairnException(
                 CairnStatus.NameTooLong,
-                $"the object name is {bytes} bytes long; the maximum is {ObjectLimits.MaxNameBytes}");
+                $"the object name is {bytes} bytes long; the maximum is {ObjectLimits.MaxNameBytes}"
+            );
         }
 
         if (Encoding.UTF8.GetByteCount(nspace) is var length and > ObjectLimits.MaxNamespaceBytes)
         {
             throw new CairnException(
                 CairnStatus.NameTooLong,
-                $"the namespace is {length} bytes long; the maximum is {ObjectLimits.MaxNamespaceBytes}");
+                $"the namespace is {length} bytes long; the maximum is {ObjectLimits.MaxNamespaceBytes}"
+            );
         }
     }
 
     private static bool HasUnpairedSurrogate(string text) =>
-        text.AsSpan().ContainsAnyInRange('\uD800', '\uDFFF') && Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(text)) != text;
+        text.AsSpan().ContainsAnyInRange('\uD800', '\uDFFF')
+        && Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(text)) != text;
 }

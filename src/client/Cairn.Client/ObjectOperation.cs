@@ -3,8 +3,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client;
 
 /// <summary>
-/// A compound operation on one object. Its steps are applied in order and atomically. Pass it to <see cref="PoolContext.OperateAsync"/>,
-/// and do not modify its buffers until that call completes.
+/// A compound operation on one object. Its steps are applied in order and atomically. Pass it to
+/// <see cref="PoolContext.OperateAsync"/>, and do not modify its buffers until that call completes.
 /// </summary>
 public sealed class ObjectOperation
 {
@@ -19,9 +19,12 @@ public sealed class ObjectOperation
 
     /// <summary>Writes at an offset, creating and growing the object as needed. Any gap reads as zeros.</summary>
     /// <inheritdoc cref="Create" path="/returns"/>
-    public ObjectOperation Write(long offset, ReadOnlyMemory<byte> data) => Add(new WriteOp(RequireNonNegative(offset), data));
+    public ObjectOperation Write(long offset, ReadOnlyMemory<byte> data) =>
+        Add(new WriteOp(RequireNonNegative(offset), data));
 
-    /// <summary>Fills a range with copies of a pattern, which is sent only once. One operation can fill 16 MiB.</summary>
+    /// <summary>
+    /// Fills a range with copies of a pattern, which is sent only once. One operation can fill 16 MiB.
+    /// </summary>
     /// <param name="offset">The offset of the first byte.</param>
     /// <param name="length">The number of bytes to fill: a multiple of the pattern's length.</param>
     /// <param name="pattern">The bytes to repeat.</param>
@@ -43,7 +46,8 @@ public sealed class ObjectOperation
 
     /// <summary>Zeroes a range. The object does not grow.</summary>
     /// <inheritdoc cref="Create" path="/returns"/>
-    public ObjectOperation Zero(long offset, long length) => Add(new ZeroOp(RequireNonNegative(offset), RequireNonNegative(length)));
+    public ObjectOperation Zero(long offset, long length) =>
+        Add(new ZeroOp(RequireNonNegative(offset), RequireNonNegative(length)));
 
     /// <summary>Removes the object, which must exist.</summary>
     /// <inheritdoc cref="Create" path="/returns"/>
@@ -51,7 +55,8 @@ public sealed class ObjectOperation
 
     /// <summary>Sets an xattr.</summary>
     /// <inheritdoc cref="Create" path="/returns"/>
-    public ObjectOperation SetXattr(string name, ReadOnlyMemory<byte> value) => Add(new SetXattrOp(RequireNotNull(name), value));
+    public ObjectOperation SetXattr(string name, ReadOnlyMemory<byte> value) =>
+        Add(new SetXattrOp(RequireNotNull(name), value));
 
     /// <summary>Removes an xattr if it exists.</summary>
     /// <inheritdoc cref="Create" path="/returns"/>
@@ -68,15 +73,21 @@ public sealed class ObjectOperation
 
     /// <summary>Removes omap entries. Missing keys are ignored.</summary>
     /// <inheritdoc cref="Create" path="/returns"/>
-    public ObjectOperation RemoveOmapKeys(IEnumerable<string> keys) => Add(new OmapRemoveKeysOp([.. RequireNotNull(keys)]));
+    public ObjectOperation RemoveOmapKeys(IEnumerable<string> keys) =>
+        Add(new OmapRemoveKeysOp([.. RequireNotNull(keys)]));
 
-    /// <summary>Removes the omap keys in a range. Over 1,024 entries or 8 MiB are <see cref="CairnStatus.TooLarge"/>.</summary>
+    /// <summary>
+    /// Removes the omap keys in a range. Over 1,024 entries or 8 MiB are <see cref="CairnStatus.TooLarge"/>.
+    /// </summary>
     /// <param name="from">The first key.</param>
     /// <param name="to">The first key after the range, or null if it has no end.</param>
     /// <inheritdoc cref="Create" path="/returns"/>
-    public ObjectOperation RemoveOmapRange(string from, string? to) => Add(new OmapRemoveRangeOp(RequireNotNull(from), to));
+    public ObjectOperation RemoveOmapRange(string from, string? to) =>
+        Add(new OmapRemoveRangeOp(RequireNotNull(from), to));
 
-    /// <summary>Adds to a signed 64-bit little-endian value, and returns the sum in that format. A missing key counts as 0.</summary>
+    /// <summary>
+    /// Adds to a signed 64-bit little-endian value, and returns the sum in that format. A missing key counts as 0.
+    /// </summary>
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation AddOmap(string key, long delta) => Add(new OmapAddOp(RequireNotNull(key), delta));
 
@@ -93,16 +104,33 @@ public sealed class ObjectOperation
     /// <summary>Computes checksums on the OSD, and returns them in little-endian order, one for each chunk.</summary>
     /// <param name="algorithm">The algorithm.</param>
     /// <param name="offset">The offset of the first byte.</param>
-    /// <param name="length">The positive number of bytes, or null for all. The range ends where the object does.</param>
-    /// <param name="chunkSize">The size of each chunk except the last, or null for one chunk. There can be 65,536.</param>
+    /// <param name="length">
+    /// The positive number of bytes, or null for all. The range ends where the object does.
+    /// </param>
+    /// <param name="chunkSize">
+    /// The size of each chunk except the last, or null for one chunk. There can be 65,536.
+    /// </param>
     /// <param name="seed">The seed for each chunk.</param>
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation Checksum(
-        ChecksumAlgorithm algorithm, long offset = 0, long? length = null, int? chunkSize = null, ulong seed = 0)
+        ChecksumAlgorithm algorithm,
+        long offset = 0,
+        long? length = null,
+        int? chunkSize = null,
+        ulong seed = 0
+    )
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(length ?? 1, nameof(length));
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(chunkSize ?? 1, nameof(chunkSize));
-        return Add(new ChecksumOp((ChecksumKind)algorithm, RequireNonNegative(offset), (ulong)(length ?? 0), chunkSize ?? 0, seed));
+        return Add(
+            new ChecksumOp(
+                (ChecksumKind)algorithm,
+                RequireNonNegative(offset),
+                (ulong)(length ?? 0),
+                chunkSize ?? 0,
+                seed
+            )
+        );
     }
 
     /// <summary>Reads the object's size, modification time and version.</summary>
@@ -132,14 +160,19 @@ public sealed class ObjectOperation
     /// <param name="query">The entries to read, and their order.</param>
     /// <param name="max">The maximum number of entries to return. The OSD may return fewer.</param>
     /// <inheritdoc cref="Create" path="/returns"/>
-    public ObjectOperation GetOmapRange(OmapQuery query, int max) => Add(new OmapGetRangeOp(RequireNotNull(query).After, max)
-    {
-        Prefix = RequireNotNull(query.Prefix), IsReverse = query.Reverse, KeysOnly = query.KeysOnly,
-    });
+    public ObjectOperation GetOmapRange(OmapQuery query, int max) =>
+        Add(
+            new OmapGetRangeOp(RequireNotNull(query).After, max)
+            {
+                Prefix = RequireNotNull(query.Prefix),
+                IsReverse = query.Reverse,
+                KeysOnly = query.KeysOnly,
+            }
+        );
 
     /// <summary>
-    /// Fails the operation with <see cref="LockLostException"/> unless this lock on the same object is held. Only this step keeps a former
-    /// holder from writing: locks are otherwise advisory.
+    /// Fails the operation with <see cref="LockLostException"/> unless this lock on the same object is held. Only this
+    /// step keeps a former holder from writing: locks are otherwise advisory.
     /// </summary>
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation AssertLock(IObjectLock held) => Add(new AssertLockOp(RequireNotNull(held).Id));
@@ -152,17 +185,24 @@ public sealed class ObjectOperation
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation AssertVersion(ObjectVersion version) => Add(new AssertVersionOp(version.ToEversion()));
 
-    /// <summary>Fails the operation unless comparing the xattr with the value succeeds. A missing xattr is treated as empty.</summary>
+    /// <summary>
+    /// Fails the operation unless comparing the xattr with the value succeeds. A missing xattr is treated as empty.
+    /// </summary>
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation CompareXattr(string name, ValueComparison comparison, ReadOnlyMemory<byte> value) =>
         Add(new CompareXattrOp(RequireNotNull(name), (Comparison)comparison, value));
 
-    /// <summary>Fails the operation unless the object has this data at the offset. Bytes past the end are treated as zeros.</summary>
+    /// <summary>
+    /// Fails the operation unless the object has this data at the offset. Bytes past the end are treated as zeros.
+    /// </summary>
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation CompareExtent(long offset, ReadOnlyMemory<byte> data) =>
         Add(new CompareExtentOp(RequireNonNegative(offset), data));
 
-    /// <summary>Fails the operation unless comparing the omap entry with the value succeeds. A missing entry is treated as empty.</summary>
+    /// <summary>
+    /// Fails the operation unless comparing the omap entry with the value succeeds. A missing entry is treated as
+    /// empty.
+    /// </summary>
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation CompareOmap(string key, ValueComparison comparison, ReadOnlyMemory<byte> value) =>
         Add(new OmapCompareOp(RequireNotNull(key), (Comparison)comparison, value));
@@ -172,20 +212,25 @@ public sealed class ObjectOperation
     public override string ToString() => string.Join(", ", _steps.Select(static s => s.Kind));
 
     /// <summary>
-    /// Creates a read step. On the wire, a length of 0 means the entire object, so a zero-length read becomes an existence check.
+    /// Creates a read step. On the wire, a length of 0 means the entire object, so a zero-length read becomes an
+    /// existence check.
     /// </summary>
     internal static ObjectOp CreateReadStep(long offset, long? length) =>
         length == 0 ? new AssertExistsOp() : new ReadOp(RequireNonNegative(offset), RequireNonNegative(length ?? 0));
 
     internal static ulong RequireNonNegative(
-        long value, [System.Runtime.CompilerServices.CallerArgumentExpression(nameof(value))] string? name = null)
+        long value,
+        [System.Runtime.CompilerServices.CallerArgumentExpression(nameof(value))] string? name = null
+    )
     {
         ArgumentOutOfRangeException.ThrowIfNegative(value, name);
         return (ulong)value;
     }
 
     private static T RequireNotNull<T>(
-        T value, [System.Runtime.CompilerServices.CallerArgumentExpression(nameof(value))] string? name = null)
+        T value,
+        [System.Runtime.CompilerServices.CallerArgumentExpression(nameof(value))] string? name = null
+    )
         where T : class
     {
         ArgumentNullException.ThrowIfNull(value, name);

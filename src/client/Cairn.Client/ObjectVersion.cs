@@ -4,15 +4,15 @@ using Cairn.Objects;
 
 namespace Cairn.Client;
 
-/// <summary>The version of an object. Every write increases it, and nothing else does. It is formatted as <c>12'345</c>.</summary>
+/// <summary>
+/// The version of an object. Every write increases it, and nothing else does. It is formatted as <c>12'345</c>.
+/// </summary>
 /// <param name="Epoch">The epoch of the cluster map in which the object was written.</param>
 /// <param name="Number">A counter that increases with each write to the object's placement group.</param>
 public readonly record struct ObjectVersion(uint Epoch, ulong Number) : IComparable<ObjectVersion>
 {
     internal ObjectVersion(Eversion version)
-        : this(version.Epoch.Value, version.Version)
-    {
-    }
+        : this(version.Epoch.Value, version.Version) { }
 
     internal Eversion ToEversion() => new(new Epoch(Epoch), Number);
 
@@ -24,9 +24,16 @@ public readonly record struct ObjectVersion(uint Epoch, ulong Number) : ICompara
     {
         version = default;
         int quote = text?.IndexOf('\'', StringComparison.Ordinal) ?? -1;
-        if (quote < 0
+        if (
+            quote < 0
             || !uint.TryParse(text.AsSpan(0, quote), NumberStyles.None, CultureInfo.InvariantCulture, out uint epoch)
-            || !ulong.TryParse(text.AsSpan(quote + 1), NumberStyles.None, CultureInfo.InvariantCulture, out ulong number))
+            || !ulong.TryParse(
+                text.AsSpan(quote + 1),
+                NumberStyles.None,
+                CultureInfo.InvariantCulture,
+                out ulong number
+            )
+        )
         {
             return false;
         }

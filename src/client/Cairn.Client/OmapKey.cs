@@ -3,8 +3,9 @@ using Cairn.Objects;
 namespace Cairn.Client;
 
 /// <summary>
-/// Converts binary omap keys to and from the strings that all omap methods use. The cluster stores and sorts the bytes. A key that is
-/// valid UTF-8 is that text. In any other, an unpaired surrogate stands for each remaining byte, so convert it back before you print it.
+/// Converts binary omap keys to and from the strings that all omap methods use. The cluster stores and sorts the bytes.
+/// A key that is valid UTF-8 is that text. In any other, an unpaired surrogate stands for each remaining byte, so
+/// convert it back before you print it.
 /// </summary>
 public static class OmapKey
 {
@@ -20,6 +21,8 @@ public static class OmapKey
     public static byte[] ToBytes(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
-        return OmapKeyEncoding.IsValid(key) ? OmapKeyEncoding.GetBytes(key) : throw new ArgumentException("invalid omap key", nameof(key));
+        return OmapKeyEncoding.IsValid(key)
+            ? OmapKeyEncoding.GetBytes(key)
+            : throw new ArgumentException("invalid omap key", nameof(key));
     }
 }

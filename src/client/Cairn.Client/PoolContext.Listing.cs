@@ -17,27 +17,44 @@ public sealed partial class PoolContext
         ListObjectsAsync(ListCursor.Start, cancellationToken);
 
     /// <inheritdoc/>
-    public IAsyncEnumerable<ListedObject> ListObjectsAsync(ListCursor cursor, CancellationToken cancellationToken = default) =>
-        ListAsync(Namespace, cursor, cancellationToken);
+    public IAsyncEnumerable<ListedObject> ListObjectsAsync(
+        ListCursor cursor,
+        CancellationToken cancellationToken = default
+    ) => ListAsync(Namespace, cursor, cancellationToken);
 
     /// <inheritdoc/>
     public IAsyncEnumerable<ListedObject> ListAllObjectsAsync(CancellationToken cancellationToken = default) =>
         ListAllObjectsAsync(ListCursor.Start, cancellationToken);
 
     /// <inheritdoc/>
-    public IAsyncEnumerable<ListedObject> ListAllObjectsAsync(ListCursor cursor, CancellationToken cancellationToken = default) =>
+    public IAsyncEnumerable<ListedObject> ListAllObjectsAsync(
+        ListCursor cursor,
+        CancellationToken cancellationToken = default
+    ) =>
         Snapshot is null
-        ? ListAsync(nspace: null, cursor, cancellationToken)
-        : throw new InvalidOperationException("cannot list all namespaces at a snapshot: a snapshot belongs to a single namespace");
+            ? ListAsync(nspace: null, cursor, cancellationToken)
+            : throw new InvalidOperationException(
+                "cannot list all namespaces at a snapshot: a snapshot belongs to a single namespace"
+            );
 
-    // The LINQ operators on asynchronous sequences cannot be used, because they resume on the caller's synchronization context.
+    // The LINQ operators on asynchronous sequences cannot be used, because they resume on the caller's synchronization
+    // context.
     private async IAsyncEnumerable<ListedObject> ListAsync(
-        string? nspace, ListCursor cursor, [EnumeratorCancellation] CancellationToken cancellationToken)
+        string? nspace,
+        ListCursor cursor,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         ArgumentNullException.ThrowIfNull(cursor);
-        await foreach (ObjectId found in Scanner.ListAsync(
-            cursor.Position, after => new ListObjectsOp(after, ListPageObjects, nspace) { Snapshot = _snapshot }, cancellationToken)
-            .NoContext())
+        await foreach (
+            ObjectId found in Scanner
+                .ListAsync(
+                    cursor.Position,
+                    after => new ListObjectsOp(after, ListPageObjects, nspace) { Snapshot = _snapshot },
+                    cancellationToken
+                )
+                .NoContext()
+        )
         {
             yield return new ListedObject(found.Name, found.Namespace);
         }

@@ -4,11 +4,14 @@ using Cairn.Maps.Snapshots;
 
 namespace Cairn.Client;
 
-/// <summary>Scheduled snapshots, which the monitors create and remove automatically without any client running.</summary>
+/// <summary>
+/// Scheduled snapshots, which the monitors create and remove automatically without any client running.
+/// </summary>
 public sealed partial class PoolContext
 {
     /// <inheritdoc/>
-    public IReadOnlyList<SnapshotRule> GetSnapshotRules() => [.. Schedule?.Rules.Select(static r => new SnapshotRule(r)) ?? []];
+    public IReadOnlyList<SnapshotRule> GetSnapshotRules() =>
+        [.. Schedule?.Rules.Select(static r => new SnapshotRule(r)) ?? []];
 
     /// <inheritdoc/>
     public Task SetSnapshotRulesAsync(IEnumerable<SnapshotRule> rules, CancellationToken cancellationToken = default)
@@ -20,8 +23,15 @@ public sealed partial class PoolContext
     }
 
     /// <inheritdoc/>
-    public Task AdoptSnapshotAsync(long snapshot, CancellationToken cancellationToken = default) => Monitors.SubmitCommandAsync(
-        new Command { SnapshotDetach = new SnapshotDetach { Namespace = WireName, Snapshot = (ulong)snapshot } }, cancellationToken);
+    public Task AdoptSnapshotAsync(long snapshot, CancellationToken cancellationToken = default) =>
+        Monitors.SubmitCommandAsync(
+            new Command
+            {
+                SnapshotDetach = new SnapshotDetach { Namespace = WireName, Snapshot = (ulong)snapshot },
+            },
+            cancellationToken
+        );
 
-    private SnapshotSchedule? Schedule => MapWithPool?.SnapshotSchedules.GetValueOrDefault(new NamespaceId(PoolId, Namespace));
+    private SnapshotSchedule? Schedule =>
+        MapWithPool?.SnapshotSchedules.GetValueOrDefault(new NamespaceId(PoolId, Namespace));
 }

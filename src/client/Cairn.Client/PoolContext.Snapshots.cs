@@ -16,7 +16,13 @@ public sealed partial class PoolContext
     /// <inheritdoc/>
     public long? Snapshot => _snapshot == ObjectId.Head ? null : (long)_snapshot;
 
-    internal NamespaceName WireName => new() { Pool = PoolId, PoolIdentity = _pool.Identity, Namespace = Namespace };
+    internal NamespaceName WireName =>
+        new()
+        {
+            Pool = PoolId,
+            PoolIdentity = _pool.Identity,
+            Namespace = Namespace,
+        };
 
     internal PoolHandle Handle => _pool;
 
@@ -40,7 +46,8 @@ public sealed partial class PoolContext
         CairnClient.CreateSnapshotAsync(Monitors, _objecter, [this], cancellationToken);
 
     /// <inheritdoc/>
-    public IReadOnlyList<SnapshotInfo> GetSnapshots() => [.. MapWithPool?.GetSnapshots(PoolId, Namespace).All.Select(ToSnapshotInfo) ?? []];
+    public IReadOnlyList<SnapshotInfo> GetSnapshots() =>
+        [.. MapWithPool?.GetSnapshots(PoolId, Namespace).All.Select(ToSnapshotInfo) ?? []];
 
     /// <inheritdoc/>
     public async Task RemoveSnapshotsAsync(IEnumerable<long> snapshots, CancellationToken cancellationToken = default)
@@ -63,12 +70,20 @@ public sealed partial class PoolContext
 
     /// <inheritdoc/>
     public async IAsyncEnumerable<string> ListChangesAsync(
-        long? since, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        long? since,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
     {
         ulong from = (ulong)(since ?? 0);
-        await foreach (ObjectId found in Scanner.ListAsync(
-            ListPosition.Start, after => new ListChangedObjectsOp(after, ListPageObjects, Namespace, from, _snapshot), cancellationToken)
-            .NoContext())
+        await foreach (
+            ObjectId found in Scanner
+                .ListAsync(
+                    ListPosition.Start,
+                    after => new ListChangedObjectsOp(after, ListPageObjects, Namespace, from, _snapshot),
+                    cancellationToken
+                )
+                .NoContext()
+        )
         {
             yield return found.Name;
         }
@@ -84,7 +99,8 @@ public sealed partial class PoolContext
             if (steps[i].IsWrite)
             {
                 throw new InvalidOperationException(
-                    $"cannot write to namespace '{Namespace}' at snapshot {_snapshot}: snapshots are read-only");
+                    $"cannot write to namespace '{Namespace}' at snapshot {_snapshot}: snapshots are read-only"
+                );
             }
         }
     }

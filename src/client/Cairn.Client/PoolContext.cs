@@ -7,13 +7,15 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
 
-/// <summary>The context for reading and writing objects in one namespace of a pool. Instances are lightweight and thread-safe.</summary>
+/// <summary>
+/// The context for reading and writing objects in one namespace of a pool. Instances are lightweight and thread-safe.
+/// </summary>
 /// <remarks>
-/// A write completes when it is on stable storage on every acting OSD. Do not modify a buffer until the returned task completes. After a
-/// timeout or cancellation, the write may still be applied, but only with the buffer's original content. Reusing the buffer is then safe,
-/// although it can cause a reconnection. Operations on one object are applied in call order, whether or not each call is awaited.
-/// Operations on the data of a striped object fail with <see cref="StripedFileException"/>, because they would see only its first stripe
-/// unit.
+/// A write completes when it is on stable storage on every acting OSD. Do not modify a buffer until the returned task
+/// completes. After a timeout or cancellation, the write may still be applied, but only with the buffer's original
+/// content. Reusing the buffer is then safe, although it can cause a reconnection. Operations on one object are applied
+/// in call order, whether or not each call is awaited. Operations on the data of a striped object fail with
+/// <see cref="StripedFileException"/>, because they would see only its first stripe unit.
 /// </remarks>
 public sealed partial class PoolContext : IPoolContext
 {
@@ -23,13 +25,16 @@ public sealed partial class PoolContext : IPoolContext
     private readonly IMonitorCommandClient? _monitors;
     private readonly ulong _snapshot;
 
-    /// <param name="monitors">The connection to the monitors. If null, operations that need them are unavailable.</param>
+    /// <param name="monitors">
+    /// The connection to the monitors. If null, operations that need them are unavailable.
+    /// </param>
     internal PoolContext(
         OsdObjecter objecter,
         PoolHandle pool,
         string nspace,
         IMonitorCommandClient? monitors = null,
-        ulong snapshot = ObjectId.Head)
+        ulong snapshot = ObjectId.Head
+    )
     {
         _objecter = objecter;
         _monitors = monitors;
@@ -65,49 +70,87 @@ public sealed partial class PoolContext : IPoolContext
     IPoolContext IPoolContext.WithNamespace(string nspace) => WithNamespace(nspace);
 
     /// <inheritdoc/>
-    public Task<ObjectVersion> CreateAsync(string name, bool exclusive, CancellationToken cancellationToken = default) =>
-        ModifyAsync(name, new CreateOp(exclusive), cancellationToken);
+    public Task<ObjectVersion> CreateAsync(
+        string name,
+        bool exclusive,
+        CancellationToken cancellationToken = default
+    ) => ModifyAsync(name, new CreateOp(exclusive), cancellationToken);
 
     /// <inheritdoc/>
     public Task<ObjectVersion> WriteAsync(
-        string name, long offset, ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default) =>
-        ModifyAsync(name, new WriteOp(ObjectOperation.RequireNonNegative(offset), data), cancellationToken);
+        string name,
+        long offset,
+        ReadOnlyMemory<byte> data,
+        CancellationToken cancellationToken = default
+    ) => ModifyAsync(name, new WriteOp(ObjectOperation.RequireNonNegative(offset), data), cancellationToken);
 
     /// <inheritdoc/>
-    public Task<ObjectVersion> WriteFullAsync(string name, ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default) =>
-        ModifyAsync(name, new WriteFullOp(data), cancellationToken);
+    public Task<ObjectVersion> WriteFullAsync(
+        string name,
+        ReadOnlyMemory<byte> data,
+        CancellationToken cancellationToken = default
+    ) => ModifyAsync(name, new WriteFullOp(data), cancellationToken);
 
     /// <inheritdoc/>
-    public Task<ObjectVersion> AppendAsync(string name, ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default) =>
-        ModifyAsync(name, new AppendOp(data), cancellationToken);
+    public Task<ObjectVersion> AppendAsync(
+        string name,
+        ReadOnlyMemory<byte> data,
+        CancellationToken cancellationToken = default
+    ) => ModifyAsync(name, new AppendOp(data), cancellationToken);
 
     /// <inheritdoc/>
     public Task<ObjectVersion> TruncateAsync(string name, long size, CancellationToken cancellationToken = default) =>
         ModifyAsync(name, new TruncateOp(ObjectOperation.RequireNonNegative(size)), cancellationToken);
 
     /// <inheritdoc/>
-    public Task<ObjectVersion> ZeroAsync(string name, long offset, long length, CancellationToken cancellationToken = default) =>
+    public Task<ObjectVersion> ZeroAsync(
+        string name,
+        long offset,
+        long length,
+        CancellationToken cancellationToken = default
+    ) =>
         ModifyAsync(
-            name, new ZeroOp(ObjectOperation.RequireNonNegative(offset), ObjectOperation.RequireNonNegative(length)), cancellationToken);
+            name,
+            new ZeroOp(ObjectOperation.RequireNonNegative(offset), ObjectOperation.RequireNonNegative(length)),
+            cancellationToken
+        );
 
     /// <inheritdoc/>
     public Task<ObjectVersion> RemoveAsync(string name, CancellationToken cancellationToken = default) =>
         ModifyAsync(name, new RemoveOp(), cancellationToken);
 
     /// <inheritdoc/>
-    public async Task<byte[]> ReadAsync(string name, long offset = 0, long? length = null, CancellationToken cancellationToken = default)
+    public async Task<byte[]> ReadAsync(
+        string name,
+        long offset = 0,
+        long? length = null,
+        CancellationToken cancellationToken = default
+    )
     {
         using OpResponse response = await SubmitAsync(
-            name, [ObjectOperation.CreateReadStep(offset, length)], cancellationToken).NoContext();
+                name,
+                [ObjectOperation.CreateReadStep(offset, length)],
+                cancellationToken
+            )
+            .NoContext();
         return response.Reply.Results[0].Data.ToArray();
     }
 
     /// <inheritdoc/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<int> ReadAsync(string name, long offset, Memory<byte> destination, CancellationToken cancellationToken = default)
+    public async ValueTask<int> ReadAsync(
+        string name,
+        long offset,
+        Memory<byte> destination,
+        CancellationToken cancellationToken = default
+    )
     {
         using OpResponse response = await SubmitAsync(
-            name, [ObjectOperation.CreateReadStep(offset, destination.Length)], cancellationToken).NoContext();
+                name,
+                [ObjectOperation.CreateReadStep(offset, destination.Length)],
+                cancellationToken
+            )
+            .NoContext();
         ReadOnlyMemory<byte> data = response.Reply.Results[0].Data;
         data.CopyTo(destination);
         return data.Length;
@@ -116,19 +159,37 @@ public sealed partial class PoolContext : IPoolContext
     /// <inheritdoc/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<ReadBuffer> ReadBufferAsync(
-        string name, long offset = 0, long? length = null, CancellationToken cancellationToken = default)
+        string name,
+        long offset = 0,
+        long? length = null,
+        CancellationToken cancellationToken = default
+    )
     {
-        OpResponse response = await SubmitAsync(name, [ObjectOperation.CreateReadStep(offset, length)], cancellationToken).NoContext();
+        OpResponse response = await SubmitAsync(
+                name,
+                [ObjectOperation.CreateReadStep(offset, length)],
+                cancellationToken
+            )
+            .NoContext();
         return new ReadBuffer(response.Payload, response.Reply.Results[0].Data);
     }
 
     /// <summary>Like <see cref="ReadBufferAsync"/>, but only if the object passes the check.</summary>
     /// <exception cref="ConditionFailedException">The check failed.</exception>
     internal async ValueTask<ReadBuffer> ReadWithGuardAsync(
-        string name, ObjectOp check, long offset, long length, CancellationToken cancellationToken)
+        string name,
+        ObjectOp check,
+        long offset,
+        long length,
+        CancellationToken cancellationToken
+    )
     {
         OpResponse response = await SubmitAsync(
-            name, [check, ObjectOperation.CreateReadStep(offset, length)], cancellationToken).NoContext();
+                name,
+                [check, ObjectOperation.CreateReadStep(offset, length)],
+                cancellationToken
+            )
+            .NoContext();
         return new ReadBuffer(response.Payload, response.Reply.Results[1].Data);
     }
 
@@ -138,11 +199,18 @@ public sealed partial class PoolContext : IPoolContext
         using OpResponse response = await SubmitAsync(name, [new StatOp()], cancellationToken).NoContext();
         return response.Reply.Results[0].Stat is { } stat
             ? new ObjectInfo(stat)
-            : throw new CairnException(CairnStatus.IoError, $"{DescribeObject(name)}: the OSD's stat reply contained no metadata");
+            : throw new CairnException(
+                CairnStatus.IoError,
+                $"{DescribeObject(name)}: the OSD's stat reply contained no metadata"
+            );
     }
 
     /// <inheritdoc/>
-    public async Task<OperationResult> OperateAsync(string name, ObjectOperation operation, CancellationToken cancellationToken = default)
+    public async Task<OperationResult> OperateAsync(
+        string name,
+        ObjectOperation operation,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(operation);
         // Copy the steps: they may be sent later, after the caller has added more for another call.
@@ -151,7 +219,11 @@ public sealed partial class PoolContext : IPoolContext
     }
 
     /// <summary>Applies steps and returns the OSD's raw reply, with its data copied.</summary>
-    internal async Task<OsdOpReply> ApplyAsync(string name, IReadOnlyList<ObjectOp> steps, CancellationToken cancellationToken)
+    internal async Task<OsdOpReply> ApplyAsync(
+        string name,
+        IReadOnlyList<ObjectOp> steps,
+        CancellationToken cancellationToken
+    )
     {
         using OpResponse response = await SubmitAsync(name, steps, cancellationToken).NoContext();
         return response.Reply with { Results = [.. response.Reply.Results.Select(CopyResult)] };
@@ -164,7 +236,10 @@ public sealed partial class PoolContext : IPoolContext
     }
 
     private ValueTask<OpResponse> SubmitAsync(
-        string name, IReadOnlyList<ObjectOp> steps, CancellationToken cancellationToken)
+        string name,
+        IReadOnlyList<ObjectOp> steps,
+        CancellationToken cancellationToken
+    )
     {
         ObjectNameValidator.Validate(Namespace, name);
         if (RequestLimits.Validate(steps) is { } fault)
@@ -186,9 +261,13 @@ public sealed partial class PoolContext : IPoolContext
         + (Snapshot is { } at ? $", snapshot {at}" : "");
 
     /// <summary>Copies a result out of the buffer that is about to be recycled.</summary>
-    private static StepResult CopyResult(StepResult result) => result with
-    {
-        Data = result.Data.ToArray(),
-        Values = [.. result.Values.Select(v => new KeyValuePair<string, ReadOnlyMemory<byte>>(v.Key, v.Value.ToArray()))],
-    };
+    private static StepResult CopyResult(StepResult result) =>
+        result with
+        {
+            Data = result.Data.ToArray(),
+            Values =
+            [
+                .. result.Values.Select(v => new KeyValuePair<string, ReadOnlyMemory<byte>>(v.Key, v.Value.ToArray())),
+            ],
+        };
 }

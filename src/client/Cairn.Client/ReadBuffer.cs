@@ -2,7 +2,9 @@ using Cairn.Messaging.DataPlane;
 
 namespace Cairn.Client;
 
-/// <summary>Data that was read, in a pooled buffer. The caller owns the buffer and must dispose it after using the data.</summary>
+/// <summary>
+/// Data that was read, in a pooled buffer. The caller owns the buffer and must dispose it after using the data.
+/// </summary>
 public sealed class ReadBuffer : IDisposable
 {
     private IDisposable? _payload;
@@ -15,7 +17,8 @@ public sealed class ReadBuffer : IDisposable
     internal ReadBuffer(PooledBuffer payload, ReadOnlyMemory<byte> data) => (_payload, _data) = (payload, data);
 
     /// <summary>The data. It is valid until this buffer is disposed.</summary>
-    public ReadOnlyMemory<byte> Memory => _payload is null ? throw new ObjectDisposedException(nameof(ReadBuffer)) : _data;
+    public ReadOnlyMemory<byte> Memory =>
+        _payload is null ? throw new ObjectDisposedException(nameof(ReadBuffer)) : _data;
 
     /// <inheritdoc/>
     public void Dispose() => Interlocked.Exchange(ref _payload, null)?.Dispose();

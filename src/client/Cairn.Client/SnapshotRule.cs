@@ -4,8 +4,9 @@ using Cairn.Maps.Snapshots;
 namespace Cairn.Client;
 
 /// <summary>
-/// A rule of a snapshot schedule. For example, "daily=7" takes one snapshot a day and keeps the newest seven. The period is hourly, daily,
-/// weekly, monthly, yearly, or a duration such as 15m. Periods are in UTC, and weeks begin on Monday.
+/// A rule of a snapshot schedule. For example, "daily=7" takes one snapshot a day and keeps the newest seven. The
+/// period is hourly, daily, weekly, monthly, yearly, or a duration such as 15m. Periods are in UTC, and weeks begin on
+/// Monday.
 /// </summary>
 public sealed record SnapshotRule
 {
@@ -17,8 +18,12 @@ public sealed record SnapshotRule
     /// <param name="text">The text, such as "hourly=24".</param>
     /// <returns>The rule.</returns>
     /// <exception cref="FormatException">The text is not a valid rule.</exception>
-    public static SnapshotRule Parse(string text) => TryParse(text, out SnapshotRule? rule) ? rule : throw new FormatException(
-        $"invalid snapshot rule '{text}': expected a rule such as hourly=24, daily=7 or 15m=8, with a period of at least 10 seconds");
+    public static SnapshotRule Parse(string text) =>
+        TryParse(text, out SnapshotRule? rule)
+            ? rule
+            : throw new FormatException(
+                $"invalid snapshot rule '{text}': expected a rule such as hourly=24, daily=7 or 15m=8, with a period of at least 10 seconds"
+            );
 
     /// <summary>Tries to parse a rule.</summary>
     /// <param name="text">The text, such as "hourly=24".</param>
@@ -26,7 +31,8 @@ public sealed record SnapshotRule
     /// <returns>False if the text is not a valid rule.</returns>
     public static bool TryParse(string? text, [NotNullWhen(true)] out SnapshotRule? rule)
     {
-        rule = text is not null && RetentionRule.TryParse(text, out RetentionRule found) ? new SnapshotRule(found) : null;
+        rule =
+            text is not null && RetentionRule.TryParse(text, out RetentionRule found) ? new SnapshotRule(found) : null;
         return rule is not null;
     }
 

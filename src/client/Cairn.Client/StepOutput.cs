@@ -6,9 +6,7 @@ namespace Cairn.Client;
 public sealed record StepOutput
 {
     /// <summary>Creates an empty result. Intended for tests of applications.</summary>
-    public StepOutput()
-    {
-    }
+    public StepOutput() { }
 
     internal StepOutput(StepResult result)
     {

@@ -26,7 +26,9 @@ internal sealed class SystemEnvironment(DataPlaneOptions options) : IClientEnvir
         new MonitorSession(config, options.Identity, logger, options.User);
 
     public async Task<IDataConnection> ConnectAsync(OsdSession session, CancellationToken cancellationToken) =>
-        await _connector.ConnectAsync(session.Address, EntityName.Osd(session.Osd.Value), session, cancellationToken).NoContext();
+        await _connector
+            .ConnectAsync(session.Address, EntityName.Osd(session.Osd.Value), session, cancellationToken)
+            .NoContext();
 
     public bool TryDeferSends(IDeferredSender sends) => _connector.TryDeferSends(sends);
 }

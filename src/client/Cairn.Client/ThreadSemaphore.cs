@@ -4,8 +4,8 @@ using Cairn.Linux;
 namespace Cairn.Client;
 
 /// <summary>
-/// Lets a thread sleep until another wakes it. It uses a POSIX semaphore, which costs two system calls. With .NET's own events, a write
-/// took 50% more CPU and a read twice as much.
+/// Lets a thread sleep until another wakes it. It uses a POSIX semaphore, which costs two system calls. With .NET's own
+/// events, a write took 50% more CPU and a read twice as much.
 /// </summary>
 internal sealed unsafe class ThreadSemaphore
 {

@@ -1,7 +1,11 @@
 namespace Cairn.Client;
 
-/// <summary>How a stored value must compare with the given one, byte by byte. The stored value is the left operand.</summary>
-/// <remarks>For xattrs, librados puts the given value on the left. A condition that is ported from there must be reversed.</remarks>
+/// <summary>
+/// How a stored value must compare with the given one, byte by byte. The stored value is the left operand.
+/// </summary>
+/// <remarks>
+/// For xattrs, librados puts the given value on the left. A condition that is ported from there must be reversed.
+/// </remarks>
 public enum ValueComparison
 {
     /// <summary>The values are equal.</summary>

@@ -1,11 +1,19 @@
 namespace Cairn.Volumes;
 
-/// <summary>Replaces <see cref="Parallel"/>, which uses the thread pool and therefore cannot run in the simulator.</summary>
+/// <summary>
+/// Replaces <see cref="Parallel"/>, which uses the thread pool and therefore cannot run in the simulator.
+/// </summary>
 internal static class Concurrency
 {
-    /// <summary>Runs an action for each item, with a limited number in flight. All have completed when it returns or throws.</summary>
+    /// <summary>
+    /// Runs an action for each item, with a limited number in flight. All have completed when it returns or throws.
+    /// </summary>
     public static async Task ForEachAsync<T>(
-        IAsyncEnumerable<T> items, int limit, Func<T, Task> action, CancellationToken cancellationToken = default)
+        IAsyncEnumerable<T> items,
+        int limit,
+        Func<T, Task> action,
+        CancellationToken cancellationToken = default
+    )
     {
         Queue<Task> running = [];
         try
@@ -33,8 +41,11 @@ internal static class Concurrency
 
     /// <inheritdoc cref="ForEachAsync{T}(IAsyncEnumerable{T}, int, Func{T, Task}, CancellationToken)"/>
     public static Task ForEachAsync<T>(
-        IEnumerable<T> items, int limit, Func<T, Task> action, CancellationToken cancellationToken = default) =>
-        ForEachAsync(items.ToAsyncEnumerable(), limit, action, cancellationToken);
+        IEnumerable<T> items,
+        int limit,
+        Func<T, Task> action,
+        CancellationToken cancellationToken = default
+    ) => ForEachAsync(items.ToAsyncEnumerable(), limit, action, cancellationToken);
 
     /// <summary>Cancels the wait for an operation, but not the operation.</summary>
     public static ValueTask WithCancellation(ValueTask operation, CancellationToken cancellationToken) =>

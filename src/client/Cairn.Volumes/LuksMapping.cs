@@ -10,20 +10,31 @@ internal static class LuksMapping
     private const int MaxNameLength = 127;
     private const int SectorBytes = 512;
 
-    /// <summary>Returns the attachment as its users see it: if the volume is unlocked, with the decrypted device.</summary>
+    /// <summary>
+    /// Returns the attachment as its users see it: if the volume is unlocked, with the decrypted device.
+    /// </summary>
     public static VolumeAttachment Resolve(VolumeAttachment attached)
     {
         try
         {
-            foreach (string holder in Directory.GetDirectories($"/sys/class/block/{Path.GetFileName(attached.Device)}/holders"))
+            foreach (
+                string holder in Directory.GetDirectories(
+                    $"/sys/class/block/{Path.GetFileName(attached.Device)}/holders"
+                )
+            )
             {
-                if (File.Exists($"{holder}/dm/name") && File.ReadAllText($"{holder}/dm/name").TrimEnd() is var name
-                    && name.StartsWith(Prefix, StringComparison.Ordinal))
+                if (
+                    File.Exists($"{holder}/dm/name")
+                    && File.ReadAllText($"{holder}/dm/name").TrimEnd() is var name
+                    && name.StartsWith(Prefix, StringComparison.Ordinal)
+                )
                 {
                     long sectors = long.Parse(File.ReadAllText($"{holder}/size"), CultureInfo.InvariantCulture);
                     return attached with
                     {
-                        Path = $"/dev/mapper/{name}", Device = $"/dev/{Path.GetFileName(holder)}", Size = sectors * SectorBytes,
+                        Path = $"/dev/mapper/{name}",
+                        Device = $"/dev/{Path.GetFileName(holder)}",
+                        Size = sectors * SectorBytes,
                         Encrypted = attached,
                     };
                 }
@@ -37,21 +48,29 @@ internal static class LuksMapping
         return attached;
     }
 
-    /// <summary>Unlocks the volume. If it already is, checks the passphrase, and grows the decrypted device to the volume's size.</summary>
+    /// <summary>
+    /// Unlocks the volume. If it already is, checks the passphrase, and grows the decrypted device to the volume's
+    /// size.
+    /// </summary>
     public static async Task<VolumeAttachment> OpenAsync(
-        VolumeAttachment attached, ReadOnlyMemory<byte> passphrase, CancellationToken token)
+        VolumeAttachment attached,
+        ReadOnlyMemory<byte> passphrase,
+        CancellationToken token
+    )
     {
         VolumeAttachment raw = attached.Encrypted ?? attached;
         LuksDevice device = new(raw.Device);
 
-        // A key in the kernel's keyring would have to be supplied again for each resize. Discards return space to the pool.
+        // A key in the kernel's keyring would have to be supplied again for each resize. Discards return space to the
+        // pool.
         string[] options = ["--disable-keyring", "--allow-discards", .. raw.IsReadOnly ? ["--readonly"] : (string[])[]];
         string name = Prefix + raw.Volume.Replace('/', '=');
         if (attached.Encrypted is null && File.Exists($"/dev/mapper/{name}"))
         {
             throw new VolumeException(
                 ErrorCode.VolumeMounted,
-                $"/dev/mapper/{name} still belongs to a volume that was renamed or forcibly detached; unmount and detach that first");
+                $"/dev/mapper/{name} still belongs to a volume that was renamed or forcibly detached; unmount and detach that first"
+            );
         }
 
         if (!await device.HasHeaderAsync(token).NoContext())
@@ -59,9 +78,18 @@ internal static class LuksMapping
             throw new VolumeException(ErrorCode.NotEncrypted, $"volume {raw.Volume} has no valid LUKS header");
         }
 
-        if (!await (attached.Encrypted is null
-            ? device.TryOpenAsync(name.Length <= MaxNameLength ? name : Prefix + Path.GetFileName(raw.Device), passphrase, options, token)
-            : device.TestAsync(passphrase, null, token)).NoContext())
+        if (
+            !await (
+                attached.Encrypted is null
+                    ? device.TryOpenAsync(
+                        name.Length <= MaxNameLength ? name : Prefix + Path.GetFileName(raw.Device),
+                        passphrase,
+                        options,
+                        token
+                    )
+                    : device.TestAsync(passphrase, null, token)
+            ).NoContext()
+        )
         {
             throw new VolumeException(ErrorCode.WrongKey, $"the key does not unlock volume {raw.Volume}");
         }
@@ -71,8 +99,11 @@ internal static class LuksMapping
 
     public static async Task<VolumeAttachment> GrowAsync(VolumeAttachment attached, CancellationToken token)
     {
-        await (attached.Encrypted is null ? Task.CompletedTask : LuksDevice.ResizeAsync(Path.GetFileName(attached.Path), token))
-            .NoContext();
+        await (
+            attached.Encrypted is null
+                ? Task.CompletedTask
+                : LuksDevice.ResizeAsync(Path.GetFileName(attached.Path), token)
+        ).NoContext();
         return Resolve(attached.Encrypted ?? attached);
     }
 
@@ -81,12 +112,19 @@ internal static class LuksMapping
     {
         try
         {
-            await (attached.Encrypted is null ? Task.CompletedTask : LuksDevice.CloseAsync(Path.GetFileName(attached.Path), force, token))
-                .NoContext();
+            await (
+                attached.Encrypted is null
+                    ? Task.CompletedTask
+                    : LuksDevice.CloseAsync(Path.GetFileName(attached.Path), force, token)
+            ).NoContext();
         }
         catch (IOException e) when (e.Message.Contains("busy", StringComparison.Ordinal))
         {
-            throw new VolumeException(ErrorCode.VolumeMounted, $"volume {attached.Volume} is in use; unmount {attached.Path} first", e);
+            throw new VolumeException(
+                ErrorCode.VolumeMounted,
+                $"volume {attached.Volume} is in use; unmount {attached.Path} first",
+                e
+            );
         }
     }
 }

@@ -4,7 +4,9 @@ using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes;
 
-/// <summary>Holds the view through which a volume is read, and revalidates the handle when the OSDs reject a read of that view.</summary>
+/// <summary>
+/// Holds the view through which a volume is read, and revalidates the handle when the OSDs reject a read of that view.
+/// </summary>
 internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, RetryPolicy retryPolicy)
 {
     private readonly SemaphoreSlim _refreshGate = new(1, 1);
@@ -36,8 +38,12 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
 
     /// <remarks>The parent snapshot may be removed as soon as another process has flattened the clone.</remarks>
     public bool IsRecoverable(ReadView view, CairnException error) =>
-        error is FencedException || RetryPolicy.IsRetryable(error)
-        || (handle is not null && (error is PoolNotFoundException || (error is SnapshotNotFoundException && view.Parent is not null)));
+        error is FencedException
+        || RetryPolicy.IsRetryable(error)
+        || (
+            handle is not null
+            && (error is PoolNotFoundException || (error is SnapshotNotFoundException && view.Parent is not null))
+        );
 
     /// <summary>Returns when the read should be tried again.</summary>
     public async Task RecoverAsync(ReadView view, CairnException error)
@@ -62,7 +68,11 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
             _refreshGate.Release();
         }
 
-        if (error is not FencedException && ReferenceEquals(view.Parent, _view.Parent) && view.Objects.PoolId == _view.Objects.PoolId)
+        if (
+            error is not FencedException
+            && ReferenceEquals(view.Parent, _view.Parent)
+            && view.Objects.PoolId == _view.Objects.PoolId
+        )
         {
             System.Runtime.ExceptionServices.ExceptionDispatchInfo.Throw(error);
         }

@@ -16,7 +16,11 @@ public sealed partial class Volume
     /// <summary>Reads a range within a single object.</summary>
     /// <returns>The data, which the caller must dispose.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    internal async ValueTask<ObjectChunk> ReadChunkAsync(long offset, int length, CancellationToken cancellationToken = default)
+    internal async ValueTask<ObjectChunk> ReadChunkAsync(
+        long offset,
+        int length,
+        CancellationToken cancellationToken = default
+    )
     {
         long number = offset >> _shift;
         while (true)
@@ -33,8 +37,14 @@ public sealed partial class Volume
                 {
                     if (!isAbsent)
                     {
-                        ReadBuffer stored = await view.Objects
-                            .ReadBufferAsync(ObjectNames.Get(number), GetOffsetInObject(offset), length, cancellationToken).NoContext();
+                        ReadBuffer stored = await view
+                            .Objects.ReadBufferAsync(
+                                ObjectNames.Get(number),
+                                GetOffsetInObject(offset),
+                                length,
+                                cancellationToken
+                            )
+                            .NoContext();
                         return new ObjectChunk(stored, length);
                     }
                 }
@@ -55,7 +65,8 @@ public sealed partial class Volume
     }
 
     /// <summary>Returns how many of the bytes starting at this offset are in the same object.</summary>
-    internal int GetLengthInObject(long offset, long length) => (int)Math.Min(length, Info.ObjectSize - GetOffsetInObject(offset));
+    internal int GetLengthInObject(long offset, long length) =>
+        (int)Math.Min(length, Info.ObjectSize - GetOffsetInObject(offset));
 
     /// <summary>Waits as long as the volume's QoS limits require.</summary>
     internal ValueTask ThrottleAsync(long bytes) =>
@@ -108,16 +119,24 @@ public sealed partial class Volume
                 try
                 {
                     using ExclusiveLock.WriteScope scope = _exclusiveLock.BeginWrite();
-                    await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, (offset + data.Length - 1) >> _shift).NoContext();
-                    await (GetLengthInObject(offset, data.Length) == data.Length
-                        ? WriteChunkAsync(offset, data)
-                        : new(ForEachChunkAsync(offset, MemoryMarshal.AsMemory(data), (at, part) => WriteChunkAsync(at, part).ToTask())))
+                    await _exclusiveLock
+                        .EnsureAcquiredAsync(offset >> _shift, (offset + data.Length - 1) >> _shift)
                         .NoContext();
+                    await (
+                        GetLengthInObject(offset, data.Length) == data.Length
+                            ? WriteChunkAsync(offset, data)
+                            : new(
+                                ForEachChunkAsync(offset, MemoryMarshal.AsMemory(data), (at, part) =>
+                                    WriteChunkAsync(at, part).ToTask()
+                                )
+                            )
+                    ).NoContext();
                     return;
                 }
                 catch (LockInterruptedException)
                 {
-                    // The whole write is repeated, possibly in another pool. Its ticket keeps later writes from overtaking it.
+                    // The whole write is repeated, possibly in another pool. Its ticket keeps later writes from
+                    // overtaking it.
                 }
             }
         }
@@ -141,13 +160,17 @@ public sealed partial class Volume
         return Task.WhenAll(tasks);
     }
 
-    /// <summary>Removes the objects that are entirely within the range, and zeroes the affected parts of the others.</summary>
-    /// <param name="isHint">Whether the request is only a discard hint, so that the caller does not rely on the zeros.</param>
+    /// <summary>
+    /// Removes the objects that are entirely within the range, and zeroes the affected parts of the others.
+    /// </summary>
+    /// <param name="isHint">
+    /// Whether the request is only a discard hint, so that the caller does not rely on the zeros.
+    /// </param>
     private async ValueTask PunchHoleAsync(long offset, long length, bool isHint = false)
     {
-        // A volume may end in the middle of an object. A range that reaches that end covers the rest of the object, so the object can be
-        // removed. If the volume grows in the meantime, a write beyond the old end has to wait. The other writers of a shared volume
-        // would not wait, and may already know a larger size.
+        // A volume may end in the middle of an object. A range that reaches that end covers the rest of the object, so
+        // the object can be removed. If the volume grows in the meantime, a write beyond the old end has to wait. The
+        // other writers of a shared volume would not wait, and may already know a larger size.
         (long end, long started) = (offset + length, GetTimestamp());
         long objectEnd = CountObjects(end) << _shift;
         bool reachesEnd = end >= Size && !IsShared;
@@ -163,7 +186,8 @@ public sealed partial class Volume
                     using ExclusiveLock.WriteScope scope = _exclusiveLock.BeginWrite();
                     await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, offset >> _shift).NoContext();
 
-                    // If the volume has already grown, there may be data beyond that end. Only the lock owner knows the current size.
+                    // If the volume has already grown, there may be data beyond that end. Only the lock owner knows the
+                    // current size.
                     await PunchRangeAsync(offset, reachesEnd && end >= Size ? objectEnd : end, isHint).NoContext();
                     return;
                 }
@@ -183,18 +207,21 @@ public sealed partial class Volume
     private async Task PunchRangeAsync(long offset, long end, bool isHint)
     {
         bool hasObjects = false;
-        await Concurrency.ForEachAsync(
-            CloneLayer?.ListOwnOrInheritedObjectsAsync(offset >> _shift, CountObjects(end))
-                ?? _exclusiveLock.ListExistingObjectsAsync(offset >> _shift, CountObjects(end)),
-            ObjectConcurrency,
-            number =>
-            {
-                hasObjects = true;
-                return PunchObjectHoleAsync(number, offset, end, isHint);
-            }).NoContext();
+        await Concurrency
+            .ForEachAsync(
+                CloneLayer?.ListOwnOrInheritedObjectsAsync(offset >> _shift, CountObjects(end))
+                    ?? _exclusiveLock.ListExistingObjectsAsync(offset >> _shift, CountObjects(end)),
+                ObjectConcurrency,
+                number =>
+                {
+                    hasObjects = true;
+                    return PunchObjectHoleAsync(number, offset, end, isHint);
+                }
+            )
+            .NoContext();
 
-        // A range without objects needs no I/O, so no OSD has confirmed that this process may still write. The lease suffices for
-        // a hint, and for a job, whose completion the monitors check.
+        // A range without objects needs no I/O, so no OSD has confirmed that this process may still write. The lease
+        // suffices for a hint, and for a job, whose completion the monitors check.
         bool isConfirmed = hasObjects || ((isHint || _mode.HasFlag(VolumeMode.Job)) && Handle!.HasLease);
         await (isConfirmed ? Task.CompletedTask : ConfirmLockAsync()).NoContext();
         if (_exclusiveLock.Lost.IsCompleted)
@@ -203,11 +230,14 @@ public sealed partial class Volume
         }
     }
 
-    /// <summary>Sends an operation that needs the lock but changes nothing. Unlike a heartbeat, it works without the monitors.</summary>
+    /// <summary>
+    /// Sends an operation that needs the lock but changes nothing. Unlike a heartbeat, it works without the monitors.
+    /// </summary>
     private Task ConfirmLockAsync() => ModifyObjectAsync(long.MaxValue, new ObjectOperation().Remove()).ToTask();
 
     /// <summary>Removes the data beyond the volume's end after it has been shrunk.</summary>
-    internal ValueTask TrimBeyondEndAsync() => Info.DataEnd > Size ? PunchHoleAsync(Size, Info.DataEnd - Size) : ValueTask.CompletedTask;
+    internal ValueTask TrimBeyondEndAsync() =>
+        Info.DataEnd > Size ? PunchHoleAsync(Size, Info.DataEnd - Size) : ValueTask.CompletedTask;
 
     private async Task PunchObjectHoleAsync(long number, long from, long to, bool isHint)
     {
@@ -217,7 +247,8 @@ public sealed partial class Volume
         }
         catch (NoSpaceException) when (isHint)
         {
-            // In a full pool, only removals succeed. Waiting here would keep us from reaching the objects whose removal frees space.
+            // In a full pool, only removals succeed. Waiting here would keep us from reaching the objects whose removal
+            // frees space.
         }
     }
 
@@ -238,7 +269,8 @@ public sealed partial class Volume
         }
 
         from = Math.Max(from, start);
-        await ModifyObjectAsync(number, new ObjectOperation().Zero(from - start, Math.Min(to, end) - from), isHint).NoContext();
+        await ModifyObjectAsync(number, new ObjectOperation().Zero(from - start, Math.Min(to, end) - from), isHint)
+            .NoContext();
     }
 
     private ValueTask WriteChunkAsync(long offset, ReadOnlyMemory<byte> data)
@@ -254,18 +286,28 @@ public sealed partial class Volume
     }
 
     /// <summary>Applies steps to an object atomically, retrying as often as necessary.</summary>
-    /// <param name="isHint">Whether the change is only a hint, which is not worth waiting for if the pool is full.</param>
-    /// <param name="cancellationToken">If given, it must be linked to <see cref="ExclusiveLock.WritesToken"/>, which it replaces.</param>
+    /// <param name="isHint">
+    /// Whether the change is only a hint, which is not worth waiting for if the pool is full.
+    /// </param>
+    /// <param name="cancellationToken">
+    /// If given, it must be linked to <see cref="ExclusiveLock.WritesToken"/>, which it replaces.
+    /// </param>
     /// <exception cref="NoSpaceException">The pool is full, and the change is only a hint.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     internal async ValueTask ModifyObjectAsync(
-        long number, ObjectOperation steps, bool isHint = false, CancellationToken cancellationToken = default)
+        long number,
+        ObjectOperation steps,
+        bool isHint = false,
+        CancellationToken cancellationToken = default
+    )
     {
         while (true)
         {
             try
             {
-                CancellationToken token = cancellationToken.CanBeCanceled ? cancellationToken : _exclusiveLock.WritesToken;
+                CancellationToken token = cancellationToken.CanBeCanceled
+                    ? cancellationToken
+                    : _exclusiveLock.WritesToken;
                 await _exclusiveLock.Writes.ExecuteAsync(ObjectNames.Get(number), steps, token).NoContext();
                 return;
             }
@@ -273,8 +315,10 @@ public sealed partial class Volume
             {
                 return; // There was nothing to remove or to zero.
             }
-            catch (Exception error) when (error is FencedException or PoolNotFoundException
-                || (error is OperationCanceledException && _exclusiveLock.WritesToken.IsCancellationRequested))
+            catch (Exception error)
+                when (error is FencedException or PoolNotFoundException
+                    || (error is OperationCanceledException && _exclusiveLock.WritesToken.IsCancellationRequested)
+                )
             {
                 _exclusiveLock.Interrupt();
                 throw _exclusiveLock.Lost.IsCompleted

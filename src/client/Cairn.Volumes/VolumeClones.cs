@@ -13,9 +13,9 @@ public sealed class VolumeClones
     internal VolumeClones(VolumePool pool) => _pool = pool;
 
     /// <summary>
-    /// Creates a cloned volume from a snapshot. This is fast regardless of the volume's size. The clone is writable like any other volume,
-    /// and data that it shares with the snapshot is stored only once. While a client writes to the clone, it is flattened in the
-    /// background.
+    /// Creates a cloned volume from a snapshot. This is fast regardless of the volume's size. The clone is writable
+    /// like any other volume, and data that it shares with the snapshot is stored only once. While a client writes to
+    /// the clone, it is flattened in the background.
     /// </summary>
     /// <param name="volume">The volume that has the snapshot.</param>
     /// <param name="snapshot">The snapshot's name or ID.</param>
@@ -25,19 +25,36 @@ public sealed class VolumeClones
     /// <exception cref="VolumeExistsException">A volume with this name already exists.</exception>
     /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
     public Task<VolumeInfo> CreateAsync(
-        VolumeReference volume, string snapshot, string newName, VolumePool? into = null, CancellationToken cancellationToken = default) =>
+        VolumeReference volume,
+        string snapshot,
+        string newName,
+        VolumePool? into = null,
+        CancellationToken cancellationToken = default
+    ) =>
         (into ?? _pool).ChangeAsync(
-            newName, new() { Volumes = { _pool.GetTarget(volume) }, Snapshot = snapshot, Create = new VolumeCreate() }, cancellationToken);
+            newName,
+            new()
+            {
+                Volumes = { _pool.GetTarget(volume) },
+                Snapshot = snapshot,
+                Create = new VolumeCreate(),
+            },
+            cancellationToken
+        );
 
     /// <summary>
-    /// Flattens a cloned volume now, so that it no longer depends on its parent. It can be read in the meantime. A process that starts to
-    /// write to it takes over, and completes the flattening in the background.
+    /// Flattens a cloned volume now, so that it no longer depends on its parent. It can be read in the meantime. A
+    /// process that starts to write to it takes over, and completes the flattening in the background.
     /// </summary>
     /// <param name="volume">The clone.</param>
     /// <param name="progress">Receives the number of bytes copied from the parent.</param>
     /// <param name="cancellationToken">Stops the copy-up. The next attempt resumes where this one stopped.</param>
     /// <exception cref="VolumeException">Another client is writing to the volume.</exception>
-    public async Task FlattenAsync(VolumeReference volume, IProgress<long>? progress = null, CancellationToken cancellationToken = default)
+    public async Task FlattenAsync(
+        VolumeReference volume,
+        IProgress<long>? progress = null,
+        CancellationToken cancellationToken = default
+    )
     {
         VolumeCommand begin = new() { BeginJob = new VolumeBeginJob { Kind = VolumeJobKind.Flatten } };
         RunningJob job = await _pool.BeginJobAsync(volume, begin, cancellationToken).NoContext();
@@ -45,14 +62,18 @@ public sealed class VolumeClones
         {
             if (job.Volume.CloneLayer is { } clone)
             {
-                await Concurrency.ForEachAsync(
-                    clone.Parent.ListObjectsAsync(0, long.MaxValue, cancellationToken),
-                    CopyUpConcurrency,
-                    async number =>
-                    {
-                        await clone.CopyUpAsync(number).NoContext();
-                        progress?.Report(job.Volume.Info.ObjectSize);
-                    }).WaitAsync(cancellationToken).NoContext();
+                await Concurrency
+                    .ForEachAsync(
+                        clone.Parent.ListObjectsAsync(0, long.MaxValue, cancellationToken),
+                        CopyUpConcurrency,
+                        async number =>
+                        {
+                            await clone.CopyUpAsync(number).NoContext();
+                            progress?.Report(job.Volume.Info.ObjectSize);
+                        }
+                    )
+                    .WaitAsync(cancellationToken)
+                    .NoContext();
             }
 
             await job.FinishAsync(cancellationToken).NoContext();

@@ -13,15 +13,20 @@ public static class VolumeEncryption
     private const int UsedHeaderBytes = 288 << 10;
 
     /// <summary>
-    /// Makes an empty volume an encrypted one, by writing a LUKS2 header. This runs cryptsetup, but needs no privileges. A volume that
-    /// already has a header is never changed, whatever its passphrase is.
+    /// Makes an empty volume an encrypted one, by writing a LUKS2 header. This runs cryptsetup, but needs no
+    /// privileges. A volume that already has a header is never changed, whatever its passphrase is.
     /// </summary>
     /// <param name="passphrase">1 to 8,192 bytes. It does not leave this host.</param>
     /// <returns>False if the volume already has a LUKS header.</returns>
-    /// <exception cref="VolumeException">The volume contains other data, is too small, or is locked by another process.</exception>
+    /// <exception cref="VolumeException">
+    /// The volume contains other data, is too small, or is locked by another process.
+    /// </exception>
     /// <exception cref="IOException">cryptsetup failed.</exception>
     public static async Task<bool> FormatLuksAsync(
-        this Volume volume, ReadOnlyMemory<byte> passphrase, CancellationToken cancellationToken = default)
+        this Volume volume,
+        ReadOnlyMemory<byte> passphrase,
+        CancellationToken cancellationToken = default
+    )
     {
         VolumeInfo info = volume.Info;
         ValidatePassphrase(passphrase);
@@ -33,21 +38,34 @@ public static class VolumeEncryption
         if (volume.Size <= HeaderBytes || info.ObjectSize < UsedHeaderBytes)
         {
             throw new VolumeException(
-                ErrorCode.InvalidArgument, $"cannot encrypt volume {info}: it must exceed 16 MiB, and have objects of at least 512 KiB");
+                ErrorCode.InvalidArgument,
+                $"cannot encrypt volume {info}: it must exceed 16 MiB, and have objects of at least 512 KiB"
+            );
         }
 
         byte[] header = await CreateLuksHeaderAsync(passphrase, cancellationToken).NoContext();
         await volume
-            .AcquireLockAsync(s => s.Owners.Count == 0 ? null : $"volume {info} is locked by {ExclusiveLock.FormatOwners(s.Owners)}")
-            .WaitAsync(cancellationToken).NoContext();
+            .AcquireLockAsync(s =>
+                s.Owners.Count == 0 ? null : $"volume {info} is locked by {ExclusiveLock.FormatOwners(s.Owners)}"
+            )
+            .WaitAsync(cancellationToken)
+            .NoContext();
 
         // Only the cluster can prove that the volume is empty. A header may be missing because it is damaged.
-        if (await volume.MapAsync(0, volume.Size, cancellationToken).AnyAsync(static e => e.IsData, cancellationToken).NoContext())
+        if (
+            await volume
+                .MapAsync(0, volume.Size, cancellationToken)
+                .AnyAsync(static e => e.IsData, cancellationToken)
+                .NoContext()
+        )
         {
-            return await HasLuksHeaderAsync(volume, cancellationToken).NoContext() ? false : throw new VolumeException(
-                ErrorCode.NotEmpty,
-                $"volume {info} contains data but no LUKS header, and was not changed. To encrypt plain data, copy it to a new volume; "
-                + "if the header is damaged, restore a snapshot, or attach the volume without a key and run 'cryptsetup repair'");
+            return await HasLuksHeaderAsync(volume, cancellationToken).NoContext()
+                ? false
+                : throw new VolumeException(
+                    ErrorCode.NotEmpty,
+                    $"volume {info} contains data but no LUKS header, and was not changed. To encrypt plain data, copy it to a new volume; "
+                        + "if the header is damaged, restore a snapshot, or attach the volume without a key and run 'cryptsetup repair'"
+                );
         }
 
         // A write within one object is atomic, so the volume is either still empty or complete.
@@ -59,14 +77,26 @@ public static class VolumeEncryption
     {
         if (passphrase.Length is 0 or > 8192)
         {
-            throw new VolumeException(ErrorCode.InvalidArgument, "the key of an encrypted volume must have 1 to 8,192 bytes");
+            throw new VolumeException(
+                ErrorCode.InvalidArgument,
+                "the key of an encrypted volume must have 1 to 8,192 bytes"
+            );
         }
     }
 
-    private static async Task<byte[]> CreateLuksHeaderAsync(ReadOnlyMemory<byte> passphrase, CancellationToken cancellationToken)
+    private static async Task<byte[]> CreateLuksHeaderAsync(
+        ReadOnlyMemory<byte> passphrase,
+        CancellationToken cancellationToken
+    )
     {
-        await using FileStream file =
-            new(Path.GetTempFileName(), FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite, 0, FileOptions.DeleteOnClose);
+        await using FileStream file = new(
+            Path.GetTempFileName(),
+            FileMode.Open,
+            FileAccess.ReadWrite,
+            FileShare.ReadWrite,
+            0,
+            FileOptions.DeleteOnClose
+        );
         file.SetLength(2 * HeaderBytes);
 
         // By default, unlocking takes up to 1 GiB of memory, which a node's pods may not have to spare.

@@ -7,7 +7,9 @@ namespace Cairn.Volumes;
 /// <summary>The metadata of a volume.</summary>
 public sealed record VolumeInfo
 {
-    /// <summary>The volume ID, 32 hexadecimal digits. It changes when the volume is moved, but not when it is renamed.</summary>
+    /// <summary>
+    /// The volume ID, 32 hexadecimal digits. It changes when the volume is moved, but not when it is renamed.
+    /// </summary>
     public required string Id { get; init; }
 
     /// <summary>The ID with which the volume was created. It never changes.</summary>
@@ -40,25 +42,35 @@ public sealed record VolumeInfo
     /// <summary>The labels that applications have attached to the volume.</summary>
     public IReadOnlyDictionary<string, string> Labels { get; init; } = new Dictionary<string, string>();
 
-    /// <summary>The operation that has been started on the volume and has not finished. It may have been interrupted.</summary>
+    /// <summary>
+    /// The operation that has been started on the volume and has not finished. It may have been interrupted.
+    /// </summary>
     public VolumeOperation Operation { get; init; }
 
-    /// <summary>The name of the snapshot that this describes, or its ID if it has no name. Empty for the live volume.</summary>
+    /// <summary>
+    /// The name of the snapshot that this describes, or its ID if it has no name. Empty for the live volume.
+    /// </summary>
     public string Snapshot { get; init; } = "";
 
     /// <summary>The ID of the snapshot that this describes, or 0 for the live volume.</summary>
     public long SnapshotId { get; init; }
 
-    /// <summary>Whether the volume, or one of its snapshots, still depends on the snapshot that it was cloned from.</summary>
+    /// <summary>
+    /// Whether the volume, or one of its snapshots, still depends on the snapshot that it was cloned from.
+    /// </summary>
     public bool IsClone { get; init; }
 
-    /// <summary>The parent snapshot, such as "vms/base@golden", or an empty string. Not set in <see cref="Volume.Info"/>.</summary>
+    /// <summary>
+    /// The parent snapshot, such as "vms/base@golden", or an empty string. Not set in <see cref="Volume.Info"/>.
+    /// </summary>
     public string Origin { get; init; } = "";
 
     /// <summary>Why the volume cannot be read, or an empty string.</summary>
     public string Damage { get; init; } = "";
 
-    /// <summary>The processes that have the volume or one of its snapshots open. Not set in <see cref="Volume.Info"/>.</summary>
+    /// <summary>
+    /// The processes that have the volume or one of its snapshots open. Not set in <see cref="Volume.Info"/>.
+    /// </summary>
     public IReadOnlyList<VolumeUser> Users { get; init; } = [];
 
     /// <summary>The hosts that the volume is published to. Not set in <see cref="Volume.Info"/>.</summary>
@@ -67,34 +79,67 @@ public sealed record VolumeInfo
     /// <summary>See <see cref="VolumeProvisioning.SetFormattingAsync"/>.</summary>
     public bool IsFormatting { get; init; }
 
-    /// <summary>Why a client's I/O on the volume is blocked, or an empty string. Not set in <see cref="Volume.Info"/>.</summary>
+    /// <summary>
+    /// Why a client's I/O on the volume is blocked, or an empty string. Not set in <see cref="Volume.Info"/>.
+    /// </summary>
     public string WaitReason { get; init; } = "";
 
     /// <summary>The volume's role, if it is one of the two copies of a mirrored volume.</summary>
     public MirrorRole MirrorRole { get; init; }
 
-    /// <summary>The name of the mirror, or an empty string if the volume is not mirrored or the other cluster synchronizes it.</summary>
+    /// <summary>
+    /// The name of the mirror, or an empty string if the volume is not mirrored or the other cluster synchronizes it.
+    /// </summary>
     public string MirrorName { get; init; } = "";
 
     /// <summary>When the last snapshot that it received from its other copy was taken, or null.</summary>
     public DateTimeOffset? Synchronized { get; init; }
 
-    /// <summary>The pool and the ID with which the volume was created. The monitors find it by them after any move.</summary>
+    /// <summary>
+    /// The pool and the ID with which the volume was created. The monitors find it by them after any move.
+    /// </summary>
     internal (long Pool, string Id) Identity => FirstLocation ?? (PoolId, Id);
 
-    /// <summary>The offset beyond which the volume has no objects. It exceeds the size only while the volume is being shrunk.</summary>
+    /// <summary>
+    /// The offset beyond which the volume has no objects. It exceeds the size only while the volume is being shrunk.
+    /// </summary>
     internal long DataEnd { get; init; }
 
     private (long, string)? FirstLocation { get; init; }
 
-    private object Scalars => (
-        Id, Name, Pool, PoolId, Size, ObjectSize, Created, Limits, HasStrictLock, Operation, Snapshot, SnapshotId, IsClone, Origin, Damage,
-        WaitReason, DataEnd, IsFormatting, MirrorRole, MirrorName, Synchronized);
+    private object Scalars =>
+        (
+            Id,
+            Name,
+            Pool,
+            PoolId,
+            Size,
+            ObjectSize,
+            Created,
+            Limits,
+            HasStrictLock,
+            Operation,
+            Snapshot,
+            SnapshotId,
+            IsClone,
+            Origin,
+            Damage,
+            WaitReason,
+            DataEnd,
+            IsFormatting,
+            MirrorRole,
+            MirrorName,
+            Synchronized
+        );
 
     /// <summary>Compares all properties, and the labels and users by their contents.</summary>
-    public bool Equals(VolumeInfo? other) => other is not null && Scalars.Equals(other.Scalars) && Users.SequenceEqual(other.Users)
+    public bool Equals(VolumeInfo? other) =>
+        other is not null
+        && Scalars.Equals(other.Scalars)
+        && Users.SequenceEqual(other.Users)
         && Publications.SequenceEqual(other.Publications)
-        && Labels.Count == other.Labels.Count && Labels.All(l => other.Labels.GetValueOrDefault(l.Key) == l.Value);
+        && Labels.Count == other.Labels.Count
+        && Labels.All(l => other.Labels.GetValueOrDefault(l.Key) == l.Value);
 
     /// <inheritdoc/>
     public override int GetHashCode() => HashCode.Combine(PoolId, Id, SnapshotId);
@@ -121,7 +166,10 @@ public sealed record VolumeInfo
             HasStrictLock = record.StrictLock,
             Labels = record.Labels.DistinctBy(static l => l.Name).ToDictionary(static l => l.Name, static l => l.Value),
             Operation = snapshot == 0 ? (VolumeOperation)(record.Job?.Kind ?? 0) : VolumeOperation.None,
-            Snapshot = snapshot == 0 || snapshotName.Length > 0 ? snapshotName : snapshot.ToString(CultureInfo.InvariantCulture),
+            Snapshot =
+                snapshot == 0 || snapshotName.Length > 0
+                    ? snapshotName
+                    : snapshot.ToString(CultureInfo.InvariantCulture),
             SnapshotId = (long)snapshot,
             IsClone = record.Parent is not null,
             Damage = record.Damage,
@@ -129,7 +177,9 @@ public sealed record VolumeInfo
             FirstLocation = record.Former is [var first, ..] ? (first.Pool, first.Id) : null,
             MirrorRole = (MirrorRole)(record.Mirror?.Role ?? 0),
             MirrorName = record.Mirror?.Target ?? "",
-            Synchronized = record.Mirror?.SynchronizedUnixMs is > 0 and var at ? DateTimeOffset.FromUnixTimeMilliseconds(at) : null,
+            Synchronized = record.Mirror?.SynchronizedUnixMs is > 0 and var at
+                ? DateTimeOffset.FromUnixTimeMilliseconds(at)
+                : null,
         };
     }
 
@@ -141,18 +191,30 @@ public sealed record VolumeInfo
             Origin = volume.Origin,
             Damage = volume.Damage,
             WaitReason = volume.WaitReason,
-            Publications = [.. volume.Publications.Select(static p => new VolumePublication(p.Entity, p.ReadOnly, p.Shared))],
+            Publications =
+            [
+                .. volume.Publications.Select(static p => new VolumePublication(p.Entity, p.ReadOnly, p.Shared)),
+            ],
             Users =
             [
                 .. volume.Handles.Select(h => new VolumeUser(
-                    h.Entity, h.Client.Host, h.Client.Process, DateTimeOffset.FromUnixTimeMilliseconds(h.SinceUnixMs), (long)h.Snapshot,
-                    h.Writable, h.Writable && state.Owners.Any(o => o.ClientId == h.Client.Id), h.RunsJob)),
+                    h.Entity,
+                    h.Client.Host,
+                    h.Client.Process,
+                    DateTimeOffset.FromUnixTimeMilliseconds(h.SinceUnixMs),
+                    (long)h.Snapshot,
+                    h.Writable,
+                    h.Writable && state.Owners.Any(o => o.ClientId == h.Client.Id),
+                    h.RunsJob
+                )),
             ],
         };
     }
 }
 
-/// <summary>An operation on a volume's data that takes several steps. If it is interrupted, repeating it completes it.</summary>
+/// <summary>
+/// An operation on a volume's data that takes several steps. If it is interrupted, repeating it completes it.
+/// </summary>
 public enum VolumeOperation
 {
     /// <summary>No operation is in progress.</summary>
@@ -184,7 +246,15 @@ public enum VolumeOperation
 /// <param name="OwnsLock">Whether it owns the exclusive lock, which the first write acquires.</param>
 /// <param name="RunsOperation">Whether it is running the volume's <see cref="VolumeInfo.Operation"/>.</param>
 public sealed record VolumeUser(
-    string Entity, string Host, string Process, DateTimeOffset Since, long SnapshotId, bool IsWritable, bool OwnsLock, bool RunsOperation);
+    string Entity,
+    string Host,
+    string Process,
+    DateTimeOffset Since,
+    long SnapshotId,
+    bool IsWritable,
+    bool OwnsLock,
+    bool RunsOperation
+);
 
 /// <summary>A volume's I/O rate limits, for reads and writes combined. A value of 0 means no limit.</summary>
 /// <param name="OperationsPerSecond">The maximum number of operations per second, regardless of their size.</param>
@@ -197,7 +267,9 @@ public sealed record VolumeLimits(long OperationsPerSecond, long BytesPerSecond)
     internal VolumeLimits Restrict(VolumeMovePace? pace)
     {
         static long Min(long a, ulong b) => a == 0 || b == 0 ? Math.Max(a, (long)b) : Math.Min(a, (long)b);
-        return pace is null ? this : new(Min(OperationsPerSecond, pace.OperationsPerSecond), Min(BytesPerSecond, pace.BytesPerSecond));
+        return pace is null
+            ? this
+            : new(Min(OperationsPerSecond, pace.OperationsPerSecond), Min(BytesPerSecond, pace.BytesPerSecond));
     }
 }
 
@@ -219,7 +291,9 @@ public sealed record VolumeSettings
     internal VolumeUpdate ToWire()
     {
         VolumeUpdate update = new();
-        update.Labels.AddRange(Labels?.Select(static l => new Maps.Wire.Option { Name = l.Key, Value = l.Value }) ?? []);
+        update.Labels.AddRange(
+            Labels?.Select(static l => new Maps.Wire.Option { Name = l.Key, Value = l.Value }) ?? []
+        );
         if (OperationsPerSecond is { } operations)
         {
             update.OperationsPerSecond = (ulong)operations;
@@ -239,7 +313,9 @@ public sealed record VolumeSettings
     }
 }
 
-/// <summary>A range of a volume that either contains data or is a hole, which reads as zeros and uses no space.</summary>
+/// <summary>
+/// A range of a volume that either contains data or is a hole, which reads as zeros and uses no space.
+/// </summary>
 /// <param name="Offset">The start of the range.</param>
 /// <param name="Length">The length in bytes.</param>
 /// <param name="IsData">Whether the range may contain data.</param>

@@ -12,10 +12,14 @@ public enum MirrorRole
     /// <summary>It is the copy that is in use.</summary>
     Primary,
 
-    /// <summary>The next synchronization sends its last changes, and makes the other copy ready. Until then it can be promoted.</summary>
+    /// <summary>
+    /// The next synchronization sends its last changes, and makes the other copy ready. Until then it can be promoted.
+    /// </summary>
     Demoted,
 
-    /// <summary>A synchronization has sent its last changes, but was interrupted. The next one makes it a standby.</summary>
+    /// <summary>
+    /// A synchronization has sent its last changes, but was interrupted. The next one makes it a standby.
+    /// </summary>
     Released,
 
     /// <summary>It receives the changes of the other copy.</summary>
@@ -25,10 +29,12 @@ public enum MirrorRole
     Ready,
 }
 
-/// <summary>Mirrors the volumes of a pool to another cluster by snapshots, like <c>rbd mirror</c>. It is thread-safe.</summary>
+/// <summary>
+/// Mirrors the volumes of a pool to another cluster by snapshots, like <c>rbd mirror</c>. It is thread-safe.
+/// </summary>
 /// <remarks>
-/// One cluster synchronizes both copies, in whichever direction is needed. Promotion and demotion involve only the cluster of that copy.
-/// Two copies can become primary only if a promotion is forced.
+/// One cluster synchronizes both copies, in whichever direction is needed. Promotion and demotion involve only the
+/// cluster of that copy. Two copies can become primary only if a promotion is forced.
 /// </remarks>
 public sealed class VolumeMirrors
 {
@@ -37,17 +43,23 @@ public sealed class VolumeMirrors
     internal VolumeMirrors(VolumePool pool) => _pool = pool;
 
     /// <summary>
-    /// Sends the changes of a volume to its other copy, or fetches them if that is the primary one. The first call creates the other copy.
-    /// Calls for the same volume should not overlap. If one is interrupted, the next one undoes what it had applied.
+    /// Sends the changes of a volume to its other copy, or fetches them if that is the primary one. The first call
+    /// creates the other copy. Calls for the same volume should not overlap. If one is interrupted, the next one undoes
+    /// what it had applied.
     /// </summary>
     /// <param name="remote">The pool in the other cluster, in which a new copy gets the same name.</param>
     /// <param name="mirror">The name of the mirror. A volume can have only one.</param>
     /// <exception cref="VolumeException">
-    /// With the code VOLUME_SPLIT_BRAIN: both copies are primary, or the one that should receive changes has changes of its own.
+    /// With the code VOLUME_SPLIT_BRAIN: both copies are primary, or the one that should receive changes has changes of
+    /// its own.
     /// </exception>
     public Task<MirrorResult> SynchronizeAsync(
-        VolumeReference volume, VolumePool remote, string mirror, MirrorOptions? options = null,
-        CancellationToken cancellationToken = default)
+        VolumeReference volume,
+        VolumePool remote,
+        string mirror,
+        MirrorOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentException.ThrowIfNullOrEmpty(mirror);
         return new MirrorSynchronizer(remote, mirror, options ?? new(), cancellationToken).RunAsync(_pool, volume);
@@ -56,27 +68,45 @@ public sealed class VolumeMirrors
     /// <summary>Makes a copy read-only, so that the next synchronization hands over to the other copy.</summary>
     /// <param name="force">Whether to demote it even if it is open.</param>
     /// <exception cref="VolumeException">The volume is open or published, or is not mirrored.</exception>
-    public async Task<VolumeInfo> DemoteAsync(VolumeReference volume, bool force = false, CancellationToken cancellationToken = default)
+    public async Task<VolumeInfo> DemoteAsync(
+        VolumeReference volume,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    )
     {
         MirrorCopy copy = await GetAsync(volume, cancellationToken).NoContext();
         await (copy.HasRight ? copy.SetRoleAsync(VolumeMirrorRole.Demoted, force) : Task.CompletedTask).NoContext();
         return copy.Info;
     }
 
-    /// <summary>Makes a copy the primary one. If it is receiving changes, it is rolled back to its last complete snapshot.</summary>
-    /// <param name="force">Whether to promote a standby, although the other copy may have newer data and may still be in use.</param>
-    /// <exception cref="VolumeException">The volume is a standby, has not received a snapshot yet, or is not mirrored.</exception>
-    public async Task<VolumeInfo> PromoteAsync(VolumeReference volume, bool force = false, CancellationToken cancellationToken = default)
+    /// <summary>
+    /// Makes a copy the primary one. If it is receiving changes, it is rolled back to its last complete snapshot.
+    /// </summary>
+    /// <param name="force">
+    /// Whether to promote a standby, although the other copy may have newer data and may still be in use.
+    /// </param>
+    /// <exception cref="VolumeException">
+    /// The volume is a standby, has not received a snapshot yet, or is not mirrored.
+    /// </exception>
+    public async Task<VolumeInfo> PromoteAsync(
+        VolumeReference volume,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    )
     {
         MirrorCopy copy = await GetAsync(volume, cancellationToken).NoContext();
         if (copy.Info.Operation == VolumeOperation.Import || !(copy.HasRight || force))
         {
             throw copy.Info.Operation == VolumeOperation.Import
-                ? new VolumeException(ErrorCode.VolumeIncomplete, $"cannot promote volume {copy.Info}: its first copy is incomplete")
+                ? new VolumeException(
+                    ErrorCode.VolumeIncomplete,
+                    $"cannot promote volume {copy.Info}: its first copy is incomplete"
+                )
                 : new VolumeException(
                     ErrorCode.ConfirmationRequired,
                     $"cannot promote volume {copy.Info}: its other copy is primary or ready, and may have newer data; demote that one "
-                    + "and wait for the next backup or, if its cluster is lost, use --force");
+                        + "and wait for the next backup or, if its cluster is lost, use --force"
+                );
         }
 
         await copy.SetRoleAsync(VolumeMirrorRole.Primary).NoContext();
@@ -84,14 +114,19 @@ public sealed class VolumeMirrors
         return copy.Info;
     }
 
-    /// <summary>Ends the mirroring of a primary copy, and removes its mirror snapshots. The other copy is unaffected.</summary>
+    /// <summary>
+    /// Ends the mirroring of a primary copy, and removes its mirror snapshots. The other copy is unaffected.
+    /// </summary>
     /// <exception cref="VolumeException">The volume is not the primary copy.</exception>
     public async Task<VolumeInfo> DisableAsync(VolumeReference volume, CancellationToken cancellationToken = default)
     {
         MirrorCopy copy = await GetAsync(volume, cancellationToken).NoContext();
         if (copy.Role != VolumeMirrorRole.Primary)
         {
-            throw new VolumeException(ErrorCode.Refused, $"volume {copy.Info} is not the primary copy; promote it first, or remove it");
+            throw new VolumeException(
+                ErrorCode.Refused,
+                $"volume {copy.Info} is not the primary copy; promote it first, or remove it"
+            );
         }
 
         await copy.RemoveSnapshotsAsync(copy.Snapshots).NoContext();
@@ -100,7 +135,8 @@ public sealed class VolumeMirrors
     }
 
     private async Task<MirrorCopy> GetAsync(VolumeReference volume, CancellationToken cancellationToken) =>
-        await MirrorCopy.GetAsync(_pool, volume, cancellationToken).NoContext() is { Role: not VolumeMirrorRole.None } copy
+        await MirrorCopy.GetAsync(_pool, volume, cancellationToken).NoContext()
+            is { Role: not VolumeMirrorRole.None } copy
             ? copy
             : throw new VolumeException(ErrorCode.InvalidArgument, $"volume '{volume}' is not mirrored");
 }
@@ -115,8 +151,8 @@ public sealed record MirrorOptions
     public Func<Func<Task>, Task>? Pace { get; init; }
 
     /// <summary>
-    /// Given the times of the remote copy's mirror snapshots, oldest first, returns the positions of those to remove. By default, only the
-    /// newest is kept. That one always is.
+    /// Given the times of the remote copy's mirror snapshots, oldest first, returns the positions of those to remove.
+    /// By default, only the newest is kept. That one always is.
     /// </summary>
     public Func<DateTimeOffset[], IEnumerable<int>>? FindExpired { get; init; }
 }

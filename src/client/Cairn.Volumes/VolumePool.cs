@@ -8,8 +8,8 @@ namespace Cairn.Volumes;
 
 /// <summary>Manages the volumes of a pool. It is thread-safe, and one instance is enough for a process.</summary>
 /// <remarks>
-/// The monitors check and apply each change in one step. A method that would destroy data fails while the volume is open, unless
-/// <c>force</c> is set. After a forced change, all further operations on previously opened handles fail.
+/// The monitors check and apply each change in one step. A method that would destroy data fails while the volume is
+/// open, unless <c>force</c> is set. After a forced change, all further operations on previously opened handles fail.
 /// </remarks>
 public sealed class VolumePool
 {
@@ -54,28 +54,52 @@ public sealed class VolumePool
 
     /// <summary>Opens a pool for volume operations.</summary>
     /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
-    public static async Task<VolumePool> OpenAsync(CairnClient client, string pool, CancellationToken cancellationToken = default) =>
-        new(client, await client.OpenPoolAsync(pool, cancellationToken).NoContext());
+    public static async Task<VolumePool> OpenAsync(
+        CairnClient client,
+        string pool,
+        CancellationToken cancellationToken = default
+    ) => new(client, await client.OpenPoolAsync(pool, cancellationToken).NoContext());
 
-    /// <summary>Finds a volume by a pool and an ID that it has, or had before it was moved. That pool need not exist any longer.</summary>
+    /// <summary>
+    /// Finds a volume by a pool and an ID that it has, or had before it was moved. That pool need not exist any longer.
+    /// </summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     /// <exception cref="PoolNotFoundException">Neither does the pool.</exception>
     public static Task<(VolumePool Pool, VolumeInfo Volume)> FindAsync(
-        CairnClient client, long pool, string id, CancellationToken cancellationToken = default) =>
-        FindAsync(client, new VolumeTarget { Pool = pool, Id = id }, "", cancellationToken);
+        CairnClient client,
+        long pool,
+        string id,
+        CancellationToken cancellationToken = default
+    ) => FindAsync(client, new VolumeTarget { Pool = pool, Id = id }, "", cancellationToken);
 
     /// <summary>Creates a thin-provisioned volume. It uses no space until data is written.</summary>
     /// <param name="name">The name, which may contain letters, digits, '-', '_' and '.'.</param>
     /// <param name="size">The size in bytes, up to 1 EiB. It is rounded up to a multiple of 4 KiB.</param>
-    /// <param name="objectSize">The object size in bytes, a power of two from 64 KiB to 32 MiB. 0 selects 4 MiB.</param>
+    /// <param name="objectSize">
+    /// The object size in bytes, a power of two from 64 KiB to 32 MiB. 0 selects 4 MiB.
+    /// </param>
     /// <param name="cancellationToken">Cancels the wait. The volume may still be created.</param>
     /// <exception cref="VolumeExistsException">A volume with this name already exists.</exception>
     /// <exception cref="VolumeException">The name, size or object size is invalid.</exception>
-    public Task<VolumeInfo> CreateAsync(string name, long size, int objectSize = 0, CancellationToken cancellationToken = default) =>
-        ChangeAsync(name, new() { Create = new VolumeCreate { Size = (ulong)size, ObjectSize = (uint)objectSize } }, cancellationToken);
+    public Task<VolumeInfo> CreateAsync(
+        string name,
+        long size,
+        int objectSize = 0,
+        CancellationToken cancellationToken = default
+    ) =>
+        ChangeAsync(
+            name,
+            new()
+            {
+                Create = new VolumeCreate { Size = (ulong)size, ObjectSize = (uint)objectSize },
+            },
+            cancellationToken
+        );
 
     /// <summary>Lists the volumes that the client may read, in no particular order.</summary>
-    public async IAsyncEnumerable<VolumeInfo> ListAsync([EnumeratorCancellation] CancellationToken cancellationToken = default)
+    public async IAsyncEnumerable<VolumeInfo> ListAsync(
+        [EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
     {
         await foreach (VolumeDescription volume in ListAsync(new VolumeList(), cancellationToken).NoContext())
         {
@@ -88,20 +112,28 @@ public sealed class VolumePool
     public Task<VolumeInfo> GetAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
         ChangeAsync(volume, new() { Describe = new VolumeDescribe() }, cancellationToken);
 
-    /// <summary>Returns the processes that own a volume's exclusive lock, according to the client's map. They may have died.</summary>
+    /// <summary>
+    /// Returns the processes that own a volume's exclusive lock, according to the client's map. They may have died.
+    /// </summary>
     public IReadOnlyList<NamespaceLockOwner> GetLockOwners(VolumeInfo volume) =>
         ObjectNames.GetContext(Context, volume.Id).GetLock().Owners;
 
-    /// <summary>Opens a volume. The exclusive lock is acquired, if necessary from another process, only on the first write.</summary>
+    /// <summary>
+    /// Opens a volume. The exclusive lock is acquired, if necessary from another process, only on the first write.
+    /// </summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     /// <exception cref="VolumeException">An import or a restore of the volume is unfinished.</exception>
-    public Task<Volume> OpenAsync(VolumeReference volume, bool readOnly = false, CancellationToken cancellationToken = default) =>
-        OpenAsync(volume, "", readOnly ? VolumeMode.Read : VolumeMode.Write, new VolumeOpen(), cancellationToken);
+    public Task<Volume> OpenAsync(
+        VolumeReference volume,
+        bool readOnly = false,
+        CancellationToken cancellationToken = default
+    ) => OpenAsync(volume, "", readOnly ? VolumeMode.Read : VolumeMode.Write, new VolumeOpen(), cancellationToken);
 
     /// <summary>
-    /// Opens a volume for writing concurrently with other processes that open it this way, as a cluster file system does. They see each
-    /// other's writes immediately and must coordinate their writes themselves. The first write takes over the lock from an exclusive owner,
-    /// and an exclusive writer takes it over from all shared writers. A clone must be flattened first.
+    /// Opens a volume for writing concurrently with other processes that open it this way, as a cluster file system
+    /// does. They see each other's writes immediately and must coordinate their writes themselves. The first write
+    /// takes over the lock from an exclusive owner, and an exclusive writer takes it over from all shared writers. A
+    /// clone must be flattened first.
     /// </summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task<Volume> OpenSharedAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
@@ -110,32 +142,48 @@ public sealed class VolumePool
     /// <summary>Renames a volume. Processes that have it open are not interrupted.</summary>
     /// <exception cref="VolumeExistsException">A volume with the new name already exists.</exception>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public Task<VolumeInfo> RenameAsync(VolumeReference volume, string newName, CancellationToken cancellationToken = default) =>
-        ChangeAsync(volume, new() { Update = new VolumeUpdate { Name = newName } }, cancellationToken);
+    public Task<VolumeInfo> RenameAsync(
+        VolumeReference volume,
+        string newName,
+        CancellationToken cancellationToken = default
+    ) => ChangeAsync(volume, new() { Update = new VolumeUpdate { Name = newName } }, cancellationToken);
 
     /// <summary>
-    /// Moves a volume to another pool, with its snapshots and settings, while it is in use. Open handles follow it. Their I/O pauses at the
-    /// end, normally for about a second, and is slowed down before that if they write faster than the data can be copied.
+    /// Moves a volume to another pool, with its snapshots and settings, while it is in use. Open handles follow it.
+    /// Their I/O pauses at the end, normally for about a second, and is slowed down before that if they write faster
+    /// than the data can be copied.
     /// </summary>
     /// <remarks>
-    /// The volume and its snapshots get new IDs, and a clone is flattened. The move waits while a snapshot is open. It requires the profile
-    /// volumes-admin for both pools.
+    /// The volume and its snapshots get new IDs, and a clone is flattened. The move waits while a snapshot is open. It
+    /// requires the profile volumes-admin for both pools.
     /// </remarks>
     /// <param name="into">The destination, opened by the same client.</param>
-    /// <param name="cancellationToken">Abandons the move. The volume stays where it is, unless the move has just completed.</param>
-    /// <exception cref="VolumeException">The volume has clones or is published, or a client would lose access to it.</exception>
+    /// <param name="cancellationToken">
+    /// Abandons the move. The volume stays where it is, unless the move has just completed.
+    /// </param>
+    /// <exception cref="VolumeException">
+    /// The volume has clones or is published, or a client would lose access to it.
+    /// </exception>
     public Task<VolumeInfo> MoveAsync(
-        VolumeReference volume, VolumePool into, VolumeMoveOptions? options = null, CancellationToken cancellationToken = default) =>
-        VolumeMover.MoveAsync(this, volume, into, options ?? new(), cancellationToken);
-
-    /// <summary>Changes a volume's limits, lock mode or labels. The process that serves the volume applies them within seconds.</summary>
-    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public Task<VolumeInfo> UpdateAsync(VolumeReference volume, VolumeSettings settings, CancellationToken cancellationToken = default) =>
-        ChangeAsync(volume, new() { Update = settings.ToWire() }, cancellationToken);
+        VolumeReference volume,
+        VolumePool into,
+        VolumeMoveOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => VolumeMover.MoveAsync(this, volume, into, options ?? new(), cancellationToken);
 
     /// <summary>
-    /// Resizes a volume. This client's open handles can use the added space immediately. Other clients see it within a few seconds, or
-    /// after <see cref="Volume.RefreshAsync"/>.
+    /// Changes a volume's limits, lock mode or labels. The process that serves the volume applies them within seconds.
+    /// </summary>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
+    public Task<VolumeInfo> UpdateAsync(
+        VolumeReference volume,
+        VolumeSettings settings,
+        CancellationToken cancellationToken = default
+    ) => ChangeAsync(volume, new() { Update = settings.ToWire() }, cancellationToken);
+
+    /// <summary>
+    /// Resizes a volume. This client's open handles can use the added space immediately. Other clients see it within a
+    /// few seconds, or after <see cref="Volume.RefreshAsync"/>.
     /// </summary>
     /// <param name="volume">The volume.</param>
     /// <param name="size">The new size in bytes, rounded up to a multiple of 4 KiB.</param>
@@ -144,13 +192,19 @@ public sealed class VolumePool
     /// <param name="cancellationToken">Interrupts a shrink, which the next resize completes.</param>
     /// <exception cref="VolumeException">The volume would shrink, and that was not allowed or it is open.</exception>
     public async Task<VolumeInfo> ResizeAsync(
-        VolumeReference volume, long size, bool allowShrink = false, bool force = false, CancellationToken cancellationToken = default)
+        VolumeReference volume,
+        long size,
+        bool allowShrink = false,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    )
     {
         VolumeInfo current = await GetAsync(volume, cancellationToken).NoContext();
         bool shrinks = allowShrink && size <= current.Size - BlockBytes;
         if (shrinks || (IsShrinkUnfinished(current) && size > current.Size - BlockBytes))
         {
-            current = await ShrinkAsync(current, shrinks ? (ulong)size : VolumeNames.MaxSize, force, cancellationToken).NoContext();
+            current = await ShrinkAsync(current, shrinks ? (ulong)size : VolumeNames.MaxSize, force, cancellationToken)
+                .NoContext();
         }
 
         return shrinks && current.Size >= size
@@ -158,14 +212,20 @@ public sealed class VolumePool
             : await GrowAsync(current, new VolumeUpdate { Size = (ulong)size }, cancellationToken).NoContext();
     }
 
-    /// <summary>Adds space to a volume, like <see cref="ResizeAsync"/>. The increments of concurrent calls add up.</summary>
+    /// <summary>
+    /// Adds space to a volume, like <see cref="ResizeAsync"/>. The increments of concurrent calls add up.
+    /// </summary>
     /// <param name="volume">The volume.</param>
     /// <param name="increment">The number of bytes to add, rounded up to a multiple of 4 KiB.</param>
     /// <param name="force">Whether to complete an interrupted shrink even if the volume is open.</param>
     /// <param name="cancellationToken">Cancels the wait. The volume may still grow.</param>
     /// <exception cref="VolumeException">The volume would exceed the maximum size.</exception>
     public async Task<VolumeInfo> GrowAsync(
-        VolumeReference volume, long increment, bool force = false, CancellationToken cancellationToken = default)
+        VolumeReference volume,
+        long increment,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentOutOfRangeException.ThrowIfNegative(increment);
         VolumeInfo current = await GetAsync(volume, cancellationToken).NoContext();
@@ -174,12 +234,13 @@ public sealed class VolumePool
             await ShrinkAsync(current, VolumeNames.MaxSize, force, cancellationToken).NoContext();
         }
 
-        return await GrowAsync(current, new VolumeUpdate { SizeIncrement = (ulong)increment }, cancellationToken).NoContext();
+        return await GrowAsync(current, new VolumeUpdate { SizeIncrement = (ulong)increment }, cancellationToken)
+            .NoContext();
     }
 
     /// <summary>
-    /// Moves a volume to the trash. This is fast regardless of its size. The cluster removes the data automatically when the retention
-    /// period expires.
+    /// Moves a volume to the trash. This is fast regardless of its size. The cluster removes the data automatically
+    /// when the retention period expires.
     /// </summary>
     /// <param name="volume">The volume.</param>
     /// <param name="retention">
@@ -188,32 +249,55 @@ public sealed class VolumePool
     /// </param>
     /// <param name="force">Whether to remove it even if it is open.</param>
     /// <param name="cancellationToken">Cancels the wait. The volume may still be removed.</param>
-    /// <exception cref="VolumeException">The volume or one of its snapshots is open, or clones depend on it.</exception>
+    /// <exception cref="VolumeException">
+    /// The volume or one of its snapshots is open, or clones depend on it.
+    /// </exception>
     public Task RemoveAsync(
-        VolumeReference volume, TimeSpan? retention = null, bool force = false, CancellationToken cancellationToken = default)
+        VolumeReference volume,
+        TimeSpan? retention = null,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    )
     {
-        ArgumentOutOfRangeException.ThrowIfLessThan(retention ??= VolumeTrash.DefaultRetention, TimeSpan.Zero, nameof(retention));
+        ArgumentOutOfRangeException.ThrowIfLessThan(
+            retention ??= VolumeTrash.DefaultRetention,
+            TimeSpan.Zero,
+            nameof(retention)
+        );
         VolumeRemove remove = new() { RetentionMs = (ulong)retention.Value.TotalMilliseconds };
         VolumeCommand command = new() { Remove = remove, Force = force };
-        return force ? SendFenceAsync(volume, command, cancellationToken) : SendAsync(volume, command, cancellationToken);
+        return force
+            ? SendFenceAsync(volume, command, cancellationToken)
+            : SendAsync(volume, command, cancellationToken);
     }
 
     /// <summary>
-    /// Breaks a volume's exclusive lock, so that no further write from its owner is applied. If the volume is not locked, clients that
-    /// previously owned the lock may resume writing, even though they may be unaware of what others have written since.
+    /// Breaks a volume's exclusive lock, so that no further write from its owner is applied. If the volume is not
+    /// locked, clients that previously owned the lock may resume writing, even though they may be unaware of what
+    /// others have written since.
     /// </summary>
     /// <remarks>The task completes when every PG rejects writes from the former owner.</remarks>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task BreakLockAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
         SendFenceAsync(volume, new() { BreakLock = new VolumeBreakLock() }, cancellationToken);
 
-    /// <summary>Invalidates every handle that one host has on a volume, and leaves those of other hosts alone.</summary>
+    /// <summary>
+    /// Invalidates every handle that one host has on a volume, and leaves those of other hosts alone.
+    /// </summary>
     /// <param name="volume">The volume.</param>
-    /// <param name="host">The host name, or an entity name such as "client.host1". The host can open the volume again.</param>
+    /// <param name="host">
+    /// The host name, or an entity name such as "client.host1". The host can open the volume again.
+    /// </param>
     /// <param name="cancellationToken">Cancels the wait. The host may still be fenced.</param>
-    /// <returns>The number of handles that were known to be open. Those of a suspended process are invalidated too.</returns>
+    /// <returns>
+    /// The number of handles that were known to be open. Those of a suspended process are invalidated too.
+    /// </returns>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public async Task<int> FenceAsync(VolumeReference volume, string host, CancellationToken cancellationToken = default)
+    public async Task<int> FenceAsync(
+        VolumeReference volume,
+        string host,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentException.ThrowIfNullOrEmpty(host);
         VolumeCommand fence = new() { BreakLock = new VolumeBreakLock { Host = host } };
@@ -222,27 +306,61 @@ public sealed class VolumePool
 
     /// <param name="formerPath">See <see cref="VolumeDescribe.FormerPath"/>.</param>
     internal static async Task<(VolumePool Pool, VolumeInfo Volume)> FindAsync(
-        CairnClient client, VolumeTarget target, string formerPath, CancellationToken cancellationToken)
+        CairnClient client,
+        VolumeTarget target,
+        string formerPath,
+        CancellationToken cancellationToken
+    )
     {
-        VolumeCommand find = new() { Volumes = { target }, Describe = new() { FollowMoves = true, FormerPath = formerPath } };
-        VolumeDescription found = GetDescription(await CatalogClient.For(client).SendAsync(find, cancellationToken).NoContext());
+        VolumeCommand find = new()
+        {
+            Volumes = { target },
+            Describe = new() { FollowMoves = true, FormerPath = formerPath },
+        };
+        VolumeDescription found = GetDescription(
+            await CatalogClient.For(client).SendAsync(find, cancellationToken).NoContext()
+        );
         VolumePool pool = new(client, client.OpenPool(found.Pool));
         return (pool, VolumeInfo.From(pool.Context, found));
     }
 
     /// <param name="snapshot">The snapshot's name or ID, or an empty string for the live volume.</param>
     internal Task<Volume> OpenAsync(
-        VolumeReference volume, string snapshot, VolumeMode mode, VolumeOpen open, CancellationToken cancellationToken)
+        VolumeReference volume,
+        string snapshot,
+        VolumeMode mode,
+        VolumeOpen open,
+        CancellationToken cancellationToken
+    )
     {
         open.Writable = mode.HasFlag(VolumeMode.Write);
-        return OpenAsync(new VolumeCommand { Volumes = { GetTarget(volume) }, Snapshot = snapshot, Open = open }, mode, cancellationToken);
+        return OpenAsync(
+            new VolumeCommand
+            {
+                Volumes = { GetTarget(volume) },
+                Snapshot = snapshot,
+                Open = open,
+            },
+            mode,
+            cancellationToken
+        );
     }
 
     /// <param name="command">A command that opens a handle.</param>
-    internal async Task<Volume> OpenAsync(VolumeCommand command, VolumeMode mode, CancellationToken cancellationToken) =>
-        await Volume.OpenAsync(Context, (await Catalog.OpenAsync(command, cancellationToken).NoContext()).Handle, mode).NoContext();
+    internal async Task<Volume> OpenAsync(
+        VolumeCommand command,
+        VolumeMode mode,
+        CancellationToken cancellationToken
+    ) =>
+        await Volume
+            .OpenAsync(Context, (await Catalog.OpenAsync(command, cancellationToken).NoContext()).Handle, mode)
+            .NoContext();
 
-    internal Task<RunningJob> BeginJobAsync(VolumeReference volume, VolumeCommand command, CancellationToken cancellationToken)
+    internal Task<RunningJob> BeginJobAsync(
+        VolumeReference volume,
+        VolumeCommand command,
+        CancellationToken cancellationToken
+    )
     {
         command.Volumes.Insert(0, GetTarget(volume));
         return RunningJob.BeginAsync(this, command, cancellationToken);
@@ -250,26 +368,38 @@ public sealed class VolumePool
 
     /// <exception cref="PoolNotFoundException">The pool has been removed, and another may have its ID.</exception>
     internal VolumeTarget GetTarget(VolumeReference volume) =>
-        Context.PoolExists ? volume.ToTarget(Context.PoolId) : throw new PoolNotFoundException($"pool '{Name}' no longer exists");
+        Context.PoolExists
+            ? volume.ToTarget(Context.PoolId)
+            : throw new PoolNotFoundException($"pool '{Name}' no longer exists");
 
     /// <summary>Sends a command with this volume as its first target.</summary>
-    internal async Task<VolumeReply> SendAsync(VolumeReference volume, VolumeCommand command, CancellationToken cancellationToken)
+    internal async Task<VolumeReply> SendAsync(
+        VolumeReference volume,
+        VolumeCommand command,
+        CancellationToken cancellationToken
+    )
     {
         command.Volumes.Insert(0, GetTarget(volume));
         return await Catalog.SendAsync(command, cancellationToken).NoContext();
     }
 
     /// <summary>Sends a command, and returns the volume as it is afterward.</summary>
-    internal async Task<VolumeInfo> ChangeAsync(VolumeReference volume, VolumeCommand command, CancellationToken cancellationToken) =>
-        ToInfo(await SendAsync(volume, command, cancellationToken).NoContext());
+    internal async Task<VolumeInfo> ChangeAsync(
+        VolumeReference volume,
+        VolumeCommand command,
+        CancellationToken cancellationToken
+    ) => ToInfo(await SendAsync(volume, command, cancellationToken).NoContext());
 
     internal VolumeInfo ToInfo(VolumeReply reply) => VolumeInfo.From(Context, GetDescription(reply));
 
     internal static VolumeDescription GetDescription(VolumeReply reply) =>
-        reply.Volumes.FirstOrDefault() ?? throw new VolumeNotFoundException("the command succeeded, but the volume has since been removed");
+        reply.Volumes.FirstOrDefault()
+        ?? throw new VolumeNotFoundException("the command succeeded, but the volume has since been removed");
 
     internal async IAsyncEnumerable<VolumeDescription> ListAsync(
-        VolumeList filter, [EnumeratorCancellation] CancellationToken cancellationToken)
+        VolumeList filter,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         VolumeReply page = new();
         do
@@ -280,8 +410,7 @@ public sealed class VolumePool
             {
                 yield return volume;
             }
-        }
-        while (page.NextId.Length > 0);
+        } while (page.NextId.Length > 0);
     }
 
     /// <summary>Waits until every PG that replies in time enforces the result of a command.</summary>
@@ -291,7 +420,10 @@ public sealed class VolumePool
         {
             try
             {
-                await ObjectNames.GetContext(Context, reply.Id).FindObjectsAsync([], timeout, cancellationToken).NoContext();
+                await ObjectNames
+                    .GetContext(Context, reply.Id)
+                    .FindObjectsAsync([], timeout, cancellationToken)
+                    .NoContext();
                 return;
             }
             catch (FencedException)
@@ -302,28 +434,45 @@ public sealed class VolumePool
     }
 
     /// <summary>Whether there may be data beyond the end, which would reappear if the volume grew.</summary>
-    private static bool IsShrinkUnfinished(VolumeInfo volume) => volume.DataEnd > volume.Size || volume.Operation == VolumeOperation.Shrink;
+    private static bool IsShrinkUnfinished(VolumeInfo volume) =>
+        volume.DataEnd > volume.Size || volume.Operation == VolumeOperation.Shrink;
 
     /// <summary>Reduces the size to at most <paramref name="size"/>, and removes the data beyond the end.</summary>
-    private async Task<VolumeInfo> ShrinkAsync(VolumeInfo volume, ulong size, bool force, CancellationToken cancellationToken)
+    private async Task<VolumeInfo> ShrinkAsync(
+        VolumeInfo volume,
+        ulong size,
+        bool force,
+        CancellationToken cancellationToken
+    )
     {
         VolumeBeginJob shrink = new() { Kind = VolumeJobKind.Shrink, Size = size };
-        RunningJob job = await BeginJobAsync(volume, new() { BeginJob = shrink, Force = force }, cancellationToken).NoContext();
+        RunningJob job = await BeginJobAsync(volume, new() { BeginJob = shrink, Force = force }, cancellationToken)
+            .NoContext();
         await using (job.NoContext())
         {
             return ToInfo(await job.FinishAsync(cancellationToken).NoContext());
         }
     }
 
-    private async Task<VolumeInfo> GrowAsync(VolumeInfo volume, VolumeUpdate update, CancellationToken cancellationToken)
+    private async Task<VolumeInfo> GrowAsync(
+        VolumeInfo volume,
+        VolumeUpdate update,
+        CancellationToken cancellationToken
+    )
     {
         volume = await ChangeAsync(volume, new() { Update = update }, cancellationToken).NoContext();
         await Catalog.RefreshHandlesAsync(volume).WaitAsync(cancellationToken).NoContext();
         return volume;
     }
 
-    /// <summary>Sends a command that fences handles, and waits until every PG enforces that. A PG that is down delays this.</summary>
-    private async Task<VolumeReply> SendFenceAsync(VolumeReference volume, VolumeCommand command, CancellationToken cancellationToken)
+    /// <summary>
+    /// Sends a command that fences handles, and waits until every PG enforces that. A PG that is down delays this.
+    /// </summary>
+    private async Task<VolumeReply> SendFenceAsync(
+        VolumeReference volume,
+        VolumeCommand command,
+        CancellationToken cancellationToken
+    )
     {
         VolumeReply reply = await SendAsync(volume, command, cancellationToken).NoContext();
         await WaitForFenceAsync(reply, Timeout.InfiniteTimeSpan, cancellationToken).NoContext();

@@ -3,8 +3,8 @@ using Cairn.Maps.Volumes;
 namespace Cairn.Volumes;
 
 /// <summary>
-/// Identifies a volume within its pool, by name or by ID. A name is resolved once, by the monitors. To apply several calls to the same
-/// volume even if it is renamed in between, pass its <see cref="VolumeInfo"/>.
+/// Identifies a volume within its pool, by name or by ID. A name is resolved once, by the monitors. To apply several
+/// calls to the same volume even if it is renamed in between, pass its <see cref="VolumeInfo"/>.
 /// </summary>
 public readonly record struct VolumeReference
 {
@@ -28,5 +28,11 @@ public readonly record struct VolumeReference
     /// <summary>Returns the name or, if that is unknown, the ID.</summary>
     public override string ToString() => _name ?? _id ?? "";
 
-    internal VolumeTarget ToTarget(long pool) => new() { Pool = pool, Id = _id ?? "", Name = _name ?? "" };
+    internal VolumeTarget ToTarget(long pool) =>
+        new()
+        {
+            Pool = pool,
+            Id = _id ?? "",
+            Name = _name ?? "",
+        };
 }

@@ -6,8 +6,8 @@ namespace Cairn.Volumes;
 public sealed record VolumeSnapshot
 {
     /// <summary>
-    /// The snapshot ID. It is the same for all volumes in a group snapshot, is higher than the IDs of earlier snapshots, and is never
-    /// reused.
+    /// The snapshot ID. It is the same for all volumes in a group snapshot, is higher than the IDs of earlier
+    /// snapshots, and is never reused.
     /// </summary>
     public required long Id { get; init; }
 
@@ -16,7 +16,9 @@ public sealed record VolumeSnapshot
     /// </summary>
     public long OriginalId { get; init; }
 
-    /// <summary>The name, which is unique among the volume's snapshots. Empty if there is none, as for scheduled snapshots.</summary>
+    /// <summary>
+    /// The name, which is unique among the volume's snapshots. Empty if there is none, as for scheduled snapshots.
+    /// </summary>
     public string Name { get; init; } = "";
 
     /// <summary>The volume's metadata, with its size at the time of the snapshot.</summary>
@@ -28,7 +30,9 @@ public sealed record VolumeSnapshot
     /// <summary>Whether the volume's schedule created the snapshot and will eventually remove it.</summary>
     public bool IsScheduled { get; init; }
 
-    /// <summary>Whether a diff ends at this snapshot, so that the schedule keeps it as the base of the next diff.</summary>
+    /// <summary>
+    /// Whether a diff ends at this snapshot, so that the schedule keeps it as the base of the next diff.
+    /// </summary>
     public bool IsDiffBase { get; init; }
 
     /// <summary>The number of clones that still depend on the snapshot.</summary>

@@ -6,8 +6,9 @@ namespace Cairn.Volumes;
 
 /// <summary>A seekable stream over a volume.</summary>
 /// <remarks>
-/// The callers of a stream reuse their buffers after a cancellation, whereas a volume's operation continues. A call that can be canceled
-/// therefore uses a private buffer, which is left to the garbage collector unless the call succeeds.
+/// The callers of a stream reuse their buffers after a cancellation, whereas a volume's operation continues. A call
+/// that can be canceled therefore uses a private buffer, which is left to the garbage collector unless the call
+/// succeeds.
 /// </remarks>
 internal sealed class VolumeStream(Volume volume) : Stream
 {
@@ -46,7 +47,10 @@ internal sealed class VolumeStream(Volume volume) : Stream
         return read;
     }
 
-    public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+    public override async ValueTask WriteAsync(
+        ReadOnlyMemory<byte> buffer,
+        CancellationToken cancellationToken = default
+    )
     {
         if (cancellationToken.CanBeCanceled)
         {
@@ -69,23 +73,29 @@ internal sealed class VolumeStream(Volume volume) : Stream
     public override Task WriteAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) =>
         WriteAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
 
-    public override int Read(byte[] buffer, int offset, int count) => ReadAsync(buffer.AsMemory(offset, count)).WaitForResult();
+    public override int Read(byte[] buffer, int offset, int count) =>
+        ReadAsync(buffer.AsMemory(offset, count)).WaitForResult();
 
-    public override void Write(byte[] buffer, int offset, int count) => WriteAsync(buffer.AsMemory(offset, count)).AsTask().WaitForResult();
+    public override void Write(byte[] buffer, int offset, int count) =>
+        WriteAsync(buffer.AsMemory(offset, count)).AsTask().WaitForResult();
 
-    public override Task FlushAsync(CancellationToken cancellationToken) => volume.FlushAsync(cancellationToken).AsTask();
+    public override Task FlushAsync(CancellationToken cancellationToken) =>
+        volume.FlushAsync(cancellationToken).AsTask();
 
     public override void Flush()
     {
         // Completed writes are already durable.
     }
 
-    public override long Seek(long offset, SeekOrigin origin) => Position = offset + origin switch
-    {
-        SeekOrigin.Current => _position,
-        SeekOrigin.End => Length,
-        _ => 0,
-    };
+    public override long Seek(long offset, SeekOrigin origin) =>
+        Position =
+            offset
+            + origin switch
+            {
+                SeekOrigin.Current => _position,
+                SeekOrigin.End => Length,
+                _ => 0,
+            };
 
     public override void SetLength(long value) =>
         throw new NotSupportedException("use VolumePool.ResizeAsync to change the size of a volume");

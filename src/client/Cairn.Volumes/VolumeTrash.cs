@@ -3,16 +3,22 @@ using Cairn.Maps.Volumes;
 namespace Cairn.Volumes;
 
 /// <summary>A removed volume, which can be restored until its retention period expires.</summary>
-/// <param name="Volume">The volume's metadata at the time of removal. Once it is being deleted, only its name and ID are known.</param>
+/// <param name="Volume">
+/// The volume's metadata at the time of removal. Once it is being deleted, only its name and ID are known.
+/// </param>
 /// <param name="Removed">The time of removal, by the monitors' clock.</param>
 /// <param name="IsBeingDeleted">Whether its data is being deleted, in which case it can no longer be restored.</param>
 public sealed record TrashedVolume(VolumeInfo Volume, DateTimeOffset Removed, bool IsBeingDeleted)
 {
-    /// <summary>Whether it stays in the trash until its snapshots are gone. See <see cref="VolumeProvisioning.RemoveAsync"/>.</summary>
+    /// <summary>
+    /// Whether it stays in the trash until its snapshots are gone. See <see cref="VolumeProvisioning.RemoveAsync"/>.
+    /// </summary>
     public bool IsKeptForSnapshots { get; init; }
 }
 
-/// <summary>Retains the removed volumes of a pool for a time, so that they can be restored. It is thread-safe.</summary>
+/// <summary>
+/// Retains the removed volumes of a pool for a time, so that they can be restored. It is thread-safe.
+/// </summary>
 public sealed class VolumeTrash
 {
     /// <summary>The default retention period of a removed volume.</summary>
@@ -26,15 +32,20 @@ public sealed class VolumeTrash
     public async Task<IReadOnlyList<TrashedVolume>> ListAsync(CancellationToken cancellationToken = default)
     {
         List<TrashedVolume> all = [];
-        await foreach (VolumeDescription volume in _pool.ListAsync(new VolumeList { Trash = true }, cancellationToken).NoContext())
+        await foreach (
+            VolumeDescription volume in _pool.ListAsync(new VolumeList { Trash = true }, cancellationToken).NoContext()
+        )
         {
-            all.Add(new TrashedVolume(
-                VolumeInfo.From(_pool.Context, volume),
-                DateTimeOffset.FromUnixTimeMilliseconds(volume.Record.Trash.RemovedUnixMs),
-                volume.Purging)
-            {
-                IsKeptForSnapshots = volume.Record.IsKeptForSnapshots,
-            });
+            all.Add(
+                new TrashedVolume(
+                    VolumeInfo.From(_pool.Context, volume),
+                    DateTimeOffset.FromUnixTimeMilliseconds(volume.Record.Trash.RemovedUnixMs),
+                    volume.Purging
+                )
+                {
+                    IsKeptForSnapshots = volume.Record.IsKeptForSnapshots,
+                }
+            );
         }
 
         return all;
@@ -46,8 +57,16 @@ public sealed class VolumeTrash
     /// <param name="cancellationToken">Cancels the wait. The volume may still be restored.</param>
     /// <exception cref="VolumeNotFoundException">The volume is not in the trash.</exception>
     /// <exception cref="VolumeExistsException">Another volume now has this name.</exception>
-    public Task<VolumeInfo> RestoreAsync(VolumeReference volume, string? newName = null, CancellationToken cancellationToken = default) =>
-        _pool.ChangeAsync(volume, new() { Undelete = new VolumeUndelete { NewName = newName ?? "" } }, cancellationToken);
+    public Task<VolumeInfo> RestoreAsync(
+        VolumeReference volume,
+        string? newName = null,
+        CancellationToken cancellationToken = default
+    ) =>
+        _pool.ChangeAsync(
+            volume,
+            new() { Undelete = new VolumeUndelete { NewName = newName ?? "" } },
+            cancellationToken
+        );
 
     /// <summary>Starts deleting the data of a volume in the trash immediately.</summary>
     /// <exception cref="VolumeNotFoundException">The volume is not in the trash.</exception>

@@ -5,8 +5,8 @@ using System.Runtime.CompilerServices;
 namespace Cairn.Common;
 
 /// <summary>
-/// An interpolated string handler that builds an assertion message only if the condition is false. A plain string would be built on every
-/// call: five of them accounted for half of the allocations of a small store write.
+/// An interpolated string handler that builds an assertion message only if the condition is false. A plain string would
+/// be built on every call: five of them accounted for half of the allocations of a small store write.
 /// </summary>
 [InterpolatedStringHandler]
 [SuppressMessage("Performance", "CA1815", Justification = "Never compared.")]
@@ -18,7 +18,9 @@ public ref struct AssertionMessageHandler
     public AssertionMessageHandler(int literalLength, int formattedCount, bool condition, out bool shouldAppend)
     {
         _isEnabled = shouldAppend = !condition;
-        _text = _isEnabled ? new DefaultInterpolatedStringHandler(literalLength, formattedCount, CultureInfo.InvariantCulture) : default;
+        _text = _isEnabled
+            ? new DefaultInterpolatedStringHandler(literalLength, formattedCount, CultureInfo.InvariantCulture)
+            : default;
     }
 
     public void AppendLiteral(string value) => _text.AppendLiteral(value);

@@ -8,19 +8,24 @@ namespace Cairn.Common;
 
 /// <summary>CRC-32C (Castagnoli), the checksum used for all data that Cairn stores or sends.</summary>
 /// <remarks>
-/// Reflected polynomial 0x82F63B78, initial value and final XOR 0xFFFFFFFF, as in iSCSI (RFC 3720): "123456789" gives 0xE3069283.
+/// Reflected polynomial 0x82F63B78, initial value and final XOR 0xFFFFFFFF, as in iSCSI (RFC 3720): "123456789" gives
+/// 0xE3069283.
 /// </remarks>
 public static unsafe class Crc32C
 {
     /// <summary>The native kernel consumes whole groups of this size.</summary>
     private const int NativeGroupBytes = 128;
 
-    /// <summary>The native executable's replacement for <see cref="FoldingCrc32C.Update256"/>, or null. It is set at startup.</summary>
+    /// <summary>
+    /// The native executable's replacement for <see cref="FoldingCrc32C.Update256"/>, or null. It is set at startup.
+    /// </summary>
     public static delegate* unmanaged<uint, byte*, nint, uint> NativeKernel { get; set; }
 
     public static uint Compute(ReadOnlySpan<byte> data) => Append(0, data);
 
-    /// <summary>Returns the CRC of the data that <paramref name="crc"/> covers, followed by <paramref name="data"/>.</summary>
+    /// <summary>
+    /// Returns the CRC of the data that <paramref name="crc"/> covers, followed by <paramref name="data"/>.
+    /// </summary>
     public static uint Append(uint crc, ReadOnlySpan<byte> data)
     {
         uint state = ~crc;
@@ -45,7 +50,8 @@ public static unsafe class Crc32C
     }
 
     /// <summary>
-    /// The plain serial version, in which each instruction waits for the previous one. It is the reference for the faster ones.
+    /// The plain serial version, in which each instruction waits for the previous one. It is the reference for the
+    /// faster ones.
     /// </summary>
     internal static uint UpdateSerial(uint state, ReadOnlySpan<byte> data)
     {

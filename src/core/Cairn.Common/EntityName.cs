@@ -8,34 +8,38 @@ public enum EntityType : byte
 }
 
 /// <summary>
-/// The name of a client or daemon: <c>client.admin</c>, <c>osd.3</c>, <c>mon.a</c>. It is the common name of its certificate.
+/// The name of a client or daemon: <c>client.admin</c>, <c>osd.3</c>, <c>mon.a</c>. It is the common name of its
+/// certificate.
 /// </summary>
 public readonly record struct EntityName(EntityType Type, string Id)
 {
     private const int MaxIdChars = 64;
 
-    public static EntityName Osd(int id) => new(EntityType.Osd, id.ToString(System.Globalization.CultureInfo.InvariantCulture));
+    public static EntityName Osd(int id) =>
+        new(EntityType.Osd, id.ToString(System.Globalization.CultureInfo.InvariantCulture));
 
     public static EntityName Monitor(string id) => new(EntityType.Monitor, id);
 
     public static EntityName Client(string id) => new(EntityType.Client, id);
 
     /// <summary>The name of the configuration section that applies to all entities of this type.</summary>
-    public string TypeName => Type switch
-    {
-        EntityType.Osd => "osd",
-        EntityType.Monitor => "mon",
-        _ => "client",
-    };
+    public string TypeName =>
+        Type switch
+        {
+            EntityType.Osd => "osd",
+            EntityType.Monitor => "mon",
+            _ => "client",
+        };
 
     public bool IsOsd => Type == EntityType.Osd;
 
     public override string ToString() => $"{TypeName}.{Id}";
 
     /// <exception cref="FormatException">The text is not of the form TYPE.ID.</exception>
-    public static EntityName Parse(string text) => TryParse(text, out EntityName name)
-        ? name
-        : throw new FormatException($"invalid entity name '{text}': expected mon.NAME, osd.NUMBER or client.NAME");
+    public static EntityName Parse(string text) =>
+        TryParse(text, out EntityName name)
+            ? name
+            : throw new FormatException($"invalid entity name '{text}': expected mon.NAME, osd.NUMBER or client.NAME");
 
     public static bool TryParse(string? text, out EntityName name)
     {
@@ -55,13 +59,21 @@ public readonly record struct EntityName(EntityType Type, string Id)
             _ => null,
         };
         // An ID becomes part of file names, so it must not contain anything that could escape the directory.
-        if (type is null || id.Length is 0 or > MaxIdChars || !id.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_'))
+        if (
+            type is null
+            || id.Length is 0 or > MaxIdChars
+            || !id.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_')
+        )
         {
             return false;
         }
 
-        // An OSD name has only one valid spelling. Otherwise "osd.07" would be accepted as osd.7 even after the keys of osd.7 were revoked.
-        if (type == EntityType.Osd && (!int.TryParse(id, System.Globalization.NumberStyles.None, null, out _) || id is ['0', _, ..]))
+        // An OSD name has only one valid spelling. Otherwise "osd.07" would be accepted as osd.7 even after the keys of
+        // osd.7 were revoked.
+        if (
+            type == EntityType.Osd
+            && (!int.TryParse(id, System.Globalization.NumberStyles.None, null, out _) || id is ['0', _, ..])
+        )
         {
             return false;
         }

@@ -4,8 +4,8 @@ using System.Runtime.CompilerServices;
 namespace Cairn.Common;
 
 /// <summary>
-/// Assertions that are also checked in Release builds. A misbehaving OSD must stop, because the cluster can recover from a down OSD but not
-/// from an incorrect one.
+/// Assertions that are also checked in Release builds. A misbehaving OSD must stop, because the cluster can recover
+/// from a down OSD but not from an incorrect one.
 /// </summary>
 public static class Invariant
 {
@@ -13,7 +13,8 @@ public static class Invariant
     public static void Require(
         [DoesNotReturnIf(false)] bool condition,
         string? message = null,
-        [CallerArgumentExpression(nameof(condition))] string expression = "")
+        [CallerArgumentExpression(nameof(condition))] string expression = ""
+    )
     {
         if (!condition)
         {
@@ -25,7 +26,8 @@ public static class Invariant
     public static void Require(
         [DoesNotReturnIf(false)] bool condition,
         [InterpolatedStringHandlerArgument(nameof(condition))] ref AssertionMessageHandler message,
-        [CallerArgumentExpression(nameof(condition))] string expression = "")
+        [CallerArgumentExpression(nameof(condition))] string expression = ""
+    )
     {
         if (!condition)
         {
@@ -35,7 +37,9 @@ public static class Invariant
 
     [DoesNotReturn]
     private static void Fail(string? message, string expression) =>
-        throw new InvariantException(message is null ? $"assertion failed: {expression}" : $"{message} (assertion failed: {expression})");
+        throw new InvariantException(
+            message is null ? $"assertion failed: {expression}" : $"{message} (assertion failed: {expression})"
+        );
 }
 
 /// <summary>Signals a bug. It is never caught except to stop the daemon.</summary>

@@ -2,7 +2,9 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush;
 
-/// <summary>Weights and ids that straw2 uses instead of those in the hierarchy. A balancer uses them to correct placement.</summary>
+/// <summary>
+/// Weights and ids that straw2 uses instead of those in the hierarchy. A balancer uses them to correct placement.
+/// </summary>
 /// <param name="Buckets">The replacements, by bucket id.</param>
 public sealed record ChooseArgs(ImmutableSortedDictionary<int, ChooseArg> Buckets)
 {
@@ -18,8 +20,8 @@ public sealed record ChooseArgs(ImmutableSortedDictionary<int, ChooseArg> Bucket
 public sealed record ChooseArg
 {
     /// <summary>
-    /// One list of weights per position, each with one weight per item. Positions beyond the last use the last list. If empty, the bucket's
-    /// own weights are used.
+    /// One list of weights per position, each with one weight per item. Positions beyond the last use the last list. If
+    /// empty, the bucket's own weights are used.
     /// </summary>
     public ImmutableArray<ImmutableArray<uint>> WeightSet { get; init; } = [];
 
@@ -27,7 +29,9 @@ public sealed record ChooseArg
     public ImmutableArray<int> Ids { get; init; } = [];
 
     public bool Equals(ChooseArg? other) =>
-        other is not null && Ids.AsSpan().SequenceEqual(other.Ids.AsSpan()) && WeightSet.Length == other.WeightSet.Length
+        other is not null
+        && Ids.AsSpan().SequenceEqual(other.Ids.AsSpan())
+        && WeightSet.Length == other.WeightSet.Length
         && WeightSet.Zip(other.WeightSet).All(p => p.First.AsSpan().SequenceEqual(p.Second.AsSpan()));
 
     public override int GetHashCode() => HashCode.Combine(WeightSet.Length, Ids.Length);

@@ -3,12 +3,14 @@ using System.Collections.Immutable;
 namespace Cairn.Crush;
 
 /// <summary>
-/// An index of the names and parents of all items in a map. Building it takes time proportional to the map's size, and one edit produces a
-/// dozen intermediate maps, so the next map's index is this one with the few differences layered on top.
+/// An index of the names and parents of all items in a map. Building it takes time proportional to the map's size, and
+/// one edit produces a dozen intermediate maps, so the next map's index is this one with the few differences layered on
+/// top.
 /// </summary>
 /// <remarks>
-/// An index records exactly which devices and buckets it describes. After a change that it was not notified of or cannot apply, it no
-/// longer matches any map, and a new one is built. A stale index therefore costs time, but never gives a wrong result.
+/// An index records exactly which devices and buckets it describes. After a change that it was not notified of or
+/// cannot apply, it no longer matches any map, and a new one is built. A stale index therefore costs time, but never
+/// gives a wrong result.
 /// </remarks>
 internal sealed record CrushIndex
 {
@@ -37,7 +39,8 @@ internal sealed record CrushIndex
     }
 
     /// <summary>
-    /// The map whose shadow trees were built last, if all edits since then are known. They are in <see cref="EditedBuckets"/>.
+    /// The map whose shadow trees were built last, if all edits since then are known. They are in
+    /// <see cref="EditedBuckets"/>.
     /// </summary>
     public ShadowTreeBaseline? Baseline { get; init; }
 
@@ -58,26 +61,49 @@ internal sealed record CrushIndex
 
     public bool Matches(CrushMap map) => ReferenceEquals(Devices, map.Devices) && ReferenceEquals(Buckets, map.Buckets);
 
-    public int? Find(string name) => NewIds.TryGetValue(name, out int? now) ? now : _ids.TryGetValue(name, out int id) ? id : null;
+    public int? Find(string name) =>
+        NewIds.TryGetValue(name, out int? now) ? now
+        : _ids.TryGetValue(name, out int id) ? id
+        : null;
 
     /// <summary>Returns the buckets that hold an item, including shadow buckets, by ascending id.</summary>
     public int[] GetParents(int id) =>
-        (!NewParents.IsEmpty && NewParents.TryGetValue(id, out int[]? parents)) || _parents.TryGetValue(id, out parents) ? parents : [];
+        (!NewParents.IsEmpty && NewParents.TryGetValue(id, out int[]? parents)) || _parents.TryGetValue(id, out parents)
+            ? parents
+            : [];
 
     /// <summary>Applies a change to one device.</summary>
     /// <returns>Null if the change cannot be applied incrementally.</returns>
     public CrushIndex? Update(
-        ImmutableSortedDictionary<int, CrushDevice> before, ImmutableSortedDictionary<int, CrushDevice> after, CrushDevice device) =>
-        ReferenceEquals(before, Devices) && WithName(before.GetValueOrDefault(device.Id)?.Name, device.Name, device.Id) is { } ids
-            ? this with { Devices = after, NewIds = ids, EditedBuckets = EditedBuckets.Union(GetParents(device.Id).Where(IsRegularBucket)) }
+        ImmutableSortedDictionary<int, CrushDevice> before,
+        ImmutableSortedDictionary<int, CrushDevice> after,
+        CrushDevice device
+    ) =>
+        ReferenceEquals(before, Devices)
+        && WithName(before.GetValueOrDefault(device.Id)?.Name, device.Name, device.Id) is { } ids
+            ? this with
+            {
+                Devices = after,
+                NewIds = ids,
+                EditedBuckets = EditedBuckets.Union(GetParents(device.Id).Where(IsRegularBucket)),
+            }
             : null;
 
     /// <summary>Applies the removal of a device.</summary>
     /// <returns>Null if the change cannot be applied incrementally.</returns>
     public CrushIndex? WithoutDevice(
-        ImmutableSortedDictionary<int, CrushDevice> before, ImmutableSortedDictionary<int, CrushDevice> after, int id) =>
-        ReferenceEquals(before, Devices) && before.TryGetValue(id, out CrushDevice? device) && !GetParents(id).Any(IsRegularBucket)
-            ? this with { Devices = after, NewIds = NewIds.SetItem(device.Name, null) }
+        ImmutableSortedDictionary<int, CrushDevice> before,
+        ImmutableSortedDictionary<int, CrushDevice> after,
+        int id
+    ) =>
+        ReferenceEquals(before, Devices)
+        && before.TryGetValue(id, out CrushDevice? device)
+        && !GetParents(id).Any(IsRegularBucket)
+            ? this with
+            {
+                Devices = after,
+                NewIds = NewIds.SetItem(device.Name, null),
+            }
             : null;
 
     /// <summary>Applies buckets that are new or whose weights or items have changed.</summary>
@@ -85,7 +111,8 @@ internal sealed record CrushIndex
     public CrushIndex? Update(
         ImmutableSortedDictionary<int, CrushBucket> before,
         ImmutableSortedDictionary<int, CrushBucket> after,
-        params IEnumerable<CrushBucket> changed)
+        params IEnumerable<CrushBucket> changed
+    )
     {
         CrushIndex? next = ReferenceEquals(before, Buckets) ? this with { Buckets = after } : null;
         foreach (CrushBucket bucket in changed)
@@ -135,11 +162,16 @@ internal sealed record CrushIndex
     }
 
     private CrushIndex WithParents(int item, IEnumerable<int> parents) =>
-        this with { NewParents = NewParents.SetItem(item, [.. parents]) };
+        this with
+        {
+            NewParents = NewParents.SetItem(item, [.. parents]),
+        };
 
     /// <returns>The new names, or null if the item was renamed or another item has its name.</returns>
     private ImmutableDictionary<string, int?>? WithName(string? old, string name, int id) =>
-        old == name ? NewIds : old is null && Find(name) is null ? NewIds.SetItem(name, id) : null;
+        old == name ? NewIds
+        : old is null && Find(name) is null ? NewIds.SetItem(name, id)
+        : null;
 
     private bool IsRegularBucket(int bucket) => Baseline?.ShadowIds.Contains(bucket) != true;
 }

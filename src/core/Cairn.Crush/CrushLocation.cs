@@ -17,14 +17,17 @@ public readonly record struct CrushLocation(string Type, string Name)
             {
                 throw new CrushException(
                     ErrorCode.CrushLocationInvalid,
-                    $"invalid CRUSH location '{part}': expected TYPE=NAME pairs, such as root=default host=a");
+                    $"invalid CRUSH location '{part}': expected TYPE=NAME pairs, such as root=default host=a"
+                );
             }
 
             var location = new CrushLocation(part[..equals], part[(equals + 1)..]);
             if (parts.Any(p => p.Type == location.Type))
             {
                 throw new CrushException(
-                    ErrorCode.CrushLocationInvalid, $"the CRUSH location specifies type '{location.Type}' more than once");
+                    ErrorCode.CrushLocationInvalid,
+                    $"the CRUSH location specifies type '{location.Type}' more than once"
+                );
             }
 
             parts.Add(location);

@@ -8,20 +8,26 @@ public sealed partial record CrushMap
     /// <summary>The exclusive upper limit for device ids. The two highest values are reserved for holes.</summary>
     public const int DeviceLimit = int.MaxValue - 1;
 
-    /// <summary>The exclusive upper limit for rule ids, because the mapper's table is as long as the highest id.</summary>
+    /// <summary>
+    /// The exclusive upper limit for rule ids, because the mapper's table is as long as the highest id.
+    /// </summary>
     public const int RuleLimit = 1 << 16;
 
-    /// <summary>The maximum nesting depth of buckets. It is far more than any cluster needs, and still safe for recursion.</summary>
+    /// <summary>
+    /// The maximum nesting depth of buckets. It is far more than any cluster needs, and still safe for recursion.
+    /// </summary>
     public const int LevelLimit = 1000;
 
     /// <summary>
-    /// The maximum number of paths from a bucket down to devices. A map that links buckets several times has more paths than devices:
-    /// twenty levels that each contain the next twice have a million, and every traversal of the hierarchy would take that many steps.
+    /// The maximum number of paths from a bucket down to devices. A map that links buckets several times has more paths
+    /// than devices: twenty levels that each contain the next twice have a million, and every traversal of the
+    /// hierarchy would take that many steps.
     /// </summary>
     public const long PathLimit = 1 << 22;
 
     /// <summary>
-    /// The maximum number of device classes times buckets. Otherwise a few kilobytes of text could require gigabytes of memory.
+    /// The maximum number of device classes times buckets. Otherwise a few kilobytes of text could require gigabytes of
+    /// memory.
     /// </summary>
     public const long ShadowLimit = 1 << 20;
 
@@ -29,8 +35,8 @@ public sealed partial record CrushMap
     public const int PositionLimit = 1024;
 
     /// <summary>
-    /// Checks that the map is consistent, so that mapping terminates and stays within its tables. Maps from the editor and the compiler
-    /// always are.
+    /// Checks that the map is consistent, so that mapping terminates and stays within its tables. Maps from the editor
+    /// and the compiler always are.
     /// </summary>
     /// <exception cref="CrushException">The map is inconsistent.</exception>
     public void Validate()
@@ -53,10 +59,14 @@ public sealed partial record CrushMap
             Require(Enum.IsDefined(rule.Type), $"rule '{rule.Name}' has unknown type {(int)rule.Type}");
             foreach (CrushStep step in rule.Steps)
             {
-                Require(Enum.IsDefined(step.Op), $"rule '{rule.Name}' has a step with unknown operation {(int)step.Op}");
-                Require(step.Op != CrushOp.Take || step.Arg1 >= 0
-                    || Buckets.ContainsKey(step.Arg1),
-                        $"the take step of rule '{rule.Name}' refers to bucket {step.Arg1}, which does not exist");
+                Require(
+                    Enum.IsDefined(step.Op),
+                    $"rule '{rule.Name}' has a step with unknown operation {(int)step.Op}"
+                );
+                Require(
+                    step.Op != CrushOp.Take || step.Arg1 >= 0 || Buckets.ContainsKey(step.Arg1),
+                    $"the take step of rule '{rule.Name}' refers to bucket {step.Arg1}, which does not exist"
+                );
             }
         }
 
@@ -64,15 +74,23 @@ public sealed partial record CrushMap
         {
             foreach ((int id, ChooseArg arg) in args.Buckets)
             {
-                Require(Buckets.TryGetValue(id, out CrushBucket? bucket), $"choose_args {set} refers to bucket {id}, which does not exist");
+                Require(
+                    Buckets.TryGetValue(id, out CrushBucket? bucket),
+                    $"choose_args {set} refers to bucket {id}, which does not exist"
+                );
                 int size = bucket!.Items.Length;
                 Require(
                     arg.WeightSet.Length <= PositionLimit,
-                    $"choose_args {set} has {arg.WeightSet.Length} positions for bucket {id} (maximum {PositionLimit})");
-                Require(arg.Ids.IsEmpty
-                    || arg.Ids.Length == size, $"choose_args {set} has {arg.Ids.Length} id(s) for bucket {id}, which has {size} item(s)");
-                Require(arg.WeightSet.All(w => w.Length == size),
-                    $"choose_args {set} has a weight set whose length does not match the size of bucket {id}");
+                    $"choose_args {set} has {arg.WeightSet.Length} positions for bucket {id} (maximum {PositionLimit})"
+                );
+                Require(
+                    arg.Ids.IsEmpty || arg.Ids.Length == size,
+                    $"choose_args {set} has {arg.Ids.Length} id(s) for bucket {id}, which has {size} item(s)"
+                );
+                Require(
+                    arg.WeightSet.All(w => w.Length == size),
+                    $"choose_args {set} has a weight set whose length does not match the size of bucket {id}"
+                );
             }
         }
     }
@@ -89,8 +107,10 @@ public sealed partial record CrushMap
         foreach (CrushDevice device in Devices.Values)
         {
             Require(device.Name.Length > 0, $"device {device.Id} has no name");
-            Require(device.Class is null
-                || names.Contains(device.Class), $"device '{device.Name}' has class '{device.Class}', which does not exist");
+            Require(
+                device.Class is null || names.Contains(device.Class),
+                $"device '{device.Name}' has class '{device.Class}', which does not exist"
+            );
         }
 
         var shadows = new HashSet<int>();
@@ -100,7 +120,8 @@ public sealed partial record CrushMap
             Require(
                 Classes.ContainsKey(key.Class) && Buckets.ContainsKey(key.Bucket) && Buckets.ContainsKey(shadow),
                 $"invalid shadow bucket {shadow} for bucket {key.Bucket} and class {key.Class}: the shadow bucket, "
-                + $"the bucket or the class does not exist");
+                    + $"the bucket or the class does not exist"
+            );
         }
 
         // Shadow trees are created and removed with their classes, so regular buckets must not depend on them.
@@ -117,20 +138,24 @@ public sealed partial record CrushMap
         Require(bucket.Type >= 0, $"bucket '{bucket.Name}' has invalid type {bucket.Type}");
         Require(
             bucket.Algorithm is >= BucketAlgorithm.Uniform and <= BucketAlgorithm.Straw2,
-            $"bucket '{bucket.Name}' has an unknown algorithm");
+            $"bucket '{bucket.Name}' has an unknown algorithm"
+        );
         ulong sum = 0;
         foreach (CrushItem item in bucket.Items)
         {
             sum += item.Weight;
-            Require(item.Id >= 0 ? item.Id < DeviceLimit
-                : Buckets.ContainsKey(item.Id), $"bucket '{bucket.Name}' contains item {item.Id}, which does not exist");
+            Require(
+                item.Id >= 0 ? item.Id < DeviceLimit : Buckets.ContainsKey(item.Id),
+                $"bucket '{bucket.Name}' contains item {item.Id}, which does not exist"
+            );
         }
 
         Require(sum <= uint.MaxValue, $"the total weight of bucket '{bucket.Name}' exceeds 65535.99998");
     }
 
     /// <summary>
-    /// Checks that the hierarchy can be traversed in reasonable time. Rejects cycles, deep nesting, and too many paths to devices.
+    /// Checks that the hierarchy can be traversed in reasonable time. Rejects cycles, deep nesting, and too many paths
+    /// to devices.
     /// </summary>
     internal void ValidateHierarchy()
     {
@@ -169,7 +194,10 @@ public sealed partial record CrushMap
         }
     }
 
-    private static (int Levels, long Paths) MeasureSubtree(CrushBucket bucket, Dictionary<int, (int Levels, long Paths)> below)
+    private static (int Levels, long Paths) MeasureSubtree(
+        CrushBucket bucket,
+        Dictionary<int, (int Levels, long Paths)> below
+    )
     {
         int levels = 1;
         long paths = 1;
@@ -179,12 +207,17 @@ public sealed partial record CrushMap
             levels = Math.Max(levels, itemLevels + 1);
             paths += itemPaths;
             Require(
-                paths <= PathLimit, $"bucket '{bucket.Name}' has more than {PathLimit} paths to its descendants",
-                ErrorCode.CrushMapTooComplex);
+                paths <= PathLimit,
+                $"bucket '{bucket.Name}' has more than {PathLimit} paths to its descendants",
+                ErrorCode.CrushMapTooComplex
+            );
         }
 
         Require(
-            levels <= LevelLimit, $"bucket '{bucket.Name}' is more than {LevelLimit} levels deep", ErrorCode.CrushMapTooComplex);
+            levels <= LevelLimit,
+            $"bucket '{bucket.Name}' is more than {LevelLimit} levels deep",
+            ErrorCode.CrushMapTooComplex
+        );
         return (levels, paths);
     }
 

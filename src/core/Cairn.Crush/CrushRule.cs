@@ -18,7 +18,9 @@ public sealed record CrushRule
 
     public CrushRuleType Type { get; init; } = CrushRuleType.Replicated;
 
-    /// <summary>The minimum pool size that the rule was written for. Kept for the text format; later Ceph releases ignore it.</summary>
+    /// <summary>
+    /// The minimum pool size that the rule was written for. Kept for the text format; later Ceph releases ignore it.
+    /// </summary>
     public int MinSize { get; init; } = 1;
 
     public int MaxSize { get; init; } = 10;
@@ -26,8 +28,13 @@ public sealed record CrushRule
     public ImmutableArray<CrushStep> Steps { get; init; } = [];
 
     public bool Equals(CrushRule? other) =>
-        other is not null && Id == other.Id && Name == other.Name && Type == other.Type && MinSize == other.MinSize
-        && MaxSize == other.MaxSize && Steps.AsSpan().SequenceEqual(other.Steps.AsSpan());
+        other is not null
+        && Id == other.Id
+        && Name == other.Name
+        && Type == other.Type
+        && MinSize == other.MinSize
+        && MaxSize == other.MaxSize
+        && Steps.AsSpan().SequenceEqual(other.Steps.AsSpan());
 
     public override int GetHashCode() => HashCode.Combine(Id, Type, Steps.Length);
 }

@@ -20,9 +20,12 @@ public enum CrushOp
 
 /// <summary>One step of a rule.</summary>
 /// <param name="Op">The operation.</param>
-/// <param name="Arg1">The item of a take (a shadow bucket if a class was specified), the count of a choose, or the value of a set.</param>
+/// <param name="Arg1">
+/// The item of a take (a shadow bucket if a class was specified), the count of a choose, or the value of a set.
+/// </param>
 /// <param name="Arg2">The bucket type of a choose.</param>
 public readonly record struct CrushStep(CrushOp Op, int Arg1 = 0, int Arg2 = 0)
 {
-    public bool IsChoose => Op is CrushOp.ChooseFirstN or CrushOp.ChooseIndep or CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;
+    public bool IsChoose =>
+        Op is CrushOp.ChooseFirstN or CrushOp.ChooseIndep or CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;
 }

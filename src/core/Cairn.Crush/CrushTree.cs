@@ -3,7 +3,8 @@ using System.Collections.Immutable;
 namespace Cairn.Crush;
 
 /// <summary>
-/// Looks up names, parents and roots in a map's hierarchy. Shadow buckets are excluded unless they are explicitly requested.
+/// Looks up names, parents and roots in a map's hierarchy. Shadow buckets are excluded unless they are explicitly
+/// requested.
 /// </summary>
 public sealed class CrushTree
 {
@@ -11,11 +12,14 @@ public sealed class CrushTree
     private readonly HashSet<int> _shadows;
 
     /// <param name="map">The map.</param>
-    /// <param name="previousIndex">The index of the map that this one was derived from. It is reused if it still matches.</param>
+    /// <param name="previousIndex">
+    /// The index of the map that this one was derived from. It is reused if it still matches.
+    /// </param>
     internal CrushTree(CrushMap map, CrushIndex? previousIndex)
     {
         _map = map;
-        Index = previousIndex?.Matches(map) != true ? new CrushIndex(map)
+        Index =
+            previousIndex?.Matches(map) != true ? new CrushIndex(map)
             : previousIndex.NeedsRebuild
                 ? new CrushIndex(map) { Baseline = previousIndex.Baseline, EditedBuckets = previousIndex.EditedBuckets }
             : previousIndex;
@@ -32,25 +36,34 @@ public sealed class CrushTree
     /// <summary>Lists the regular buckets that have no regular parent, by ascending id.</summary>
     public IEnumerable<CrushBucket> Roots => RegularBuckets.Where(b => FindRegularParents(b.Id).Length == 0);
 
-    /// <summary>Returns the id of a device or bucket (including shadow buckets such as <c>default~ssd</c>), or null.</summary>
+    /// <summary>
+    /// Returns the id of a device or bucket (including shadow buckets such as <c>default~ssd</c>), or null.
+    /// </summary>
     public int? FindItem(string name) => Index.Find(name);
 
     public CrushBucket? FindBucket(string name) => FindItem(name) is int id && id < 0 ? _map.Buckets[id] : null;
 
     /// <summary>Returns the name of a device or bucket. An unnamed device is reported as <c>osd.N</c>.</summary>
     public string GetName(int id) =>
-        id < 0 ? _map.Buckets.TryGetValue(id, out CrushBucket? bucket) ? bucket.Name : $"bucket{-1 - id}"
-        : _map.Devices.TryGetValue(id, out CrushDevice? device) ? device.Name : $"osd.{id}";
+        id < 0
+            ? _map.Buckets.TryGetValue(id, out CrushBucket? bucket)
+                ? bucket.Name
+                : $"bucket{-1 - id}"
+            : _map.Devices.TryGetValue(id, out CrushDevice? device)
+                ? device.Name
+                : $"osd.{id}";
 
     public int GetTypeId(int id) => id < 0 && _map.Buckets.TryGetValue(id, out CrushBucket? bucket) ? bucket.Type : 0;
 
-    public string GetTypeName(int id) => _map.Types.TryGetValue(GetTypeId(id), out string? name) ? name : $"type{GetTypeId(id)}";
+    public string GetTypeName(int id) =>
+        _map.Types.TryGetValue(GetTypeId(id), out string? name) ? name : $"type{GetTypeId(id)}";
 
     /// <summary>Returns the regular buckets that contain the item. A linked item has more than one.</summary>
     public ImmutableArray<int> GetParents(int id) => [.. FindRegularParents(id)];
 
     /// <summary>
-    /// Returns the item or its nearest ancestor of this type, or null. If there are several parents, the first is followed.
+    /// Returns the item or its nearest ancestor of this type, or null. If there are several parents, the first is
+    /// followed.
     /// </summary>
     public int? FindAncestorOfType(int id, int type)
     {
@@ -65,7 +78,9 @@ public sealed class CrushTree
         return null;
     }
 
-    /// <summary>Returns the item's location, from the nearest bucket to the root: <c>host=a rack=r1 root=default</c>.</summary>
+    /// <summary>
+    /// Returns the item's location, from the nearest bucket to the root: <c>host=a rack=r1 root=default</c>.
+    /// </summary>
     public ImmutableArray<CrushLocation> GetLocation(int id)
     {
         var location = ImmutableArray.CreateBuilder<CrushLocation>();
@@ -78,7 +93,8 @@ public sealed class CrushTree
     }
 
     /// <summary>
-    /// Returns the 16.16 weight of an item in its first parent, or of a root. Returns null for a device that is in no bucket.
+    /// Returns the 16.16 weight of an item in its first parent, or of a root. Returns null for a device that is in no
+    /// bucket.
     /// </summary>
     public uint? GetWeight(int id)
     {
@@ -93,7 +109,12 @@ public sealed class CrushTree
 
     /// <summary>Whether <paramref name="id"/> is <paramref name="root"/> or below it.</summary>
     public bool IsInSubtree(int root, int id) =>
-        root == id || (root < 0 && _map.Buckets.TryGetValue(root, out CrushBucket? bucket) && bucket.Items.Any(i => IsInSubtree(i.Id, id)));
+        root == id
+        || (
+            root < 0
+            && _map.Buckets.TryGetValue(root, out CrushBucket? bucket)
+            && bucket.Items.Any(i => IsInSubtree(i.Id, id))
+        );
 
     /// <summary>Returns the distinct devices below an item, in ascending order.</summary>
     public ImmutableSortedSet<int> GetDevicesUnder(int id)

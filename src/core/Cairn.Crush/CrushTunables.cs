@@ -1,6 +1,8 @@
 namespace Cairn.Crush;
 
-/// <summary>The parameters of the mapping algorithm. Clients and OSDs must agree on them, so they are part of the map.</summary>
+/// <summary>
+/// The parameters of the mapping algorithm. Clients and OSDs must agree on them, so they are part of the map.
+/// </summary>
 public sealed record CrushTunables
 {
     public int ChooseLocalTries { get; init; }
@@ -17,8 +19,8 @@ public sealed record CrushTunables
     public int ChooseLeafStable { get; init; } = 1;
 
     /// <summary>
-    /// How the straw lengths of <see cref="BucketAlgorithm.Straw"/> are computed from weights. Version 0 has known flaws, which version 1
-    /// fixes.
+    /// How the straw lengths of <see cref="BucketAlgorithm.Straw"/> are computed from weights. Version 0 has known
+    /// flaws, which version 1 fixes.
     /// </summary>
     public int StrawCalcVersion { get; init; } = 1;
 
@@ -26,7 +28,8 @@ public sealed record CrushTunables
     public int AllowedBucketAlgorithms { get; init; } = ModernAlgorithms;
 
     /// <summary>
-    /// The algorithms that Ceph allows in new maps: uniform, list, straw and straw2. The legacy set, 22, excludes straw2.
+    /// The algorithms that Ceph allows in new maps: uniform, list, straw and straw2. The legacy set, 22, excludes
+    /// straw2.
     /// </summary>
     public const int ModernAlgorithms = (1 << 1) | (1 << 2) | (1 << 4) | (1 << 5);
 
@@ -49,27 +52,36 @@ public sealed record CrushTunables
     public static CrushTunables Optimal => Jewel;
 
     /// <summary>Returns the named profile of <c>crush tunables NAME</c>, or null.</summary>
-    public static CrushTunables? FindProfile(string name) => name switch
-    {
-        "legacy" or "argonaut" => Argonaut,
-        "bobtail" => Bobtail,
-        "firefly" => Firefly,
-        "hammer" => Hammer,
-        "jewel" or "optimal" or "default" => Jewel,
-        _ => null,
-    };
+    public static CrushTunables? FindProfile(string name) =>
+        name switch
+        {
+            "legacy" or "argonaut" => Argonaut,
+            "bobtail" => Bobtail,
+            "firefly" => Firefly,
+            "hammer" => Hammer,
+            "jewel" or "optimal" or "default" => Jewel,
+            _ => null,
+        };
 
     private static CrushTunables CreateProfile(
-        int localTries, int fallback, int total, int once, int varyR, int stable, int straw, int algorithms) =>
+        int localTries,
+        int fallback,
+        int total,
+        int once,
+        int varyR,
+        int stable,
+        int straw,
+        int algorithms
+    ) =>
         new()
-    {
-        ChooseLocalTries = localTries,
-        ChooseLocalFallbackTries = fallback,
-        ChooseTotalTries = total,
-        ChooseLeafDescendOnce = once,
-        ChooseLeafVaryR = varyR,
-        ChooseLeafStable = stable,
-        StrawCalcVersion = straw,
-        AllowedBucketAlgorithms = algorithms,
-    };
+        {
+            ChooseLocalTries = localTries,
+            ChooseLocalFallbackTries = fallback,
+            ChooseTotalTries = total,
+            ChooseLeafDescendOnce = once,
+            ChooseLeafVaryR = varyR,
+            ChooseLeafStable = stable,
+            StrawCalcVersion = straw,
+            AllowedBucketAlgorithms = algorithms,
+        };
 }

@@ -2,7 +2,9 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush;
 
-/// <summary>The classes and shadow buckets of a map without weight sets, just after all its shadow trees were built.</summary>
+/// <summary>
+/// The classes and shadow buckets of a map without weight sets, just after all its shadow trees were built.
+/// </summary>
 internal sealed class ShadowTreeBaseline(CrushMap map)
 {
     private readonly ImmutableSortedDictionary<int, string> _classes = map.Classes;
@@ -12,5 +14,7 @@ internal sealed class ShadowTreeBaseline(CrushMap map)
 
     /// <summary>Whether only devices and buckets can have changed since.</summary>
     public bool IsValidFor(CrushMap later) =>
-        ReferenceEquals(_classes, later.Classes) && ReferenceEquals(_shadows, later.Shadows) && later.ChooseArgs.IsEmpty;
+        ReferenceEquals(_classes, later.Classes)
+        && ReferenceEquals(_shadows, later.Shadows)
+        && later.ChooseArgs.IsEmpty;
 }

@@ -5,8 +5,8 @@ using System.Runtime.Intrinsics.X86;
 namespace Cairn.Erasure;
 
 /// <summary>
-/// A matrix over GF(2^8) that computes some shards from others. Byte i of each output depends only on byte i of the inputs, so any range of
-/// the shards can be computed by itself. It is immutable and thread-safe.
+/// A matrix over GF(2^8) that computes some shards from others. Byte i of each output depends only on byte i of the
+/// inputs, so any range of the shards can be computed by itself. It is immutable and thread-safe.
 /// </summary>
 public sealed unsafe class CodingMatrix
 {
@@ -19,10 +19,15 @@ public sealed unsafe class CodingMatrix
     internal CodingMatrix(byte[][] rows)
     {
         (Outputs, Inputs) = (rows.Length, rows[0].Length);
-        _coefficients = [.. Enumerable.Range(0, Inputs).SelectMany(column => rows.Select(row => new Coefficient(row[column])))];
+        _coefficients =
+        [
+            .. Enumerable.Range(0, Inputs).SelectMany(column => rows.Select(row => new Coefficient(row[column]))),
+        ];
     }
 
-    /// <summary>The native executable's replacement for the 256-bit multipliers, or null. It is set at startup.</summary>
+    /// <summary>
+    /// The native executable's replacement for the 256-bit multipliers, or null. It is set at startup.
+    /// </summary>
     public static delegate* unmanaged<byte**, void*, nint, nint, nint, void> NativeKernel { get; set; }
 
     /// <summary>The number of shards that it reads.</summary>
@@ -31,7 +36,9 @@ public sealed unsafe class CodingMatrix
     /// <summary>The number of shards that it computes.</summary>
     public int Outputs { get; }
 
-    /// <summary>Overwrites the outputs. All buffers must have the same length, and only a sole output may also be an input.</summary>
+    /// <summary>
+    /// Overwrites the outputs. All buffers must have the same length, and only a sole output may also be an input.
+    /// </summary>
     /// <exception cref="ArgumentException">The number of buffers is wrong, or their lengths differ.</exception>
     public void Apply(ReadOnlySpan<ReadOnlyMemory<byte>> inputs, ReadOnlySpan<Memory<byte>> outputs)
     {
@@ -54,7 +61,9 @@ public sealed unsafe class CodingMatrix
     {
         if (inputs.Length != Inputs || outputs.Length != Outputs)
         {
-            throw new ArgumentException($"expected {Inputs} inputs and {Outputs} outputs, not {inputs.Length} and {outputs.Length}");
+            throw new ArgumentException(
+                $"expected {Inputs} inputs and {Outputs} outputs, not {inputs.Length} and {outputs.Length}"
+            );
         }
 
         (int length, int count) = (inputs[0].Length, Inputs + Outputs);
@@ -65,7 +74,10 @@ public sealed unsafe class CodingMatrix
             for (int i = 0; i < count; i++)
             {
                 ReadOnlyMemory<byte> buffer = i < Inputs ? inputs[i] : outputs[i - Inputs];
-                pins[i] = buffer.Length == length ? buffer.Pin() : throw new ArgumentException("all shards must have the same length");
+                pins[i] =
+                    buffer.Length == length
+                        ? buffer.Pin()
+                        : throw new ArgumentException("all shards must have the same length");
                 buffers[i] = (byte*)pins[i].Pointer;
             }
 
@@ -101,7 +113,9 @@ public sealed unsafe class CodingMatrix
         return length;
     }
 
-    /// <summary>Computes two outputs in each pass, which share the loads, in blocks that stay in the cache between the passes.</summary>
+    /// <summary>
+    /// Computes two outputs in each pass, which share the loads, in blocks that stay in the cache between the passes.
+    /// </summary>
     private void Multiply<T>(byte** buffers, int start, int end)
         where T : unmanaged, IMultiplier<T>
     {
@@ -114,20 +128,35 @@ public sealed unsafe class CodingMatrix
                 {
                     // A last single output is computed twice, which is cheaper than a second copy of the loop.
                     int second = Math.Min(row + 1, Outputs - 1);
-                    MultiplyPair<T>(buffers, coefficients, row, second, start, start + Math.Min(BlockBytes, end - start));
+                    MultiplyPair<T>(
+                        buffers,
+                        coefficients,
+                        row,
+                        second,
+                        start,
+                        start + Math.Min(BlockBytes, end - start)
+                    );
                 }
             }
         }
     }
 
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    private void MultiplyPair<T>(byte** buffers, Coefficient* coefficients, nint first, nint second, nint start, nint end)
+    private void MultiplyPair<T>(
+        byte** buffers,
+        Coefficient* coefficients,
+        nint first,
+        nint second,
+        nint start,
+        nint end
+    )
         where T : unmanaged, IMultiplier<T>
     {
         (nint inputs, nint outputs) = (Inputs, Outputs);
         for (nint at = start; at < end; at += sizeof(T))
         {
-            T a = default, b = default;
+            T a = default,
+                b = default;
             Coefficient* column = coefficients;
             for (nint input = 0; input < inputs; input++, column += outputs)
             {

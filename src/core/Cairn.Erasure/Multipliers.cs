@@ -9,11 +9,18 @@ namespace Cairn.Erasure;
 [StructLayout(LayoutKind.Sequential, Size = 48)] // Cairn.App/Kernels/kernels.c declares the same layout.
 internal readonly struct Coefficient(byte value)
 {
-    /// <summary>The products with each value of a byte's low four bits, and of its high four. Their sum is its product.</summary>
-    /// <remarks>Source: Plank, Greenan and Miller, "Screaming Fast Galois Field Arithmetic Using Intel SIMD Instructions", 2013.</remarks>
-    public readonly Vector128<byte> Low = CreateTable(value, shift: 0), High = CreateTable(value, shift: 4);
+    /// <summary>
+    /// The products with each value of a byte's low four bits, and of its high four. Their sum is its product.
+    /// </summary>
+    /// <remarks>
+    /// Source: Plank, Greenan and Miller, "Screaming Fast Galois Field Arithmetic Using Intel SIMD Instructions", 2013.
+    /// </remarks>
+    public readonly Vector128<byte> Low = CreateTable(value, shift: 0),
+        High = CreateTable(value, shift: 4);
 
-    /// <summary>The multiplication as an 8 by 8 matrix of bits. GF2P8MULB cannot be used, because it has the polynomial of AES.</summary>
+    /// <summary>
+    /// The multiplication as an 8 by 8 matrix of bits. GF2P8MULB cannot be used, because it has the polynomial of AES.
+    /// </summary>
     public readonly ulong Affine = CreateAffine(value);
 
     private static Vector128<byte> CreateTable(byte value, int shift)
@@ -55,16 +62,27 @@ internal unsafe interface IMultiplier<TSelf>
 internal readonly unsafe record struct ByteMultiplier(byte Value) : IMultiplier<ByteMultiplier>
 {
     public static ByteMultiplier MultiplyAdd(ByteMultiplier sum, ByteMultiplier bytes, Coefficient* coefficient) =>
-        new((byte)(sum.Value ^ ((byte*)&coefficient->Low)[bytes.Value & 15] ^ ((byte*)&coefficient->High)[bytes.Value >> 4]));
+        new(
+            (byte)(
+                sum.Value ^ ((byte*)&coefficient->Low)[bytes.Value & 15] ^ ((byte*)&coefficient->High)[bytes.Value >> 4]
+            )
+        );
 }
 
 /// <summary>TBL on ARM, and PSHUFB on x86, so the code for ARM is also tested there.</summary>
 internal readonly unsafe record struct Shuffle128Multiplier(Vector128<byte> Value) : IMultiplier<Shuffle128Multiplier>
 {
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public static Shuffle128Multiplier MultiplyAdd(Shuffle128Multiplier sum, Shuffle128Multiplier bytes, Coefficient* coefficient) =>
-        new(sum.Value ^ Vector128.ShuffleNative(coefficient->Low, bytes.Value & Vector128.Create((byte)15))
-            ^ Vector128.ShuffleNative(coefficient->High, bytes.Value >>> 4));
+    public static Shuffle128Multiplier MultiplyAdd(
+        Shuffle128Multiplier sum,
+        Shuffle128Multiplier bytes,
+        Coefficient* coefficient
+    ) =>
+        new(
+            sum.Value
+                ^ Vector128.ShuffleNative(coefficient->Low, bytes.Value & Vector128.Create((byte)15))
+                ^ Vector128.ShuffleNative(coefficient->High, bytes.Value >>> 4)
+        );
 }
 
 internal readonly unsafe record struct Avx2Multiplier(Vector256<byte> Value) : IMultiplier<Avx2Multiplier>
@@ -72,9 +90,13 @@ internal readonly unsafe record struct Avx2Multiplier(Vector256<byte> Value) : I
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static Avx2Multiplier MultiplyAdd(Avx2Multiplier sum, Avx2Multiplier bytes, Coefficient* coefficient)
     {
-        Vector256<byte> mask = Vector256.Create((byte)15), high = (bytes.Value.AsUInt16() >>> 4).AsByte() & mask;
-        return new(sum.Value ^ Avx2.Shuffle(Avx2.BroadcastVector128ToVector256((byte*)&coefficient->Low), bytes.Value & mask)
-            ^ Avx2.Shuffle(Avx2.BroadcastVector128ToVector256((byte*)&coefficient->High), high));
+        Vector256<byte> mask = Vector256.Create((byte)15),
+            high = (bytes.Value.AsUInt16() >>> 4).AsByte() & mask;
+        return new(
+            sum.Value
+                ^ Avx2.Shuffle(Avx2.BroadcastVector128ToVector256((byte*)&coefficient->Low), bytes.Value & mask)
+                ^ Avx2.Shuffle(Avx2.BroadcastVector128ToVector256((byte*)&coefficient->High), high)
+        );
     }
 }
 
@@ -82,5 +104,8 @@ internal readonly unsafe record struct GfniMultiplier(Vector256<byte> Value) : I
 {
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static GfniMultiplier MultiplyAdd(GfniMultiplier sum, GfniMultiplier bytes, Coefficient* coefficient) =>
-        new(sum.Value ^ Gfni.V256.GaloisFieldAffineTransform(bytes.Value, Vector256.Create(coefficient->Affine).AsByte(), 0));
+        new(
+            sum.Value
+                ^ Gfni.V256.GaloisFieldAffineTransform(bytes.Value, Vector256.Create(coefficient->Affine).AsByte(), 0)
+        );
 }

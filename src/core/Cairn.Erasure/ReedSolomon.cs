@@ -1,13 +1,13 @@
 namespace Cairn.Erasure;
 
 /// <summary>
-/// A systematic Reed-Solomon code: shards 0 to k - 1 are the data, shards k to k + m - 1 are parity, and any k shards determine all others.
-/// It keeps the matrices that were used last, and is not thread-safe.
+/// A systematic Reed-Solomon code: shards 0 to k - 1 are the data, shards k to k + m - 1 are parity, and any k shards
+/// determine all others. It keeps the matrices that were used last, and is not thread-safe.
 /// </summary>
 /// <remarks>
-/// Parity shard i is the sum of each data shard j divided by i XOR j. Every square part of such a Cauchy matrix is invertible, for all k
-/// and m (Blömer et al., "An XOR-Based Erasure-Resilient Coding Scheme", 1995). The shards equal those of ISA-L's Cauchy code, and are
-/// part of the format on disk.
+/// Parity shard i is the sum of each data shard j divided by i XOR j. Every square part of such a Cauchy matrix is
+/// invertible, for all k and m (Blömer et al., "An XOR-Based Erasure-Resilient Coding Scheme", 1995). The shards equal
+/// those of ISA-L's Cauchy code, and are part of the format on disk.
 /// </remarks>
 public sealed class ReedSolomon
 {
@@ -32,7 +32,10 @@ public sealed class ReedSolomon
         ArgumentOutOfRangeException.ThrowIfLessThan(parityShards, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(parityShards, MaxParityShards);
         (DataShards, ParityShards) = (dataShards, parityShards);
-        byte GetCoefficient(int i, int j) => i >= dataShards ? GaloisField.Invert((byte)(i ^ j)) : i == j ? (byte)1 : (byte)0;
+        byte GetCoefficient(int i, int j) =>
+            i >= dataShards ? GaloisField.Invert((byte)(i ^ j))
+            : i == j ? (byte)1
+            : (byte)0;
         _generator = [.. Enumerable.Range(0, Shards).Select(i => CreateRow(dataShards, j => GetCoefficient(i, j)))];
         Encoder = new CodingMatrix(_generator[dataShards..]);
     }
@@ -60,13 +63,26 @@ public sealed class ReedSolomon
         RequireShards(sources, DataShards, Shards);
         RequireShards(wanted, wanted.Length, Shards);
         byte[][] data = Invert([.. sources.Select(shard => _generator[shard])]);
-        return AddToCache(sources, wanted, [.. wanted.Select(shard => CreateRow(DataShards, source => Enumerable.Range(0, DataShards)
-            .Aggregate((byte)0, (sum, j) => (byte)(sum ^ GaloisField.Multiply(_generator[shard][j], data[j][source])))))]);
+        return AddToCache(
+            sources,
+            wanted,
+            [
+                .. wanted.Select(shard =>
+                    CreateRow(DataShards, source =>
+                        Enumerable
+                            .Range(0, DataShards)
+                            .Aggregate((byte)0, (sum, j) =>
+                                (byte)(sum ^ GaloisField.Multiply(_generator[shard][j], data[j][source]))
+                            )
+                    )
+                ),
+            ]
+        );
     }
 
     /// <summary>
-    /// Returns the matrix that computes the new parity after some data shards have changed, without the others. Its inputs are the old
-    /// content of those shards, then their new content, then the m old parity shards.
+    /// Returns the matrix that computes the new parity after some data shards have changed, without the others. Its
+    /// inputs are the old content of those shards, then their new content, then the m old parity shards.
     /// </summary>
     /// <param name="changed">The numbers of 1 to k different data shards, in the order of the inputs.</param>
     /// <exception cref="ArgumentException">The list is empty, or a number is repeated or out of range.</exception>
@@ -78,11 +94,21 @@ public sealed class ReedSolomon
         }
 
         RequireShards(changed, changed.Length, DataShards);
-        return AddToCache(changed, [], [.. Enumerable.Range(0, ParityShards).Select(parity => (byte[])
-        [
-            .. changed.Concat(changed).Select(shard => _generator[DataShards + parity][shard]),
-            .. CreateRow(ParityShards, other => other == parity ? (byte)1 : (byte)0),
-        ])]);
+        return AddToCache(
+            changed,
+            [],
+            [
+                .. Enumerable
+                    .Range(0, ParityShards)
+                    .Select(parity =>
+                        (byte[])
+                            [
+                                .. changed.Concat(changed).Select(shard => _generator[DataShards + parity][shard]),
+                                .. CreateRow(ParityShards, other => other == parity ? (byte)1 : (byte)0),
+                            ]
+                    ),
+            ]
+        );
     }
 
     private CodingMatrix? FindCached(int[] inputs, int[] outputs) =>
@@ -99,10 +125,15 @@ public sealed class ReedSolomon
 
     private static void RequireShards(IReadOnlyList<int> shards, int count, int limit)
     {
-        if (count == 0 || shards.Count != count || shards.Distinct().Count(shard => shard >= 0 && shard < limit) != count)
+        if (
+            count == 0
+            || shards.Count != count
+            || shards.Distinct().Count(shard => shard >= 0 && shard < limit) != count
+        )
         {
             throw new ArgumentException(
-                $"expected {Math.Max(count, 1)} different shards from 0 to {limit - 1}, not [{string.Join(", ", shards)}]");
+                $"expected {Math.Max(count, 1)} different shards from 0 to {limit - 1}, not [{string.Join(", ", shards)}]"
+            );
         }
     }
 
@@ -110,7 +141,10 @@ public sealed class ReedSolomon
     private static byte[][] Invert(byte[][] matrix)
     {
         int size = matrix.Length;
-        byte[][] rows = [.. matrix.Select((row, i) => (byte[])[.. row, .. CreateRow(size, j => i == j ? (byte)1 : (byte)0)])];
+        byte[][] rows =
+        [
+            .. matrix.Select((row, i) => (byte[])[.. row, .. CreateRow(size, j => i == j ? (byte)1 : (byte)0)]),
+        ];
         for (int column = 0; column < size; column++)
         {
             int pivot = Array.FindIndex(rows, column, row => row[column] != 0);

@@ -31,7 +31,9 @@ public readonly record struct ByteRange(ulong From, ulong To)
         return merged;
     }
 
-    /// <summary>Returns the parts of this range that none of the others covers. They must be sorted and disjoint.</summary>
+    /// <summary>
+    /// Returns the parts of this range that none of the others covers. They must be sorted and disjoint.
+    /// </summary>
     public IEnumerable<ByteRange> Except(IEnumerable<ByteRange> others)
     {
         ulong at = From;
@@ -51,8 +53,9 @@ public readonly record struct ByteRange(ulong From, ulong To)
 }
 
 /// <summary>
-/// Distributes an object over k data shards: unit i of the object is unit i / k of shard i mod k. Any range of the object is therefore one
-/// range of each shard. A shard reads as zeroes beyond its length, and parity shards are as long as shard 0.
+/// Distributes an object over k data shards: unit i of the object is unit i / k of shard i mod k. Any range of the
+/// object is therefore one range of each shard. A shard reads as zeroes beyond its length, and parity shards are as
+/// long as shard 0.
 /// </summary>
 /// <param name="DataShards">k.</param>
 /// <param name="UnitBytes">The size of a unit, at least 1.</param>
@@ -62,7 +65,9 @@ public readonly record struct ShardLayout(int DataShards, int UnitBytes)
 
     private ulong Stripe => Unit * (ulong)DataShards;
 
-    /// <summary>Returns how many of the object's first bytes a data shard holds. For a parity shard, that is its length.</summary>
+    /// <summary>
+    /// Returns how many of the object's first bytes a data shard holds. For a parity shard, that is its length.
+    /// </summary>
     public ulong GetShardBytes(int shard, ulong objectBytes)
     {
         ulong start = shard < DataShards ? (ulong)shard * Unit : 0;
@@ -70,7 +75,8 @@ public readonly record struct ShardLayout(int DataShards, int UnitBytes)
     }
 
     /// <summary>Returns a data shard's part of a range of the object, which may be empty.</summary>
-    public ByteRange ToShard(int shard, ByteRange range) => new(GetShardBytes(shard, range.From), GetShardBytes(shard, range.To));
+    public ByteRange ToShard(int shard, ByteRange range) =>
+        new(GetShardBytes(shard, range.From), GetShardBytes(shard, range.To));
 
     /// <summary>Returns the ranges of the object that a range of a data shard holds, in order.</summary>
     public IEnumerable<ByteRange> ToObject(int shard, ByteRange range)
@@ -88,19 +94,30 @@ public readonly record struct ShardLayout(int DataShards, int UnitBytes)
         for (int at = 0, length; at < shardBytes.Length; at += length)
         {
             length = Math.Min(shardBytes.Length - at, UnitBytes - (int)((shardOffset + (ulong)at) % Unit));
-            bytes.Slice((int)(GetObjectOffset(shard, shardOffset + (ulong)at) - offset), length).CopyTo(shardBytes[at..]);
+            bytes
+                .Slice((int)(GetObjectOffset(shard, shardOffset + (ulong)at) - offset), length)
+                .CopyTo(shardBytes[at..]);
         }
     }
 
     /// <summary>The reverse of <see cref="CopyToShard"/>.</summary>
-    public void CopyToObject(int shard, ulong shardOffset, ReadOnlySpan<byte> shardBytes, ulong offset, Span<byte> bytes)
+    public void CopyToObject(
+        int shard,
+        ulong shardOffset,
+        ReadOnlySpan<byte> shardBytes,
+        ulong offset,
+        Span<byte> bytes
+    )
     {
         for (int at = 0, length; at < shardBytes.Length; at += length)
         {
             length = Math.Min(shardBytes.Length - at, UnitBytes - (int)((shardOffset + (ulong)at) % Unit));
-            shardBytes.Slice(at, length).CopyTo(bytes[(int)(GetObjectOffset(shard, shardOffset + (ulong)at) - offset)..]);
+            shardBytes
+                .Slice(at, length)
+                .CopyTo(bytes[(int)(GetObjectOffset(shard, shardOffset + (ulong)at) - offset)..]);
         }
     }
 
-    private ulong GetObjectOffset(int shard, ulong offset) => (offset / Unit * Stripe) + ((ulong)shard * Unit) + (offset % Unit);
+    private ulong GetObjectOffset(int shard, ulong offset) =>
+        (offset / Unit * Stripe) + ((ulong)shard * Unit) + (offset % Unit);
 }

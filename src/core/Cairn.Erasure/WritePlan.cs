@@ -27,8 +27,9 @@ public readonly record struct RangeWrite(ByteRange Range, ReadOnlyMemory<byte> B
 public readonly record struct ShardRange(int Shard, ByteRange Range);
 
 /// <summary>
-/// Turns changes to an object into changes to its shards. Only the bytes that change are written, and the parity at the same offsets. To
-/// compute that parity, it reads either the rest of the stripes, or the old data and the old parity, whichever costs less.
+/// Turns changes to an object into changes to its shards. Only the bytes that change are written, and the parity at the
+/// same offsets. To compute that parity, it reads either the rest of the stripes, or the old data and the old parity,
+/// whichever costs less.
 /// </summary>
 public sealed class WritePlan
 {
@@ -44,26 +45,53 @@ public sealed class WritePlan
     private readonly (List<ByteRange> Changed, List<ByteRange> Written)[] _shards;
 
     /// <summary>The ranges in which parity is computed, and those in which it becomes zero.</summary>
-    private readonly List<ByteRange> _encoded, _zeroed;
+    private readonly List<ByteRange> _encoded,
+        _zeroed;
 
     private readonly bool _updatesParity;
 
     /// <param name="oldSize">The object's size before the changes. It reads as zeroes beyond that.</param>
-    /// <param name="writes">The changes, in order. They may overlap. A truncation is a write of zeroes up to the old size.</param>
+    /// <param name="writes">
+    /// The changes, in order. They may overlap. A truncation is a write of zeroes up to the old size.
+    /// </param>
     /// <param name="isAvailable">Whether a shard can be read without decoding it.</param>
-    public WritePlan(ReedSolomon code, ShardLayout layout, ulong oldSize, IReadOnlyList<RangeWrite> writes, Func<int, bool> isAvailable)
+    public WritePlan(
+        ReedSolomon code,
+        ShardLayout layout,
+        ulong oldSize,
+        IReadOnlyList<RangeWrite> writes,
+        Func<int, bool> isAvailable
+    )
     {
         (_code, _layout, _oldSize, _writes) = (code, layout, oldSize, writes);
         _shards = [.. Enumerable.Range(0, code.DataShards).Select(FindChanges)];
         List<ByteRange> changed = ByteRange.Merge(_shards.SelectMany(static s => s.Changed));
-        List<ShardRange> rest = [.. changed.SelectMany(range => Enumerable.Range(0, code.DataShards).SelectMany(
-            shard => Clip(shard, range).Except(_shards[shard].Changed).Select(kept => new ShardRange(shard, kept))))];
+        List<ShardRange> rest =
+        [
+            .. changed.SelectMany(range =>
+                Enumerable
+                    .Range(0, code.DataShards)
+                    .SelectMany(shard =>
+                        Clip(shard, range).Except(_shards[shard].Changed).Select(kept => new ShardRange(shard, kept))
+                    )
+            ),
+        ];
         _encoded = ByteRange.Merge(_shards.SelectMany(static s => s.Written).Concat(rest.Select(static r => r.Range)));
         _zeroed = [.. changed.SelectMany(range => range.Except(_encoded))];
 
-        List<ShardRange> old = rest.Count == 0 ? [] : [.. _encoded.SelectMany(range => GetChangedShards(range)
-            .Concat(Enumerable.Range(code.DataShards, code.ParityShards)).Select(shard => new ShardRange(shard, Clip(shard, range))))
-            .Where(static r => !r.Range.IsEmpty)];
+        List<ShardRange> old =
+            rest.Count == 0
+                ? []
+                :
+                [
+                    .. _encoded
+                        .SelectMany(range =>
+                            GetChangedShards(range)
+                                .Concat(Enumerable.Range(code.DataShards, code.ParityShards))
+                                .Select(shard => new ShardRange(shard, Clip(shard, range)))
+                        )
+                        .Where(static r => !r.Range.IsEmpty),
+                ];
         long GetCost(List<ShardRange> reads) =>
             reads.Sum(r => (long)(ReadCostBytes + r.Range.Length) * (isAvailable(r.Shard) ? 1 : code.DataShards));
         _updatesParity = GetCost(old) < GetCost(rest);
@@ -73,41 +101,72 @@ public sealed class WritePlan
     /// <summary>The old content that <see cref="Encode"/> needs. Whole stripes and new objects need none.</summary>
     public IReadOnlyList<ShardRange> Reads { get; }
 
-    /// <summary>About how much memory reading and encoding take. It can far exceed the new data, above all if ranges are zeroed.</summary>
+    /// <summary>
+    /// About how much memory reading and encoding take. It can far exceed the new data, above all if ranges are zeroed.
+    /// </summary>
     public long BufferBytes =>
-        Reads.Sum(static r => (long)r.Range.Length) + (_encoded.Sum(static r => (long)r.Length) * _code.Shards * (_updatesParity ? 2 : 1));
+        Reads.Sum(static r => (long)r.Range.Length)
+        + (_encoded.Sum(static r => (long)r.Length) * _code.Shards * (_updatesParity ? 2 : 1));
 
     /// <param name="old">The content of each of <see cref="Reads"/>.</param>
-    /// <param name="allocate">Provides a buffer of the given length, with any content. The default is a new array.</param>
+    /// <param name="allocate">
+    /// Provides a buffer of the given length, with any content. The default is a new array.
+    /// </param>
     /// <returns>For each of the k + m shards, its changes, which do not overlap.</returns>
     public List<RangeWrite>[] Encode(IReadOnlyList<ReadOnlyMemory<byte>> old, Func<int, Memory<byte>>? allocate = null)
     {
         allocate ??= static length => new byte[length];
-        List<RangeWrite>[] result = [.. Enumerable.Range(0, _code.Shards).Select(shard => new List<RangeWrite>(
-            (shard < _code.DataShards ? _shards[shard].Changed.SelectMany(r => r.Except(_shards[shard].Written)) : _zeroed)
-            .Select(static range => new RangeWrite(range, default))))];
+        List<RangeWrite>[] result =
+        [
+            .. Enumerable
+                .Range(0, _code.Shards)
+                .Select(shard => new List<RangeWrite>(
+                    (
+                        shard < _code.DataShards
+                            ? _shards[shard].Changed.SelectMany(r => r.Except(_shards[shard].Written))
+                            : _zeroed
+                    ).Select(static range => new RangeWrite(range, default))
+                )),
+        ];
         foreach (ByteRange range in _encoded)
         {
             int[] shards = [.. _updatesParity ? GetChangedShards(range) : Enumerable.Range(0, _code.DataShards)];
             int[] parityShards = [.. Enumerable.Range(_code.DataShards, _code.ParityShards)];
             ReadOnlyMemory<byte> LoadOld(int shard) => Load(shard, range, old, allocate);
-            ReadOnlyMemory<byte>[] data = [.. shards.Select(shard => ApplyWrites(shard, range, Load(shard, range, old, allocate)))];
+            ReadOnlyMemory<byte>[] data =
+            [
+                .. shards.Select(shard => ApplyWrites(shard, range, Load(shard, range, old, allocate))),
+            ];
             Memory<byte>[] parity = [.. parityShards.Select(_ => allocate(range.Length))];
             (_updatesParity ? _code.GetParityUpdater(shards) : _code.Encoder).Apply(
-                _updatesParity ? [.. shards.Select(LoadOld), .. data, .. parityShards.Select(LoadOld)] : data, parity);
+                _updatesParity ? [.. shards.Select(LoadOld), .. data, .. parityShards.Select(LoadOld)] : data,
+                parity
+            );
             foreach ((int shard, ReadOnlyMemory<byte> bytes) in shards.Zip(data))
             {
-                result[shard].AddRange(_shards[shard].Written.Select(range.Intersect).Where(static part => !part.IsEmpty)
-                    .Select(part => new RangeWrite(part, bytes.Slice((int)(part.From - range.From), part.Length))));
+                result[shard]
+                    .AddRange(
+                        _shards[shard]
+                            .Written.Select(range.Intersect)
+                            .Where(static part => !part.IsEmpty)
+                            .Select(part => new RangeWrite(
+                                part,
+                                bytes.Slice((int)(part.From - range.From), part.Length)
+                            ))
+                    );
             }
 
-            Array.ForEach(parityShards, shard => result[shard].AddRange(KeepHoles(new(range, parity[shard - _code.DataShards]))));
+            Array.ForEach(parityShards, shard =>
+                result[shard].AddRange(KeepHoles(new(range, parity[shard - _code.DataShards])))
+            );
         }
 
         return result;
     }
 
-    /// <summary>Parity is also computed where all data is holes. Zeroing such a range must not allocate space for it.</summary>
+    /// <summary>
+    /// Parity is also computed where all data is holes. Zeroing such a range must not allocate space for it.
+    /// </summary>
     private IEnumerable<RangeWrite> KeepHoles(RangeWrite parity)
     {
         if (_writes.All(static w => !w.Bytes.IsEmpty))
@@ -126,22 +185,36 @@ public sealed class WritePlan
         foreach (RangeWrite write in _writes)
         {
             ByteRange range = _layout.ToShard(shard, write.Range);
-            written = range.IsEmpty ? written
+            written =
+                range.IsEmpty ? written
                 : write.Bytes.IsEmpty ? [.. written.SelectMany(r => r.Except([range]))]
                 : ByteRange.Merge(written.Append(range));
         }
 
-        return (ByteRange.Merge(_writes.Select(w => Clip(shard, _layout.ToShard(shard, w.Range))).Concat(written)), written);
+        return (
+            ByteRange.Merge(_writes.Select(w => Clip(shard, _layout.ToShard(shard, w.Range))).Concat(written)),
+            written
+        );
     }
 
     /// <summary>Returns the part of a range in which a shard had data.</summary>
-    private ByteRange Clip(int shard, ByteRange range) => range.Intersect(new ByteRange(0, _layout.GetShardBytes(shard, _oldSize)));
+    private ByteRange Clip(int shard, ByteRange range) =>
+        range.Intersect(new ByteRange(0, _layout.GetShardBytes(shard, _oldSize)));
 
     private IEnumerable<int> GetChangedShards(ByteRange range) =>
-        Enumerable.Range(0, _code.DataShards).Where(shard => _shards[shard].Changed.Exists(r => !r.Intersect(range).IsEmpty));
+        Enumerable
+            .Range(0, _code.DataShards)
+            .Where(shard => _shards[shard].Changed.Exists(r => !r.Intersect(range).IsEmpty));
 
-    /// <summary>Returns a new buffer with what has been read of a range, and zeroes wherever else no write will go.</summary>
-    private Memory<byte> Load(int shard, ByteRange range, IReadOnlyList<ReadOnlyMemory<byte>> old, Func<int, Memory<byte>> allocate)
+    /// <summary>
+    /// Returns a new buffer with what has been read of a range, and zeroes wherever else no write will go.
+    /// </summary>
+    private Memory<byte> Load(
+        int shard,
+        ByteRange range,
+        IReadOnlyList<ReadOnlyMemory<byte>> old,
+        Func<int, Memory<byte>> allocate
+    )
     {
         Memory<byte> bytes = allocate(range.Length);
         if (_updatesParity || range.Except(_shards[shard].Written).Any())

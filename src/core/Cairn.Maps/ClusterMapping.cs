@@ -19,7 +19,15 @@ public sealed class ClusterMapping
     public PoolMapping this[long pool] => _pools[pool];
 
     /// <param name="map">The map.</param>
-    /// <param name="previous">The mapping of another epoch, if available. Only the parts that may have changed are then recomputed.</param>
-    public static ClusterMapping Compute(OsdMap map, ClusterMapping? previous) => new(map, map.Pools.Keys.ToImmutableDictionary(
-        static id => id, id => previous?._pools.GetValueOrDefault(id)?.Update(map) ?? PoolMapping.Compute(map, id)));
+    /// <param name="previous">
+    /// The mapping of another epoch, if available. Only the parts that may have changed are then recomputed.
+    /// </param>
+    public static ClusterMapping Compute(OsdMap map, ClusterMapping? previous) =>
+        new(
+            map,
+            map.Pools.Keys.ToImmutableDictionary(
+                static id => id,
+                id => previous?._pools.GetValueOrDefault(id)?.Update(map) ?? PoolMapping.Compute(map, id)
+            )
+        );
 }

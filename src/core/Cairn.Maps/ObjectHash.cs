@@ -5,17 +5,20 @@ using Cairn.Common;
 
 namespace Cairn.Maps;
 
-/// <summary>Maps an object name to a 32-bit hash and then to a PG, using Ceph's rjenkins string hash and <c>stable_mod</c>.</summary>
+/// <summary>
+/// Maps an object name to a 32-bit hash and then to a PG, using Ceph's rjenkins string hash and <c>stable_mod</c>.
+/// </summary>
 /// <remarks>
-/// Source: Bob Jenkins, "A hash function for hash table lookup" (1996), as Ceph applies it. Verified against <c>crush-vectors/hash</c> and
-/// <c>osdmap</c>.
+/// Source: Bob Jenkins, "A hash function for hash table lookup" (1996), as Ceph applies it. Verified against
+/// <c>crush-vectors/hash</c> and <c>osdmap</c>.
 /// </remarks>
 public static class ObjectHash
 {
     private const byte NamespaceSeparator = 0x1f;
 
     /// <summary>
-    /// Computes the placement hash of an object from the UTF-8 bytes of its name, or of its namespace, the byte 0x1f and its name.
+    /// Computes the placement hash of an object from the UTF-8 bytes of its name, or of its namespace, the byte 0x1f
+    /// and its name.
     /// </summary>
     public static uint Compute(string nspace, string name)
     {
@@ -57,7 +60,9 @@ public static class ObjectHash
     /// <summary>Computes the raw string hash.</summary>
     public static uint Rjenkins(ReadOnlySpan<byte> key)
     {
-        uint a = 0x9e3779b9, b = a, c = 0;
+        uint a = 0x9e3779b9,
+            b = a,
+            c = 0;
         uint total = (uint)key.Length;
         for (; key.Length >= 12; key = key[12..])
         {
@@ -90,8 +95,11 @@ public static class ObjectHash
         return c;
     }
 
-    /// <summary>Maps a hash to one of <paramref name="count"/> PGs so that raising the count splits PGs and moves nothing else.</summary>
-    public static uint StableMod(uint hash, uint count, uint mask) => (hash & mask) < count ? hash & mask : hash & (mask >> 1);
+    /// <summary>
+    /// Maps a hash to one of <paramref name="count"/> PGs so that raising the count splits PGs and moves nothing else.
+    /// </summary>
+    public static uint StableMod(uint hash, uint count, uint mask) =>
+        (hash & mask) < count ? hash & mask : hash & (mask >> 1);
 
     /// <summary>Returns the smallest 2^n - 1 that is at least <paramref name="count"/> - 1.</summary>
     public static uint GetPgNumMask(uint count) =>

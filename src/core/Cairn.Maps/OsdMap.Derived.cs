@@ -6,23 +6,30 @@ public sealed partial record OsdMap
 {
     private DerivedState? _derived;
 
-    /// <summary>The 16.16 override weights by OSD ID, in the form that CRUSH expects. An unused ID has weight 0.</summary>
+    /// <summary>
+    /// The 16.16 override weights by OSD ID, in the form that CRUSH expects. An unused ID has weight 0.
+    /// </summary>
     internal ReadOnlySpan<uint> Weights => Derived.Weights;
 
     internal bool HasPrimaryAffinity => Derived.HasPrimaryAffinity;
 
     // `with` copies this field. It stays valid as long as the OSD array is the same instance.
-    private DerivedState Derived => _derived is { } derived && derived.Osds == Osds ? derived : _derived = new DerivedState(Osds);
+    private DerivedState Derived =>
+        _derived is { } derived && derived.Osds == Osds ? derived : _derived = new DerivedState(Osds);
 
     /// <summary>
-    /// Whether CRUSH is known to produce the same results for both maps. OSDs going down or coming up make no difference.
+    /// Whether CRUSH is known to produce the same results for both maps. OSDs going down or coming up make no
+    /// difference.
     /// </summary>
     public bool HasSameCrushInputs(OsdMap other) =>
-        ReferenceEquals(Crush, other.Crush) && ReferenceEquals(Pools, other.Pools) && Weights.SequenceEqual(other.Weights);
+        ReferenceEquals(Crush, other.Crush)
+        && ReferenceEquals(Pools, other.Pools)
+        && Weights.SequenceEqual(other.Weights);
 
     /// <summary>Two maps are equal if their canonical encodings are.</summary>
     public bool Equals(OsdMap? other) =>
-        ReferenceEquals(this, other) || (other is not null && Epoch == other.Epoch && Encoding.IsSameAs(other.Encoding));
+        ReferenceEquals(this, other)
+        || (other is not null && Epoch == other.Epoch && Encoding.IsSameAs(other.Encoding));
 
     public override int GetHashCode() => HashCode.Combine(Fsid, Epoch);
 

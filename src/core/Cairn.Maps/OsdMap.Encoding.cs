@@ -8,26 +8,28 @@ public sealed partial record OsdMap
     private MapEncoding? _encoding;
 
     private MapEncoding Encoding =>
-        _encoding is { } cached && ReferenceEquals(cached.Map, this) ? cached : _encoding = new MapEncoding(this, _encoding);
+        _encoding is { } cached && ReferenceEquals(cached.Map, this)
+            ? cached
+            : _encoding = new MapEncoding(this, _encoding);
 
     /// <summary>Returns the canonical encoding. Equal maps encode to identical bytes.</summary>
     public byte[] Encode() => Encoding.ToArray();
 
     /// <summary>
-    /// Computes the CRC-32C that every release uses to verify the result of an incremental. It covers only the part of the encoding that
-    /// all releases know.
+    /// Computes the CRC-32C that every release uses to verify the result of an incremental. It covers only the part of
+    /// the encoding that all releases know.
     /// </summary>
     public uint ComputeCrc() => Encoding.ComputeCrc();
 
     /// <exception cref="MapFormatException">The bytes are not a valid OSDMap.</exception>
     public static OsdMap Decode(ReadOnlySpan<byte> bytes) =>
-        MapFormatException.DecodeOrThrow(
-            "OSDMap",
-            bytes.ToArray(),
-            static b => OsdMapDecoder.FromWire(Wire.OsdMapFull.Parser.ParseFrom(b)).WithDigest(MapEncoding.ComputeDigest(b)));
+        MapFormatException.DecodeOrThrow("OSDMap", bytes.ToArray(), static b =>
+            OsdMapDecoder.FromWire(Wire.OsdMapFull.Parser.ParseFrom(b)).WithDigest(MapEncoding.ComputeDigest(b))
+        );
 
     /// <summary>
-    /// Decodes a map that may have been re-encoded by a release that dropped unknown fields. The given digest is that of the complete map.
+    /// Decodes a map that may have been re-encoded by a release that dropped unknown fields. The given digest is that
+    /// of the complete map.
     /// </summary>
     /// <exception cref="MapFormatException">The bytes are not a valid OSDMap.</exception>
     public static OsdMap Decode(ReadOnlySpan<byte> bytes, ulong digest) => Decode(bytes).WithDigest(digest);

@@ -14,6 +14,11 @@ public sealed partial record OsdMap
     {
         EncryptionPolicy changed = Encryption.Clone();
         change(changed);
-        return changed.Equals(Encryption) ? this : this with { Revocations = Revocations with { Encryption = changed } };
+        return changed.Equals(Encryption)
+            ? this
+            : this with
+            {
+                Revocations = Revocations with { Encryption = changed },
+            };
     }
 }

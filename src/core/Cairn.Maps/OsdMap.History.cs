@@ -11,31 +11,38 @@ public sealed partial record OsdMap
     private CachedDigest? _digest;
 
     /// <summary>
-    /// The digest of the previous map, from which this one descends. It is 0 in the first map, and in those that release 0.1 created
-    /// before all monitors of a new cluster had started.
+    /// The digest of the previous map, from which this one descends. It is 0 in the first map, and in those that
+    /// release 0.1 created before all monitors of a new cluster had started.
     /// </summary>
     public ulong Parent { get; init; }
 
     /// <summary>The digest of the map at <see cref="MilestoneEpoch"/>, or 0 if it is unknown.</summary>
     public ulong Milestone { get; init; }
 
-    /// <summary>The pools that were explicitly removed, whose data can be deleted. See <see cref="IsPoolRemoved"/>.</summary>
+    /// <summary>
+    /// The pools that were explicitly removed, whose data can be deleted. See <see cref="IsPoolRemoved"/>.
+    /// </summary>
     public IdRangeSet RemovedPools { get; init; } = IdRangeSet.None;
 
-    /// <summary>A digest that identifies this map and, because it covers <see cref="Parent"/>, its entire history. Never 0.</summary>
-    public ulong Digest => _digest is { } cached && ReferenceEquals(cached.Map, this)
-        ? cached.Value
-        : (_digest = new CachedDigest(this, Encoding.ComputeDigest())).Value;
+    /// <summary>
+    /// A digest that identifies this map and, because it covers <see cref="Parent"/>, its entire history. Never 0.
+    /// </summary>
+    public ulong Digest =>
+        _digest is { } cached && ReferenceEquals(cached.Map, this)
+            ? cached.Value
+            : (_digest = new CachedDigest(this, Encoding.ComputeDigest())).Value;
 
     public MapVersion Version => new(Epoch, Digest);
 
     /// <summary>The newest epoch before this one that is a multiple of <see cref="MilestoneInterval"/>.</summary>
-    public Epoch MilestoneEpoch => new(Epoch.Value == 0 ? 0 : (Epoch.Value - 1) / MilestoneInterval * MilestoneInterval);
+    public Epoch MilestoneEpoch =>
+        new(Epoch.Value == 0 ? 0 : (Epoch.Value - 1) / MilestoneInterval * MilestoneInterval);
 
-    /// <summary>Whether a pool was removed. A pool that is merely absent may be unknown to this map, so its data must be kept.</summary>
-    public bool IsPoolRemoved(long pool) => Parent != 0
-        ? RemovedPools.Contains(pool)
-        : pool <= MaxPoolId && !Pools.ContainsKey(pool); // IDs are assigned in ascending order.
+    /// <summary>
+    /// Whether a pool was removed. A pool that is merely absent may be unknown to this map, so its data must be kept.
+    /// </summary>
+    public bool IsPoolRemoved(long pool) =>
+        Parent != 0 ? RemovedPools.Contains(pool) : pool <= MaxPoolId && !Pools.ContainsKey(pool); // IDs are assigned in ascending order.
 
     /// <summary>Returns this map as the successor of another, with that map's digest as its parent.</summary>
     public OsdMap AsSuccessorOf(OsdMap previous)
@@ -59,7 +66,9 @@ public sealed partial record OsdMap
         };
     }
 
-    /// <summary>Adopts the digest that was sent with the map, which may cover fields that only a newer release knows.</summary>
+    /// <summary>
+    /// Adopts the digest that was sent with the map, which may cover fields that only a newer release knows.
+    /// </summary>
     private OsdMap WithDigest(ulong digest)
     {
         _digest = digest == 0 ? null : new CachedDigest(this, digest);

@@ -16,8 +16,8 @@ public sealed partial record OsdMap
     public PgId ObjectToPg(long pool, string nspace, string name) => ObjectToPg(pool, ObjectHash.Compute(nspace, name));
 
     /// <summary>
-    /// Returns the OSDs that store a PG and the one that serves it. The sets are empty if the pool does not exist or the PG is beyond its
-    /// <c>pg_num</c>.
+    /// Returns the OSDs that store a PG and the one that serves it. The sets are empty if the pool does not exist or
+    /// the PG is beyond its <c>pg_num</c>.
     /// </summary>
     public PgMapping MapPg(PgId pg) => PgPlacement.ComputeMapping(this, pg);
 

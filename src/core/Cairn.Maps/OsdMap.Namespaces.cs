@@ -13,26 +13,32 @@ public sealed partial record OsdMap
         ImmutableSortedDictionary<NamespaceId, NamespaceState>.Empty;
 
     /// <summary>
-    /// The most recent epoch in which the state of a removed namespace was pruned. A client with an older map may have seen that namespace
-    /// before its removal and must not resurrect it.
+    /// The most recent epoch in which the state of a removed namespace was pruned. A client with an older map may have
+    /// seen that namespace before its removal and must not resurrect it.
     /// </summary>
     public Epoch NamespacesPrunedIn { get; init; }
 
-    /// <summary>The recent fences against readers of volumes, or null until the monitors own the volume catalog.</summary>
+    /// <summary>
+    /// The recent fences against readers of volumes, or null until the monitors own the volume catalog.
+    /// </summary>
     public Volumes.VolumeFences? VolumeFences { get; init; }
 
     /// <summary>Returns this map with a namespace's state, or without it if the state is empty.</summary>
     /// <param name="epoch">The epoch that the change will be part of.</param>
-    public OsdMap WithNamespace(NamespaceState state, Epoch epoch) => this with
-    {
-        Namespaces = state.IsEmpty ? Namespaces.Remove(state.Id) : Namespaces.SetItem(state.Id, state with { Generation = epoch }),
-    };
+    public OsdMap WithNamespace(NamespaceState state, Epoch epoch) =>
+        this with
+        {
+            Namespaces = state.IsEmpty
+                ? Namespaces.Remove(state.Id)
+                : Namespaces.SetItem(state.Id, state with { Generation = epoch }),
+        };
 
-    public NamespaceState? FindNamespace(long pool, string name) => Namespaces.GetValueOrDefault(new NamespaceId(pool, name));
+    public NamespaceState? FindNamespace(long pool, string name) =>
+        Namespaces.GetValueOrDefault(new NamespaceId(pool, name));
 
     /// <summary>
-    /// Returns the reason why a client process is fenced from writing a namespace, regardless of its capabilities, or null if it is not. A
-    /// fence never expires and does not depend on clocks.
+    /// Returns the reason why a client process is fenced from writing a namespace, regardless of its capabilities, or
+    /// null if it is not. A fence never expires and does not depend on clocks.
     /// </summary>
     /// <param name="startedIn">The epoch of the map with which the client started the write.</param>
     public string? GetFenceReason(long pool, string ns, string entity, ulong incarnation, Epoch startedIn)
@@ -44,23 +50,26 @@ public sealed partial record OsdMap
         }
 
         return FindNamespace(pool, StripeNamespace.GetParentNamespace(ns)) is { } state
-            ? state.GetFenceReason(entity, incarnation, startedIn)
+                ? state.GetFenceReason(entity, incarnation, startedIn)
             : isVolume ? VolumeNamespace.FormatNotLockedError(ns)
             : null;
     }
 
     /// <summary>Whether the objects of a namespace are being purged.</summary>
     public bool IsNamespacePurging(long pool, string ns) =>
-        !Namespaces.IsEmpty && FindNamespace(pool, StripeNamespace.GetParentNamespace(ns)) is { Removal.IsBeingDeleted: true };
+        !Namespaces.IsEmpty
+        && FindNamespace(pool, StripeNamespace.GetParentNamespace(ns)) is { Removal.IsBeingDeleted: true };
 
     /// <summary>
-    /// Returns the latest epoch in which the purge of one of the pool's namespaces started, or none if no namespace is being purged.
+    /// Returns the latest epoch in which the purge of one of the pool's namespaces started, or none if no namespace is
+    /// being purged.
     /// </summary>
     public Epoch GetLastPurgeEpoch(long pool)
     {
-        PurgeEpochCache removals = _removals is { } cached && ReferenceEquals(cached.Namespaces, Namespaces)
-            ? cached
-            : _removals = new PurgeEpochCache(Namespaces);
+        PurgeEpochCache removals =
+            _removals is { } cached && ReferenceEquals(cached.Namespaces, Namespaces)
+                ? cached
+                : _removals = new PurgeEpochCache(Namespaces);
         return removals.NewestByPool.GetValueOrDefault(pool);
     }
 
@@ -71,8 +80,10 @@ public sealed partial record OsdMap
             Namespaces = namespaces;
             foreach (NamespaceState state in namespaces.Values)
             {
-                if (state.Removal is { IsBeingDeleted: true } removal
-                    && removal.PurgeStartedIn > NewestByPool.GetValueOrDefault(state.Id.Pool))
+                if (
+                    state.Removal is { IsBeingDeleted: true } removal
+                    && removal.PurgeStartedIn > NewestByPool.GetValueOrDefault(state.Id.Pool)
+                )
                 {
                     NewestByPool[state.Id.Pool] = removal.PurgeStartedIn;
                 }

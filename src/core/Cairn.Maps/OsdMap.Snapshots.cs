@@ -14,15 +14,20 @@ public sealed partial record OsdMap
     public ulong NewestSnapshot { get; init; }
 
     /// <summary>
-    /// The epoch in which the newest snapshot was created. A client that has seen it must not be served from an older map.
+    /// The epoch in which the newest snapshot was created. A client that has seen it must not be served from an older
+    /// map.
     /// </summary>
     public Epoch LastSnapshotEpoch { get; init; }
 
-    /// <summary>The pools whose OSDs may still store clones of removed snapshots, with the epoch of the most recent removal.</summary>
-    public ImmutableSortedDictionary<long, Epoch> SnapshotTrims { get; init; } = ImmutableSortedDictionary<long, Epoch>.Empty;
+    /// <summary>
+    /// The pools whose OSDs may still store clones of removed snapshots, with the epoch of the most recent removal.
+    /// </summary>
+    public ImmutableSortedDictionary<long, Epoch> SnapshotTrims { get; init; } =
+        ImmutableSortedDictionary<long, Epoch>.Empty;
 
     /// <summary>
-    /// Returns the latest epoch in which a pool's OSDs were given trimming work: a namespace to purge, or clones of removed snapshots.
+    /// Returns the latest epoch in which a pool's OSDs were given trimming work: a namespace to purge, or clones of
+    /// removed snapshots.
     /// </summary>
     public Epoch GetLastTrimEpoch(long pool)
     {
@@ -32,10 +37,14 @@ public sealed partial record OsdMap
     }
 
     /// <summary>
-    /// Returns the snapshots that apply to the objects of a namespace. This is called for every write and costs nothing if the map has no
-    /// snapshots.
+    /// Returns the snapshots that apply to the objects of a namespace. This is called for every write and costs nothing
+    /// if the map has no snapshots.
     /// </summary>
-    public SnapshotSet GetSnapshots(long pool, string ns) => Snapshots.IsEmpty
-        ? SnapshotSet.Empty
-        : Snapshots.GetValueOrDefault(new NamespaceId(pool, StripeNamespace.GetParentNamespace(ns)), SnapshotSet.Empty);
+    public SnapshotSet GetSnapshots(long pool, string ns) =>
+        Snapshots.IsEmpty
+            ? SnapshotSet.Empty
+            : Snapshots.GetValueOrDefault(
+                new NamespaceId(pool, StripeNamespace.GetParentNamespace(ns)),
+                SnapshotSet.Empty
+            );
 }

@@ -6,8 +6,8 @@ using Cairn.Maps.Monitors;
 namespace Cairn.Maps;
 
 /// <summary>
-/// The cluster map of one epoch, which determines where data is stored. It is immutable; applying an <see cref="OsdMapIncremental"/>
-/// produces the next one.
+/// The cluster map of one epoch, which determines where data is stored. It is immutable; applying an
+/// <see cref="OsdMapIncremental"/> produces the next one.
 /// </summary>
 public sealed partial record OsdMap
 {
@@ -26,9 +26,11 @@ public sealed partial record OsdMap
     public ImmutableSortedDictionary<long, Pool> Pools { get; init; } = ImmutableSortedDictionary<long, Pool>.Empty;
 
     /// <summary>
-    /// The random identity of each pool that has one. Unlike an ID, it is not assigned again by monitors that were restored from a backup.
+    /// The random identity of each pool that has one. Unlike an ID, it is not assigned again by monitors that were
+    /// restored from a backup.
     /// </summary>
-    public ImmutableSortedDictionary<long, ulong> PoolIdentities { get; init; } = ImmutableSortedDictionary<long, ulong>.Empty;
+    public ImmutableSortedDictionary<long, ulong> PoolIdentities { get; init; } =
+        ImmutableSortedDictionary<long, ulong>.Empty;
 
     /// <summary>The highest pool ID ever assigned. IDs are never reused within one map history.</summary>
     public long MaxPoolId { get; init; }
@@ -38,7 +40,8 @@ public sealed partial record OsdMap
     public ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>> PgTemp { get; init; } =
         ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>>.Empty;
 
-    public ImmutableSortedDictionary<PgId, OsdId> PrimaryTemp { get; init; } = ImmutableSortedDictionary<PgId, OsdId>.Empty;
+    public ImmutableSortedDictionary<PgId, OsdId> PrimaryTemp { get; init; } =
+        ImmutableSortedDictionary<PgId, OsdId>.Empty;
 
     public ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>> PgUpmap { get; init; } =
         ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>>.Empty;
@@ -46,7 +49,9 @@ public sealed partial record OsdMap
     public ImmutableSortedDictionary<PgId, ImmutableArray<(OsdId From, OsdId To)>> PgUpmapItems { get; init; } =
         ImmutableSortedDictionary<PgId, ImmutableArray<(OsdId From, OsdId To)>>.Empty;
 
-    /// <summary>The blocklisted clients (by entity, or by entity and incarnation), each with its expiry in cluster time.</summary>
+    /// <summary>
+    /// The blocklisted clients (by entity, or by entity and incarnation), each with its expiry in cluster time.
+    /// </summary>
     public ImmutableSortedDictionary<string, long> Blocklist { get; init; } =
         ImmutableSortedDictionary.Create<string, long>(StringComparer.Ordinal);
 
@@ -63,7 +68,9 @@ public sealed partial record OsdMap
     public ImmutableSortedDictionary<string, ImmutableSortedDictionary<string, string>> ErasureProfiles { get; init; } =
         ImmutableSortedDictionary.Create<string, ImmutableSortedDictionary<string, string>>(StringComparer.Ordinal);
 
-    /// <summary>The fractions of an OSD's capacity above which it rejects writes, raises a warning, or rejects backfill.</summary>
+    /// <summary>
+    /// The fractions of an OSD's capacity above which it rejects writes, raises a warning, or rejects backfill.
+    /// </summary>
     public double FullRatio { get; init; } = 0.95;
 
     public double NearfullRatio { get; init; } = 0.85;
@@ -78,17 +85,22 @@ public sealed partial record OsdMap
     public bool IsUp(OsdId id) => GetOsd(id) is { Up: true };
 
     /// <summary>
-    /// Returns the generation for a certificate that is issued now. The certificate is valid until the entity's keys are next revoked.
+    /// Returns the generation for a certificate that is issued now. The certificate is valid until the entity's keys
+    /// are next revoked.
     /// </summary>
-    public uint GetNextCertGeneration(string entity) => Math.Max(Epoch.Value, Revocations.Generations.GetValueOrDefault(entity));
+    public uint GetNextCertGeneration(string entity) =>
+        Math.Max(Epoch.Value, Revocations.Generations.GetValueOrDefault(entity));
 
     public IEnumerable<PgId> EnumeratePgs() =>
-        Pools.Values.SelectMany(static p => Enumerable.Range(0, (int)p.PgNum).Select(seed => new PgId(p.Id, (uint)seed)));
+        Pools.Values.SelectMany(static p =>
+            Enumerable.Range(0, (int)p.PgNum).Select(seed => new PgId(p.Id, (uint)seed))
+        );
 
     public Pool? FindPool(string name) => Pools.Values.FirstOrDefault(p => p.Name == name);
 
     /// <summary>Returns the pool with this ID, unless it has another identity.</summary>
-    public Pool? FindPool(long id, ulong identity) => GetPoolIdentity(id) == identity ? Pools.GetValueOrDefault(id) : null;
+    public Pool? FindPool(long id, ulong identity) =>
+        GetPoolIdentity(id) == identity ? Pools.GetValueOrDefault(id) : null;
 
     /// <summary>Returns a pool's entry in <see cref="PoolIdentities"/>, or 0 if it has none.</summary>
     public ulong GetPoolIdentity(long pool) => PoolIdentities.GetValueOrDefault(pool);

@@ -5,10 +5,17 @@ public static class OsdMapFlagNames
 {
     private static readonly (OsdMapFlags Flag, string Name)[] All =
     [
-        (OsdMapFlags.NoOut, "noout"), (OsdMapFlags.NoDown, "nodown"), (OsdMapFlags.NoUp, "noup"), (OsdMapFlags.NoIn, "noin"),
-        (OsdMapFlags.NoRecover, "norecover"), (OsdMapFlags.NoBackfill, "nobackfill"), (OsdMapFlags.NoRebalance, "norebalance"),
-        (OsdMapFlags.NoScrub, "noscrub"), (OsdMapFlags.NoDeepScrub, "nodeep-scrub"),
-        (OsdMapFlags.Pause, "pause"), (OsdMapFlags.Full, "full"),
+        (OsdMapFlags.NoOut, "noout"),
+        (OsdMapFlags.NoDown, "nodown"),
+        (OsdMapFlags.NoUp, "noup"),
+        (OsdMapFlags.NoIn, "noin"),
+        (OsdMapFlags.NoRecover, "norecover"),
+        (OsdMapFlags.NoBackfill, "nobackfill"),
+        (OsdMapFlags.NoRebalance, "norebalance"),
+        (OsdMapFlags.NoScrub, "noscrub"),
+        (OsdMapFlags.NoDeepScrub, "nodeep-scrub"),
+        (OsdMapFlags.Pause, "pause"),
+        (OsdMapFlags.Full, "full"),
     ];
 
     public static string[] Names { get; } = [.. All.Select(static f => f.Name)];
@@ -28,7 +35,8 @@ public static class OsdMapFlagNames
         return null;
     }
 
-    public static IEnumerable<string> GetNames(OsdMapFlags flags) => All.Where(f => flags.HasFlag(f.Flag)).Select(f => f.Name);
+    public static IEnumerable<string> GetNames(OsdMapFlags flags) =>
+        All.Where(f => flags.HasFlag(f.Flag)).Select(f => f.Name);
 
     public static string Format(OsdMapFlags flags) => string.Join(',', GetNames(flags));
 }

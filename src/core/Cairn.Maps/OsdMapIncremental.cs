@@ -6,8 +6,8 @@ using Google.Protobuf;
 namespace Cairn.Maps;
 
 /// <summary>
-/// The changes from the map of one epoch to the next. It carries the CRC-32C of the map that it must produce, so divergence is detected
-/// immediately.
+/// The changes from the map of one epoch to the next. It carries the CRC-32C of the map that it must produce, so
+/// divergence is detected immediately.
 /// </summary>
 public sealed class OsdMapIncremental
 {
@@ -40,10 +40,14 @@ public sealed class OsdMapIncremental
 
     /// <exception cref="MapFormatException">The bytes are not a valid incremental.</exception>
     public static OsdMapIncremental Decode(ReadOnlySpan<byte> bytes) =>
-        MapFormatException.DecodeOrThrow(
-            "OSDMap incremental", bytes.ToArray(), static b => new OsdMapIncremental(Maps.Wire.OsdMapDelta.Parser.ParseFrom(b), b));
+        MapFormatException.DecodeOrThrow("OSDMap incremental", bytes.ToArray(), static b => new OsdMapIncremental(
+            Maps.Wire.OsdMapDelta.Parser.ParseFrom(b),
+            b
+        ));
 
-    /// <summary>Computes the incremental that transforms <paramref name="previous"/> into <paramref name="next"/>.</summary>
+    /// <summary>
+    /// Computes the incremental that transforms <paramref name="previous"/> into <paramref name="next"/>.
+    /// </summary>
     /// <param name="previous">The map of some epoch e.</param>
     /// <param name="next">The map of epoch e + 1, of the same cluster.</param>
     public static OsdMapIncremental FromDiff(OsdMap previous, OsdMap next)

@@ -12,10 +12,14 @@ public sealed record OsdState
 
     public bool Up { get; init; }
 
-    /// <summary>Whether the OSD was created but has never booted, in which case it cannot hold any needed data.</summary>
+    /// <summary>
+    /// Whether the OSD was created but has never booted, in which case it cannot hold any needed data.
+    /// </summary>
     public bool New { get; init; } = true;
 
-    /// <summary>Whether the OSD was marked out automatically by the monitors. If so, it is marked in again when it boots.</summary>
+    /// <summary>
+    /// Whether the OSD was marked out automatically by the monitors. If so, it is marked in again when it boots.
+    /// </summary>
     public bool AutoOut { get; init; }
 
     public bool Destroyed { get; init; }
@@ -35,13 +39,14 @@ public sealed record OsdState
     public Epoch LostAt { get; init; }
 
     /// <summary>
-    /// The epoch in which the OSD's current disk was added. Data that the same ID stored on an earlier disk no longer exists.
+    /// The epoch in which the OSD's current disk was added. Data that the same ID stored on an earlier disk no longer
+    /// exists.
     /// </summary>
     public Epoch CreatedIn { get; init; }
 
     /// <summary>
-    /// The start of the last interval at whose end the OSD was known to be clean (stopped after a flush). Equivalent to Ceph's
-    /// <c>last_clean_begin</c>.
+    /// The start of the last interval at whose end the OSD was known to be clean (stopped after a flush). Equivalent to
+    /// Ceph's <c>last_clean_begin</c>.
     /// </summary>
     public Epoch LastCleanBegin { get; init; }
 
@@ -51,8 +56,8 @@ public sealed record OsdState
     public string DataAddress { get; init; } = "";
 
     /// <summary>
-    /// The host:port of the data plane on the cluster network, used for heartbeats and all other traffic between OSDs. Without a cluster
-    /// network, it equals <see cref="DataAddress"/>.
+    /// The host:port of the data plane on the cluster network, used for heartbeats and all other traffic between OSDs.
+    /// Without a cluster network, it equals <see cref="DataAddress"/>.
     /// </summary>
     public string HeartbeatAddress { get; init; } = "";
 

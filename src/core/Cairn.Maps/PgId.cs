@@ -3,8 +3,9 @@ using System.Globalization;
 namespace Cairn.Maps;
 
 /// <summary>
-/// The ID of a placement group: its pool and placement seed. It is formatted as in Ceph, with the seed in hexadecimal: <c>1.2f</c>. An OSD
-/// adds the shard to name its part of an erasure-coded PG: <c>1.2fs3</c>. Maps, clients and monitors use IDs without a shard.
+/// The ID of a placement group: its pool and placement seed. It is formatted as in Ceph, with the seed in hexadecimal:
+/// <c>1.2f</c>. An OSD adds the shard to name its part of an erasure-coded PG: <c>1.2fs3</c>. Maps, clients and
+/// monitors use IDs without a shard.
 /// </summary>
 public readonly record struct PgId(long Pool, uint Seed, ShardId Shard = default) : IComparable<PgId>
 {
@@ -13,7 +14,9 @@ public readonly record struct PgId(long Pool, uint Seed, ShardId Shard = default
 
     public PgId WithoutShard => new(Pool, Seed);
 
-    /// <summary>The seed and the shard as one number, for the disk and the wire. Without a shard, it is the seed.</summary>
+    /// <summary>
+    /// The seed and the shard as one number, for the disk and the wire. Without a shard, it is the seed.
+    /// </summary>
     public uint ShardedSeed => Seed | ((uint)(Shard.Value + 1) << SeedBits);
 
     public static PgId FromShardedSeed(long pool, uint value) =>
@@ -30,9 +33,15 @@ public readonly record struct PgId(long Pool, uint Seed, ShardId Shard = default
     public static bool TryParseWithShard(string text, out PgId pg)
     {
         (string[] parts, int shard) = (text.Split('s', 2), -1);
-        bool isValid = TryParse(parts[0], out pg)
-            && (parts is [_]
-            || (int.TryParse(parts[1], NumberStyles.None, CultureInfo.InvariantCulture, out shard) && shard < ShardId.MaxCount));
+        bool isValid =
+            TryParse(parts[0], out pg)
+            && (
+                parts is [_]
+                || (
+                    int.TryParse(parts[1], NumberStyles.None, CultureInfo.InvariantCulture, out shard)
+                    && shard < ShardId.MaxCount
+                )
+            );
         pg = isValid ? pg with { Shard = new ShardId(shard) } : default;
         return isValid;
     }
@@ -42,9 +51,16 @@ public readonly record struct PgId(long Pool, uint Seed, ShardId Shard = default
     {
         pg = default;
         int dot = text?.IndexOf('.', StringComparison.Ordinal) ?? -1;
-        if (dot <= 0
+        if (
+            dot <= 0
             || !long.TryParse(text.AsSpan(0, dot), NumberStyles.None, CultureInfo.InvariantCulture, out long pool)
-            || !uint.TryParse(text.AsSpan(dot + 1), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out uint seed))
+            || !uint.TryParse(
+                text.AsSpan(dot + 1),
+                NumberStyles.AllowHexSpecifier,
+                CultureInfo.InvariantCulture,
+                out uint seed
+            )
+        )
         {
             return false;
         }

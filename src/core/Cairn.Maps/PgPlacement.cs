@@ -6,9 +6,9 @@ namespace Cairn.Maps;
 
 /// <summary>Computes the up set and the acting set of a PG. The result is identical to Ceph's.</summary>
 /// <remarks>
-/// CRUSH produces the raw set, from which nonexistent OSDs are dropped. Upmaps are applied next. Dropping the down OSDs yields the up set.
-/// Primary affinity and the temp entries are applied last. A replicated pool closes the gaps. An erasure-coded pool keeps holes, because
-/// each position is a shard.
+/// CRUSH produces the raw set, from which nonexistent OSDs are dropped. Upmaps are applied next. Dropping the down OSDs
+/// yields the up set. Primary affinity and the temp entries are applied last. A replicated pool closes the gaps. An
+/// erasure-coded pool keeps holes, because each position is a shard.
 /// </remarks>
 public static class PgPlacement
 {
@@ -45,7 +45,9 @@ public static class PgPlacement
         return new PgMapping(upSet, new OsdId(upPrimary), acting, new OsdId(actingPrimary));
     }
 
-    /// <summary>Returns the length of the longest set that a PG of the pool may have. Upmaps can be longer than the pool's size.</summary>
+    /// <summary>
+    /// Returns the length of the longest set that a PG of the pool may have. Upmaps can be longer than the pool's size.
+    /// </summary>
     public static int GetMaxSetSize(this OsdMap map, Pool pool)
     {
         int max = pool.Size;
@@ -60,11 +62,19 @@ public static class PgPlacement
     /// <summary>Runs CRUSH for a PG and drops the OSDs that do not exist.</summary>
     public static int ComputeRawSet(this OsdMap map, Pool pool, PgId pg, Span<int> raw)
     {
-        int count = map.Crush.Mapper.Map(pool.CrushRule, GetCrushInput(pool, pg), raw[..pool.Size], map.Weights, pool.Id);
+        int count = map.Crush.Mapper.Map(
+            pool.CrushRule,
+            GetCrushInput(pool, pg),
+            raw[..pool.Size],
+            map.Weights,
+            pool.Id
+        );
         return map.RemoveUnavailableOsds(pool, raw, count, mustBeUp: false);
     }
 
-    /// <summary>Writes the up set of a PG into <paramref name="up"/>, whose length must be <see cref="GetMaxSetSize"/>.</summary>
+    /// <summary>
+    /// Writes the up set of a PG into <paramref name="up"/>, whose length must be <see cref="GetMaxSetSize"/>.
+    /// </summary>
     /// <returns>The length of the set, including holes.</returns>
     public static int ComputeUpSet(this OsdMap map, Pool pool, PgId pg, Span<int> up, out int primary)
     {
@@ -91,8 +101,8 @@ public static class PgPlacement
     }
 
     /// <summary>
-    /// Returns the CRUSH input for a PG, which is its seed reduced to <c>pgp_num</c>. The pool ID is hashed in so that pools do not overlap
-    /// on the same OSDs.
+    /// Returns the CRUSH input for a PG, which is its seed reduced to <c>pgp_num</c>. The pool ID is hashed in so that
+    /// pools do not overlap on the same OSDs.
     /// </summary>
     public static uint GetCrushInput(Pool pool, PgId pg)
     {
@@ -154,8 +164,10 @@ public static class PgPlacement
         return count;
     }
 
-    // Only an id within the map can be out. An upmap to an id beyond it is kept, and its target is dropped because it does not exist.
-    private static bool IsOut(this OsdMap map, OsdId osd) => (uint)osd.Value < (uint)map.Osds.Length && map.Weights[osd.Value] == 0;
+    // Only an id within the map can be out. An upmap to an id beyond it is kept, and its target is dropped because it
+    // does not exist.
+    private static bool IsOut(this OsdMap map, OsdId osd) =>
+        (uint)osd.Value < (uint)map.Osds.Length && map.Weights[osd.Value] == 0;
 
     private static void ApplyPrimaryAffinity(this OsdMap map, Pool pool, PgId pg, Span<int> set, ref int primary)
     {

@@ -20,7 +20,9 @@ public enum PoolFlags : uint
     NoScrub = 1 << 9,
     NoDeepScrub = 1 << 10,
 
-    /// <summary>The pool's volume directory is the monitors' backup of the catalog, and only they can write it.</summary>
+    /// <summary>
+    /// The pool's volume directory is the monitors' backup of the catalog, and only they can write it.
+    /// </summary>
     VolumeCatalog = 1 << 24,
 }
 
@@ -36,7 +38,9 @@ public sealed record Pool
     /// <summary>The number of replicas (or shards) of each object.</summary>
     public required int Size { get; init; }
 
-    /// <summary>The number of shards that hold data (k) in an erasure-coded pool, where the others hold parity. Otherwise 0.</summary>
+    /// <summary>
+    /// The number of shards that hold data (k) in an erasure-coded pool, where the others hold parity. Otherwise 0.
+    /// </summary>
     public int DataShards { get; init; }
 
     /// <summary>The number of consecutive bytes of an object that one shard holds, or 0 in a replicated pool.</summary>
@@ -57,18 +61,22 @@ public sealed record Pool
 
     public Epoch LastChange { get; init; }
 
-    /// <summary>The number of stored bytes (before replication) above which writes are rejected, or 0 for no limit.</summary>
+    /// <summary>
+    /// The number of stored bytes (before replication) above which writes are rejected, or 0 for no limit.
+    /// </summary>
     public ulong QuotaMaxBytes { get; init; }
 
     public ulong QuotaMaxObjects { get; init; }
 
-    /// <summary>Options without a field of their own (<c>target_max_misplaced_ratio</c>, application tags, ...), by name.</summary>
+    /// <summary>
+    /// Options without a field of their own (<c>target_max_misplaced_ratio</c>, application tags, ...), by name.
+    /// </summary>
     public ImmutableSortedDictionary<string, string> Options { get; init; } =
         ImmutableSortedDictionary.Create<string, string>(StringComparer.Ordinal);
 
     /// <summary>
-    /// Estimates what the OSDs store for these objects from their mean size. Each parity shard is as long as the first data shard, which
-    /// holds all of an object that is smaller than a stripe unit.
+    /// Estimates what the OSDs store for these objects from their mean size. Each parity shard is as long as the first
+    /// data shard, which holds all of an object that is smaller than a stripe unit.
     /// </summary>
     public double EstimateRawBytes(double bytes, double objects)
     {

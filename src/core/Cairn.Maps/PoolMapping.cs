@@ -4,12 +4,14 @@ using Cairn.Crush;
 namespace Cairn.Maps;
 
 /// <summary>
-/// The mappings of all PGs of a pool. A daemon or client caches this for one epoch and advances it to the next with <see cref="Update"/>.
+/// The mappings of all PGs of a pool. A daemon or client caches this for one epoch and advances it to the next with
+/// <see cref="Update"/>.
 /// </summary>
 /// <remarks>
-/// The raw CRUSH result is stored separately from the effects of upmaps, down OSDs, affinity and temp entries, because it rarely changes
-/// between epochs. An OSD going down or coming up does not change it. Lowering an OSD's override weight changes only the PGs that were
-/// mapped to that OSD: CRUSH accepts an OSD if its weight exceeds a hash value, so every earlier rejection still stands.
+/// The raw CRUSH result is stored separately from the effects of upmaps, down OSDs, affinity and temp entries, because
+/// it rarely changes between epochs. An OSD going down or coming up does not change it. Lowering an OSD's override
+/// weight changes only the PGs that were mapped to that OSD: CRUSH accepts an OSD if its weight exceeds a hash value,
+/// so every earlier rejection still stands.
 /// </remarks>
 public sealed class PoolMapping
 {
@@ -48,14 +50,19 @@ public sealed class PoolMapping
 
     public Pool Pool { get; }
 
-    /// <summary>The number of PGs for which CRUSH was run: all of them, or those that <see cref="Update"/> had to recompute.</summary>
+    /// <summary>
+    /// The number of PGs for which CRUSH was run: all of them, or those that <see cref="Update"/> had to recompute.
+    /// </summary>
     public int RecomputedCount { get; private init; }
 
     /// <summary>The mapping of a PG, by seed.</summary>
-    public PgMapping this[uint seed] => Map.ApplyTempMappings(Pool, new PgId(Pool.Id, seed), GetUpSet(seed), _upPrimaries[seed]);
+    public PgMapping this[uint seed] =>
+        Map.ApplyTempMappings(Pool, new PgId(Pool.Id, seed), GetUpSet(seed), _upPrimaries[seed]);
 
     /// <summary>Returns the mapping of a PG in another map, without running CRUSH.</summary>
-    /// <param name="map">A map for which <see cref="OsdMap.HasSameCrushInputs"/> is true with respect to <see cref="Map"/>.</param>
+    /// <param name="map">
+    /// A map for which <see cref="OsdMap.HasSameCrushInputs"/> is true with respect to <see cref="Map"/>.
+    /// </param>
     /// <param name="seed">The seed of the PG.</param>
     public PgMapping RecomputeMapping(OsdMap map, uint seed)
     {
@@ -63,16 +70,26 @@ public sealed class PoolMapping
         Span<int> set = stackalloc int[map.GetMaxSetSize(Pool)];
         _crush.AsSpan((int)seed * Pool.Size, _crushCounts[seed]).CopyTo(set);
         int count = map.ConvertRawToUp(
-            Pool, pg, set, map.RemoveUnavailableOsds(Pool, set, _crushCounts[seed], mustBeUp: false), out int primary);
+            Pool,
+            pg,
+            set,
+            map.RemoveUnavailableOsds(Pool, set, _crushCounts[seed], mustBeUp: false),
+            out int primary
+        );
         return map.ApplyTempMappings(Pool, pg, set[..count], primary);
     }
 
-    /// <summary>Whether a PG is served by its up set and has the same mapping as in an earlier epoch. Does not allocate.</summary>
+    /// <summary>
+    /// Whether a PG is served by its up set and has the same mapping as in an earlier epoch. Does not allocate.
+    /// </summary>
     public bool IsUnchanged(uint seed, PgMapping earlier)
     {
         ReadOnlySpan<int> up = GetUpSet(seed);
-        bool isSame = earlier.Up == earlier.Acting && earlier.Up.Length == up.Length
-            && earlier.UpPrimary == GetUpPrimary(seed) && earlier.ActingPrimary == earlier.UpPrimary;
+        bool isSame =
+            earlier.Up == earlier.Acting
+            && earlier.Up.Length == up.Length
+            && earlier.UpPrimary == GetUpPrimary(seed)
+            && earlier.ActingPrimary == earlier.UpPrimary;
         for (int i = 0; isSame && i < up.Length; i++)
         {
             isSame = earlier.Up[i].Value == up[i];
@@ -82,7 +99,9 @@ public sealed class PoolMapping
         return isSame && !Map.PgTemp.ContainsKey(pg) && !Map.PrimaryTemp.ContainsKey(pg);
     }
 
-    /// <summary>Returns the up set of a PG, in which <see cref="CrushMap.NoItem"/> is a hole. Does not allocate.</summary>
+    /// <summary>
+    /// Returns the up set of a PG, in which <see cref="CrushMap.NoItem"/> is a hole. Does not allocate.
+    /// </summary>
     public ReadOnlySpan<int> GetUpSet(uint seed) => _up.AsSpan((int)seed * _maxSetSize, _upCounts[seed]);
 
     public OsdId GetUpPrimary(uint seed) => new(_upPrimaries[seed]);
@@ -92,7 +111,8 @@ public sealed class PoolMapping
     public static PoolMapping Compute(OsdMap map, long pool) => Compute(map, pool, mustBeUp: true);
 
     /// <summary>
-    /// Applies CRUSH and upmaps only, to find where PGs belong regardless of which OSDs are down. It computes no primaries.
+    /// Applies CRUSH and upmaps only, to find where PGs belong regardless of which OSDs are down. It computes no
+    /// primaries.
     /// </summary>
     public static PoolMapping ComputeRaw(OsdMap map, long pool) => Compute(map, pool, mustBeUp: false);
 
@@ -116,15 +136,25 @@ public sealed class PoolMapping
     public PoolMapping Update(OsdMap next)
     {
         Pool pool = next.Pools[Pool.Id];
-        bool isSame = ReferenceEquals(pool, Pool) && next.Osds == Map.Osds && ReferenceEquals(next.Crush, Map.Crush)
-            && ReferenceEquals(next.PgUpmap, Map.PgUpmap) && ReferenceEquals(next.PgUpmapItems, Map.PgUpmapItems);
+        bool isSame =
+            ReferenceEquals(pool, Pool)
+            && next.Osds == Map.Osds
+            && ReferenceEquals(next.Crush, Map.Crush)
+            && ReferenceEquals(next.PgUpmap, Map.PgUpmap)
+            && ReferenceEquals(next.PgUpmapItems, Map.PgUpmapItems);
         if (isSame)
         {
             return new PoolMapping(this, next); // This is common, because most snapshots create their own epoch.
         }
 
-        bool samePlacement = ReferenceEquals(Map.Crush, next.Crush) && pool.PgNum == Pool.PgNum && pool.PgpNum == Pool.PgpNum
-            && pool.Size == Pool.Size && pool.CrushRule == Pool.CrushRule && pool.Type == Pool.Type && pool.Flags == Pool.Flags;
+        bool samePlacement =
+            ReferenceEquals(Map.Crush, next.Crush)
+            && pool.PgNum == Pool.PgNum
+            && pool.PgpNum == Pool.PgpNum
+            && pool.Size == Pool.Size
+            && pool.CrushRule == Pool.CrushRule
+            && pool.Type == Pool.Type
+            && pool.Flags == Pool.Flags;
         if (!samePlacement || !TryFindLoweredWeights(next, out HashSet<int> lowered))
         {
             return Compute(next, Pool.Id);

@@ -4,47 +4,72 @@ using System.Globalization;
 namespace Cairn.Maps;
 
 /// <summary>
-/// The table of pool options. The monitors validate values against it, and <c>cairn pool get</c> and <c>set</c> are driven by it. A new
-/// option needs only an entry here and the code that uses it, because its value is stored as text in <see cref="Pool.Options"/>.
+/// The table of pool options. The monitors validate values against it, and <c>cairn pool get</c> and <c>set</c> are
+/// driven by it. A new option needs only an entry here and the code that uses it, because its value is stored as text
+/// in <see cref="Pool.Options"/>.
 /// </summary>
 public static class PoolOptions
 {
     private const string AutoscaleName = "pg_autoscale_mode";
 
     /// <summary>How often the replicas of a PG compare their object metadata.</summary>
-    public static readonly PoolOption ScrubInterval =
-        new("scrub_min_interval", PoolOptionUnit.Seconds, "Interval between scrubs of a PG (0 uses osd_scrub_min_interval).");
+    public static readonly PoolOption ScrubInterval = new(
+        "scrub_min_interval",
+        PoolOptionUnit.Seconds,
+        "Interval between scrubs of a PG (0 uses osd_scrub_min_interval)."
+    );
 
     /// <summary>How often the replicas of a PG compare all data.</summary>
-    public static readonly PoolOption DeepScrubInterval =
-        new("deep_scrub_interval", PoolOptionUnit.Seconds, "Interval between deep scrubs of a PG (0 uses osd_deep_scrub_interval).");
+    public static readonly PoolOption DeepScrubInterval = new(
+        "deep_scrub_interval",
+        PoolOptionUnit.Seconds,
+        "Interval between deep scrubs of a PG (0 uses osd_deep_scrub_interval)."
+    );
 
     /// <summary>Whether the leader increases the pool's PG count as the pool grows: "on" or "off".</summary>
-    public static readonly PoolOption AutoscaleMode =
-        new(AutoscaleName, PoolOptionUnit.Name, "Increase pg_num automatically as the pool grows: on or off.")
-        {
-            Getter = static (p, _) => IsAutoscaled(p) ? "on" : "off",
-        };
+    public static readonly PoolOption AutoscaleMode = new(
+        AutoscaleName,
+        PoolOptionUnit.Name,
+        "Increase pg_num automatically as the pool grows: on or off."
+    )
+    {
+        Getter = static (p, _) => IsAutoscaled(p) ? "on" : "off",
+    };
 
     /// <summary>All options, in display order.</summary>
     public static readonly ImmutableArray<PoolOption> All =
     [
-        new("size", PoolOptionUnit.None, "Number of replicas of each object.") { Getter = static (p, _) => Format(p.Size) },
-        new("min_size", PoolOptionUnit.None,
-            "Minimum number of replicas that a PG needs to serve I/O.") { Getter = static (p, _) => Format(p.MinSize) },
-        new("pg_num", PoolOptionUnit.None,
-            "Number of placement groups. Cannot be decreased.") { Getter = static (p, _) => Format(p.PgNum) },
-        new("pgp_num", PoolOptionUnit.None,
-            "Effective number of placement groups used to calculate data placement. Raised automatically to match pg_num.")
+        new("size", PoolOptionUnit.None, "Number of replicas of each object.")
+        {
+            Getter = static (p, _) => Format(p.Size),
+        },
+        new("min_size", PoolOptionUnit.None, "Minimum number of replicas that a PG needs to serve I/O.")
+        {
+            Getter = static (p, _) => Format(p.MinSize),
+        },
+        new("pg_num", PoolOptionUnit.None, "Number of placement groups. Cannot be decreased.")
+        {
+            Getter = static (p, _) => Format(p.PgNum),
+        },
+        new(
+            "pgp_num",
+            PoolOptionUnit.None,
+            "Effective number of placement groups used to calculate data placement. Raised automatically to match pg_num."
+        )
         {
             Getter = static (p, _) => Format(p.PgpNum),
         },
         AutoscaleMode,
         new("crush_rule", PoolOptionUnit.Name, "CRUSH rule that places the pool's PGs.")
         {
-            Getter = static (p, map) => map.Crush.Rules.TryGetValue(p.CrushRule, out var rule) ? rule.Name : Format(p.CrushRule),
+            Getter = static (p, map) =>
+                map.Crush.Rules.TryGetValue(p.CrushRule, out var rule) ? rule.Name : Format(p.CrushRule),
         },
-        new("quota_max_bytes", PoolOptionUnit.Bytes, "Maximum number of bytes stored in the pool, before replication (0 means no limit).")
+        new(
+            "quota_max_bytes",
+            PoolOptionUnit.Bytes,
+            "Maximum number of bytes stored in the pool, before replication (0 means no limit)."
+        )
         {
             Getter = static (p, _) => Format(p.QuotaMaxBytes),
             Setter = static (p, value) => p with { QuotaMaxBytes = value },
@@ -66,22 +91,29 @@ public static class PoolOptions
     /// <returns>The option, or null if it does not exist.</returns>
     public static PoolOption? Find(string name) => All.FirstOrDefault(o => o.Name == name);
 
-    /// <summary>Returns all settings of a pool by name, including unknown ones that are stored for other software.</summary>
+    /// <summary>
+    /// Returns all settings of a pool by name, including unknown ones that are stored for other software.
+    /// </summary>
     public static IEnumerable<KeyValuePair<string, string>> GetAll(Pool pool, OsdMap map) =>
-        All.Select(o => KeyValuePair.Create(o.Name, o.GetValue(pool, map))).Concat(pool.Options.Where(static o => Find(o.Key) is null));
+        All.Select(o => KeyValuePair.Create(o.Name, o.GetValue(pool, map)))
+            .Concat(pool.Options.Where(static o => Find(o.Key) is null));
 
     /// <summary>Whether the autoscaler is allowed to change the pool.</summary>
     public static bool IsAutoscaled(Pool pool) => pool.Options.GetValueOrDefault(AutoscaleName) == "on";
 
     /// <summary>Returns the pool with the autoscaler enabled or disabled.</summary>
     public static Pool WithAutoscale(Pool pool, bool isOn) =>
-        pool with { Options = isOn ? pool.Options.SetItem(AutoscaleName, "on") : pool.Options.Remove(AutoscaleName) };
+        pool with
+        {
+            Options = isOn ? pool.Options.SetItem(AutoscaleName, "on") : pool.Options.Remove(AutoscaleName),
+        };
 
-    private static PoolOption CreateFlagOption(string name, PoolFlags flag, string help) => new(name, PoolOptionUnit.Flag, help)
-    {
-        Getter = (p, _) => p.Flags.HasFlag(flag) ? "true" : "false",
-        Setter = (p, value) => p with { Flags = value == 0 ? p.Flags & ~flag : p.Flags | flag },
-    };
+    private static PoolOption CreateFlagOption(string name, PoolFlags flag, string help) =>
+        new(name, PoolOptionUnit.Flag, help)
+        {
+            Getter = (p, _) => p.Flags.HasFlag(flag) ? "true" : "false",
+            Setter = (p, value) => p with { Flags = value == 0 ? p.Flags & ~flag : p.Flags | flag },
+        };
 
     private static string Format(IFormattable value) => value.ToString(null, CultureInfo.InvariantCulture);
 }
@@ -112,12 +144,12 @@ public sealed record PoolOption(string Name, PoolOptionUnit Unit, string Help)
         Getter?.Invoke(pool, map) ?? GetNumericValue(pool).ToString(CultureInfo.InvariantCulture);
 
     /// <summary>
-    /// Returns the value of an option that has no field. A value stored under its name before the option existed may not be numeric, and is
-    /// then treated as unset.
+    /// Returns the value of an option that has no field. A value stored under its name before the option existed may
+    /// not be numeric, and is then treated as unset.
     /// </summary>
     public ulong GetNumericValue(Pool pool) =>
         pool.Options.TryGetValue(Name, out string? text)
-            && ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong value)
+        && ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong value)
             ? value
             : 0;
 
@@ -126,6 +158,9 @@ public sealed record PoolOption(string Name, PoolOptionUnit Unit, string Help)
         Setter?.Invoke(pool, value)
         ?? pool with
         {
-            Options = value == 0 ? pool.Options.Remove(Name) : pool.Options.SetItem(Name, value.ToString(CultureInfo.InvariantCulture)),
+            Options =
+                value == 0
+                    ? pool.Options.Remove(Name)
+                    : pool.Options.SetItem(Name, value.ToString(CultureInfo.InvariantCulture)),
         };
 }

@@ -4,8 +4,8 @@ namespace Cairn.Maps;
 
 /// <summary>Finds the <c>pg_temp</c> entries that equal the up set and are therefore redundant.</summary>
 /// <remarks>
-/// While a rack is backfilling, there are tens of thousands of entries and several epochs per second. CRUSH results are therefore cached
-/// between checks for as long as they are valid. The cache does not affect the result.
+/// While a rack is backfilling, there are tens of thousands of entries and several epochs per second. CRUSH results are
+/// therefore cached between checks for as long as they are valid. The cache does not affect the result.
 /// </remarks>
 public sealed class RedundantPgTempFinder
 {
@@ -28,7 +28,9 @@ public sealed class RedundantPgTempFinder
             return None;
         }
 
-        ImmutableDictionary<PgId, int[]>.Builder cached = (_map is not null && map.HasSameCrushInputs(_map) ? _raw : None._raw).ToBuilder();
+        ImmutableDictionary<PgId, int[]>.Builder cached = (
+            _map is not null && map.HasSameCrushInputs(_map) ? _raw : None._raw
+        ).ToBuilder();
         List<PgId> redundant = [];
         Pool? pool = null;
         int[] set = [];

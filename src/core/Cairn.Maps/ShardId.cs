@@ -1,6 +1,8 @@
 namespace Cairn.Maps;
 
-/// <summary>A position in the acting set of an erasure-coded PG. The default is <see cref="None"/>, as for all replicated PGs.</summary>
+/// <summary>
+/// A position in the acting set of an erasure-coded PG. The default is <see cref="None"/>, as for all replicated PGs.
+/// </summary>
 public readonly record struct ShardId
 {
     public const int MaxCount = 31;
@@ -10,7 +12,9 @@ public readonly record struct ShardId
     /// <param name="value">From 0 to 30, or -1 for <see cref="None"/>.</param>
     /// <exception cref="ArgumentOutOfRangeException">The value is out of range.</exception>
     public ShardId(int value) =>
-        _number = value is >= -1 and < MaxCount ? (byte)(value + 1) : throw new ArgumentOutOfRangeException(nameof(value));
+        _number = value is >= -1 and < MaxCount
+            ? (byte)(value + 1)
+            : throw new ArgumentOutOfRangeException(nameof(value));
 
     public static ShardId None => default;
 

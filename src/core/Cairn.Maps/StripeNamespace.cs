@@ -1,7 +1,8 @@
 namespace Cairn.Maps;
 
 /// <summary>
-/// The companion namespace that stores all underlying objects of a striped object except the first, so that they do not appear in listings.
+/// The companion namespace that stores all underlying objects of a striped object except the first, so that they do not
+/// appear in listings.
 /// </summary>
 public static class StripeNamespace
 {
@@ -12,7 +13,9 @@ public static class StripeNamespace
 
     public static string GetName(string ns) => ns + Suffix;
 
-    /// <summary>Returns the namespace that records unfinished changes to the striped objects of this one. It has no snapshots.</summary>
+    /// <summary>
+    /// Returns the namespace that records unfinished changes to the striped objects of this one. It has no snapshots.
+    /// </summary>
     public static string GetIntentNamespace(string ns) => ns + IntentSuffix;
 
     /// <summary>The reverse of <see cref="GetIntentNamespace"/>. Returns null for any other namespace.</summary>
@@ -20,8 +23,12 @@ public static class StripeNamespace
         ns.EndsWith(IntentSuffix, StringComparison.Ordinal) ? ns[..^IntentSuffix.Length] : null;
 
     public static bool BelongsTo(string stripes, ReadOnlySpan<char> ns) =>
-        stripes.AsSpan().StartsWith(ns, StringComparison.Ordinal) && stripes.AsSpan(ns.Length) is Suffix or IntentSuffix;
+        stripes.AsSpan().StartsWith(ns, StringComparison.Ordinal)
+        && stripes.AsSpan(ns.Length) is Suffix or IntentSuffix;
 
-    /// <summary>Returns the namespace that a stripes namespace belongs to. Any other namespace is returned unchanged.</summary>
-    public static string GetParentNamespace(string ns) => ns.EndsWith(Suffix, StringComparison.Ordinal) ? ns[..^Suffix.Length] : ns;
+    /// <summary>
+    /// Returns the namespace that a stripes namespace belongs to. Any other namespace is returned unchanged.
+    /// </summary>
+    public static string GetParentNamespace(string ns) =>
+        ns.EndsWith(Suffix, StringComparison.Ordinal) ? ns[..^Suffix.Length] : ns;
 }

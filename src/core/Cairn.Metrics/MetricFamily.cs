@@ -16,7 +16,8 @@ public sealed class MetricFamily(string name, MetricKind kind, string help)
 
     public IReadOnlyList<MetricSample> Samples => _samples;
 
-    public void Add(double value, params (string Name, string Value)[] labels) => _samples.Add(new MetricSample("", labels, value));
+    public void Add(double value, params (string Name, string Value)[] labels) =>
+        _samples.Add(new MetricSample("", labels, value));
 
     /// <summary>Adds the sum and count samples of a summary.</summary>
     public void AddSummary(double sum, long count, params (string Name, string Value)[] labels)
@@ -26,10 +27,16 @@ public sealed class MetricFamily(string name, MetricKind kind, string help)
     }
 
     /// <summary>Adds the bucket, sum and count samples of a histogram.</summary>
-    /// <param name="buckets">For each bound in ascending order, the number of values above the previous bound and up to this one.</param>
+    /// <param name="buckets">
+    /// For each bound in ascending order, the number of values above the previous bound and up to this one.
+    /// </param>
     /// <param name="count">The total number of values, including those above the last bound.</param>
     public void AddHistogram(
-        IEnumerable<(double Bound, long Count)> buckets, double sum, long count, params (string Name, string Value)[] labels)
+        IEnumerable<(double Bound, long Count)> buckets,
+        double sum,
+        long count,
+        params (string Name, string Value)[] labels
+    )
     {
         long cumulative = 0;
         foreach ((double bound, long inBucket) in buckets)
@@ -38,11 +45,13 @@ public sealed class MetricFamily(string name, MetricKind kind, string help)
             AddBucket(bound.ToString(CultureInfo.InvariantCulture), cumulative);
         }
 
-        // Other threads update the counters while they are read, so the buckets may already add up to more than the total.
+        // Other threads update the counters while they are read, so the buckets may already add up to more than the
+        // total.
         long all = Math.Max(cumulative, count);
         AddBucket("+Inf", all);
         AddSummary(sum, all, labels);
 
-        void AddBucket(string bound, long upToBound) => _samples.Add(new MetricSample("_bucket", [.. labels, ("le", bound)], upToBound));
+        void AddBucket(string bound, long upToBound) =>
+            _samples.Add(new MetricSample("_bucket", [.. labels, ("le", bound)], upToBound));
     }
 }

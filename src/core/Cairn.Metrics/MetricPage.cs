@@ -1,7 +1,9 @@
 namespace Cairn.Metrics;
 
 /// <summary>The metrics that a process returns for one Prometheus scrape.</summary>
-/// <param name="commonLabels">Labels that are added to every sample, unless it has its own label of the same name.</param>
+/// <param name="commonLabels">
+/// Labels that are added to every sample, unless it has its own label of the same name.
+/// </param>
 public sealed class MetricPage(params (string Name, string Value)[] commonLabels)
 {
     private readonly List<MetricFamily> _families = [];

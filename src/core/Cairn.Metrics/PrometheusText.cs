@@ -29,16 +29,21 @@ public static class PrometheusText
         return text.ToString();
     }
 
-    private static string GetTypeName(MetricKind kind) => kind switch
-    {
-        MetricKind.Counter => "counter",
-        MetricKind.Summary => "summary",
-        MetricKind.Histogram => "histogram",
-        _ => "gauge",
-    };
+    private static string GetTypeName(MetricKind kind) =>
+        kind switch
+        {
+            MetricKind.Counter => "counter",
+            MetricKind.Summary => "summary",
+            MetricKind.Histogram => "histogram",
+            _ => "gauge",
+        };
 
     private static void AppendSample(
-        StringBuilder text, string name, MetricSample sample, IReadOnlyList<(string Name, string Value)> common)
+        StringBuilder text,
+        string name,
+        MetricSample sample,
+        IReadOnlyList<(string Name, string Value)> common
+    )
     {
         text.Append(name).Append(sample.Suffix);
         int labelsStart = text.Length;

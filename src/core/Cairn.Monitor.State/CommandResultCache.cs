@@ -3,18 +3,22 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Monitor.State;
 
-/// <summary>Caches the results of the latest commands, so that a retry gets the same reply. The oldest are evicted first.</summary>
+/// <summary>
+/// Caches the results of the latest commands, so that a retry gets the same reply. The oldest are evicted first.
+/// </summary>
 public sealed record CommandResultCache
 {
     /// <summary>
-    /// Clients retry for only seconds, so the window can be short. It bounds the snapshot size (about 100 bytes per command).
+    /// Clients retry for only seconds, so the window can be short. It bounds the snapshot size (about 100 bytes per
+    /// command).
     /// </summary>
     public const int MaxCommands = 4096;
 
     /// <summary>Messages are truncated to this length, because a refusal may quote megabytes of input.</summary>
     private const int MaxMessageLength = 1000;
 
-    private ImmutableSortedDictionary<Guid, CommandResult> Results { get; init; } = ImmutableSortedDictionary<Guid, CommandResult>.Empty;
+    private ImmutableSortedDictionary<Guid, CommandResult> Results { get; init; } =
+        ImmutableSortedDictionary<Guid, CommandResult>.Empty;
 
     private ImmutableQueue<Guid> Order { get; init; } = [];
 
@@ -44,5 +48,6 @@ public sealed record CommandResultCache
     }
 
     /// <summary>Returns the cached results, oldest first.</summary>
-    public IEnumerable<KeyValuePair<Guid, CommandResult>> GetEntries() => Order.Select(id => KeyValuePair.Create(id, Results[id]));
+    public IEnumerable<KeyValuePair<Guid, CommandResult>> GetEntries() =>
+        Order.Select(id => KeyValuePair.Create(id, Results[id]));
 }

@@ -1,6 +1,8 @@
 namespace Cairn.Monitor.State;
 
-/// <summary>The key of an option in the central configuration: its section, such as <c>osd</c> or <c>osd.3</c>, and its name.</summary>
+/// <summary>
+/// The key of an option in the central configuration: its section, such as <c>osd</c> or <c>osd.3</c>, and its name.
+/// </summary>
 public readonly record struct ConfigKey(string Section, string Name) : IComparable<ConfigKey>
 {
     public int CompareTo(ConfigKey other)

@@ -10,8 +10,9 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State;
 
 /// <summary>
-/// The replicated state of the monitors: the cluster map, its history, and related data. It is immutable and advanced by log entries. The
-/// same entries always produce the same state on every monitor, because the only clock is the entry's timestamp.
+/// The replicated state of the monitors: the cluster map, its history, and related data. It is immutable and advanced
+/// by log entries. The same entries always produce the same state on every monitor, because the only clock is the
+/// entry's timestamp.
 /// </summary>
 public sealed record MonitorState
 {
@@ -23,18 +24,20 @@ public sealed record MonitorState
     public MapHistory History { get; init; } = MapHistory.Empty;
 
     /// <summary>
-    /// The digests of past epochs, retained long after their maps are trimmed, so that an OSD's map can be attributed to this history or to
-    /// a divergent one.
+    /// The digests of past epochs, retained long after their maps are trimmed, so that an OSD's map can be attributed
+    /// to this history or to a divergent one.
     /// </summary>
     public MapDigestHistory Digests { get; init; } = MapDigestHistory.None;
 
     /// <summary>The per-OSD state that is not part of the map.</summary>
-    public ImmutableSortedDictionary<OsdId, OsdRecord> Osds { get; init; } = ImmutableSortedDictionary<OsdId, OsdRecord>.Empty;
+    public ImmutableSortedDictionary<OsdId, OsdRecord> Osds { get; init; } =
+        ImmutableSortedDictionary<OsdId, OsdRecord>.Empty;
 
     /// <summary>The results of recent commands, so that a resent command is not applied twice.</summary>
     public CommandResultCache Commands { get; init; } = CommandResultCache.Empty;
 
-    public ImmutableSortedDictionary<ConfigKey, string> Config { get; init; } = ImmutableSortedDictionary<ConfigKey, string>.Empty;
+    public ImmutableSortedDictionary<ConfigKey, string> Config { get; init; } =
+        ImmutableSortedDictionary<ConfigKey, string>.Empty;
 
     public ImmutableSortedDictionary<string, HealthMute> Mutes { get; init; } =
         ImmutableSortedDictionary.Create<string, HealthMute>(StringComparer.Ordinal);
@@ -50,7 +53,9 @@ public sealed record MonitorState
 
     public OperationTable Operations { get; init; } = OperationTable.Empty;
 
-    /// <summary>The number of destructive changes that have been applied. See <see cref="Safety.SafetyPolicy"/>.</summary>
+    /// <summary>
+    /// The number of destructive changes that have been applied. See <see cref="Safety.SafetyPolicy"/>.
+    /// </summary>
     public ulong SafetyRevision { get; init; }
 
     /// <summary>The crash reports of daemons.</summary>
@@ -60,9 +65,9 @@ public sealed record MonitorState
     public long StampUnixMs { get; init; }
 
     /// <summary>
-    /// The cluster time as of the latest entry. Blocklist entries, mutes and all other timed state expire by it. It is the sum of the
-    /// intervals that leaders measured, so a wall clock jump cannot expire them early. It started as Unix time, but does not advance while
-    /// no monitor is running.
+    /// The cluster time as of the latest entry. Blocklist entries, mutes and all other timed state expire by it. It is
+    /// the sum of the intervals that leaders measured, so a wall clock jump cannot expire them early. It started as
+    /// Unix time, but does not advance while no monitor is running.
     /// </summary>
     public long ClockMs { get; init; }
 
@@ -78,18 +83,30 @@ public sealed record MonitorState
     public AppliedEntry Apply(LogEntry entry) => EntryApplier.Apply(this, entry);
 
     /// <summary>The highest <see cref="FeatureLevel"/> that all OSDs, including down ones, support.</summary>
-    public uint MinOsdFeatureLevel => Map is null ? 0 : Enumerable.Range(0, Map.Osds.Length)
-        .Where(i => Map.Osds[i] is { Destroyed: false })
-        .Select(i => Math.Max(GetOsdRecord(new OsdId(i)).FeatureLevel, FeatureLevel.Oldest))
-        .DefaultIfEmpty(ActiveFeatureLevel)
-        .Min();
+    public uint MinOsdFeatureLevel =>
+        Map is null
+            ? 0
+            : Enumerable
+                .Range(0, Map.Osds.Length)
+                .Where(i => Map.Osds[i] is { Destroyed: false })
+                .Select(i => Math.Max(GetOsdRecord(new OsdId(i)).FeatureLevel, FeatureLevel.Oldest))
+                .DefaultIfEmpty(ActiveFeatureLevel)
+                .Min();
 
     /// <summary>The OSDs whose hosts are in maintenance, including those that have joined such a host since.</summary>
-    public IEnumerable<OsdId> InMaintenance => Osds.Where(static o => o.Value.InMaintenance)
-        .SelectMany(o => Map!.Crush.Tree.GetLocation(o.Key.Value).Take(1).Where(static parent => parent.Type == "host")
-            .SelectMany(host => Map.Crush.Tree.GetDevicesUnder(Map.Crush.Tree.FindBucket(host.Name)!.Id))
-            .Select(static id => new OsdId(id)).Where(osd => Map.GetOsd(osd) is not null).Prepend(o.Key))
-        .Distinct();
+    public IEnumerable<OsdId> InMaintenance =>
+        Osds.Where(static o => o.Value.InMaintenance)
+            .SelectMany(o =>
+                Map!
+                    .Crush.Tree.GetLocation(o.Key.Value)
+                    .Take(1)
+                    .Where(static parent => parent.Type == "host")
+                    .SelectMany(host => Map.Crush.Tree.GetDevicesUnder(Map.Crush.Tree.FindBucket(host.Name)!.Id))
+                    .Select(static id => new OsdId(id))
+                    .Where(osd => Map.GetOsd(osd) is not null)
+                    .Prepend(o.Key)
+            )
+            .Distinct();
 
     public OsdRecord GetOsdRecord(OsdId osd) => Osds.GetValueOrDefault(osd, OsdRecord.None);
 }

@@ -4,7 +4,9 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State;
 
-/// <summary>The monitors' state for an OSD that is not part of the map, because OSDs and clients do not need it.</summary>
+/// <summary>
+/// The monitors' state for an OSD that is not part of the map, because OSDs and clients do not need it.
+/// </summary>
 public sealed record OsdRecord
 {
     public static OsdRecord None { get; } = new();
@@ -12,12 +14,14 @@ public sealed record OsdRecord
     /// <summary>When the OSD was marked down, or 0 while it is up.</summary>
     public long DownSinceUnixMs { get; init; }
 
-    /// <summary>Whether the OSD was last marked down by <c>osd down</c>, which says nothing about the health of its disk.</summary>
+    /// <summary>
+    /// Whether the OSD was last marked down by <c>osd down</c>, which says nothing about the health of its disk.
+    /// </summary>
     public bool DownByCommand { get; init; }
 
     /// <summary>
-    /// The times within the flap period at which the OSD was marked down as unresponsive, in ascending order. Clean stops and crashes are
-    /// not included.
+    /// The times within the flap period at which the OSD was marked down as unresponsive, in ascending order. Clean
+    /// stops and crashes are not included.
     /// </summary>
     public ImmutableArray<long> FlapDownsUnixMs { get; init; } = [];
 
@@ -37,21 +41,32 @@ public sealed record OsdRecord
     public bool NoOut { get; init; }
 
     /// <summary>
-    /// Whether the OSD's host is in maintenance. The OSD stays in, but is treated as down when deciding whether others can be stopped.
+    /// Whether the OSD's host is in maintenance. The OSD stays in, but is treated as down when deciding whether others
+    /// can be stopped.
     /// </summary>
     public bool InMaintenance { get; init; }
 
-    /// <summary>The disk that the OSD last booted from. It identifies the disk to pull after it has disappeared from its host.</summary>
+    /// <summary>
+    /// The disk that the OSD last booted from. It identifies the disk to pull after it has disappeared from its host.
+    /// </summary>
     public OsdDisk? Disk { get; init; }
 
     /// <summary>The client that created the OSD, or an empty string if it is unknown.</summary>
     public string CreatedBy { get; init; } = "";
 
     public bool Equals(OsdRecord? other) =>
-        other is not null && DownSinceUnixMs == other.DownSinceUnixMs && BootDelayedUntilUnixMs == other.BootDelayedUntilUnixMs
-        && WeightBeforeOut == other.WeightBeforeOut && Incarnation == other.Incarnation && FeatureLevel == other.FeatureLevel
-        && NoOut == other.NoOut && InMaintenance == other.InMaintenance && Equals(Disk, other.Disk) && CreatedBy == other.CreatedBy
-        && DownByCommand == other.DownByCommand && FlapDownsUnixMs.AsSpan().SequenceEqual(other.FlapDownsUnixMs.AsSpan());
+        other is not null
+        && DownSinceUnixMs == other.DownSinceUnixMs
+        && BootDelayedUntilUnixMs == other.BootDelayedUntilUnixMs
+        && WeightBeforeOut == other.WeightBeforeOut
+        && Incarnation == other.Incarnation
+        && FeatureLevel == other.FeatureLevel
+        && NoOut == other.NoOut
+        && InMaintenance == other.InMaintenance
+        && Equals(Disk, other.Disk)
+        && CreatedBy == other.CreatedBy
+        && DownByCommand == other.DownByCommand
+        && FlapDownsUnixMs.AsSpan().SequenceEqual(other.FlapDownsUnixMs.AsSpan());
 
     public override int GetHashCode() => HashCode.Combine(DownSinceUnixMs, BootDelayedUntilUnixMs, Incarnation);
 }

@@ -6,7 +6,8 @@ namespace Cairn.Monitor.State;
 public static class WireGuid
 {
     /// <summary>Returns the UUID, or the empty UUID if the bytes are not a valid one.</summary>
-    public static Guid Read(ByteString bytes) => bytes.Length == 16 ? new Guid(bytes.Span, bigEndian: true) : Guid.Empty;
+    public static Guid Read(ByteString bytes) =>
+        bytes.Length == 16 ? new Guid(bytes.Span, bigEndian: true) : Guid.Empty;
 
     public static ByteString Write(Guid id)
     {

@@ -6,9 +6,10 @@ using Cairn.Common.Checksums;
 namespace Cairn.Objects;
 
 /// <summary>
-/// A buffer that carries the CRC-32C of each of its blocks, computed when the data was received from the network or verified after a disk
-/// read. Slices carry the checksums too, so code that stores or sends the data does not need to scan it again. A bit that flips in memory
-/// is then detected by the next verification, whereas a recomputed checksum would hide it.
+/// A buffer that carries the CRC-32C of each of its blocks, computed when the data was received from the network or
+/// verified after a disk read. Slices carry the checksums too, so code that stores or sends the data does not need to
+/// scan it again. A bit that flips in memory is then detected by the next verification, whereas a recomputed checksum
+/// would hide it.
 /// </summary>
 public sealed class ChecksummedMemory : MemoryManager<byte>
 {
@@ -19,13 +20,16 @@ public sealed class ChecksummedMemory : MemoryManager<byte>
     private readonly IDeferredData? _deferredData;
 
     /// <param name="checksums">
-    /// The checksums of the full blocks, starting at the first byte. The code that fills the array also fills these before it shares the
-    /// memory.
+    /// The checksums of the full blocks, starting at the first byte. The code that fills the array also fills these
+    /// before it shares the memory.
     /// </param>
     /// <param name="deferredData">If not null, the bytes have not been read into the array yet.</param>
     public ChecksummedMemory(byte[] array, int start, int length, uint[] checksums, IDeferredData? deferredData = null)
     {
-        Invariant.Require(checksums.Length == length / Crc32CCombiner.BlockBytes, "there must be one checksum per full block");
+        Invariant.Require(
+            checksums.Length == length / Crc32CCombiner.BlockBytes,
+            "there must be one checksum per full block"
+        );
         _array = array;
         _start = start;
         _length = length;
@@ -37,11 +41,12 @@ public sealed class ChecksummedMemory : MemoryManager<byte>
     public override Memory<byte> Memory => CreateMemory(_length); // The base class would force the bytes to be read.
 
     /// <summary>
-    /// Returns the checksums of the leading full blocks, or an empty span if they are unknown or the data is not block-aligned.
+    /// Returns the checksums of the leading full blocks, or an empty span if they are unknown or the data is not
+    /// block-aligned.
     /// </summary>
     public static ReadOnlySpan<uint> GetChecksums(ReadOnlyMemory<byte> bytes) =>
         MemoryMarshal.TryGetMemoryManager(bytes, out ChecksummedMemory? memory, out int from, out int length)
-            && from % Crc32CCombiner.BlockBytes == 0
+        && from % Crc32CCombiner.BlockBytes == 0
             ? memory._checksums.AsSpan(from / Crc32CCombiner.BlockBytes, length / Crc32CCombiner.BlockBytes)
             : default;
 
@@ -49,12 +54,19 @@ public sealed class ChecksummedMemory : MemoryManager<byte>
     /// <param name="isEntireBuffer">Whether the data is the entire buffer rather than a slice.</param>
     public static IDeferredData? GetDeferredData(ReadOnlyMemory<byte> bytes, out bool isEntireBuffer)
     {
-        bool isChecksummed = MemoryMarshal.TryGetMemoryManager(bytes, out ChecksummedMemory? memory, out int _, out int length);
+        bool isChecksummed = MemoryMarshal.TryGetMemoryManager(
+            bytes,
+            out ChecksummedMemory? memory,
+            out int _,
+            out int length
+        );
         isEntireBuffer = isChecksummed && length == memory!._length;
         return isChecksummed && memory!._deferredData is { IsRead: false } deferredData ? deferredData : null;
     }
 
-    /// <summary>Extends <paramref name="crc"/> with the given data. Blocks with known checksums are not scanned.</summary>
+    /// <summary>
+    /// Extends <paramref name="crc"/> with the given data. Blocks with known checksums are not scanned.
+    /// </summary>
     public static uint AppendCrc(uint crc, ReadOnlyMemory<byte> bytes)
     {
         ReadOnlySpan<uint> checksums = GetChecksums(bytes);
@@ -80,7 +92,9 @@ public sealed class ChecksummedMemory : MemoryManager<byte>
         // Pin returned the array's own handle, which unpins itself.
     }
 
-    /// <summary>Exposes the underlying array. A caller that reads from it must check <see cref="GetDeferredData"/> first.</summary>
+    /// <summary>
+    /// Exposes the underlying array. A caller that reads from it must check <see cref="GetDeferredData"/> first.
+    /// </summary>
     protected override bool TryGetArray(out ArraySegment<byte> segment)
     {
         segment = new ArraySegment<byte>(_array, _start, _length);

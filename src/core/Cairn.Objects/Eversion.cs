@@ -4,8 +4,8 @@ using Cairn.Maps;
 namespace Cairn.Objects;
 
 /// <summary>
-/// The version of an object or PG: the epoch of the interval in which it was written, and a counter that increases by one with each write.
-/// Formatted as <c>12'345</c>.
+/// The version of an object or PG: the epoch of the interval in which it was written, and a counter that increases by
+/// one with each write. Formatted as <c>12'345</c>.
 /// </summary>
 public readonly record struct Eversion(Epoch Epoch, ulong Version) : IComparable<Eversion>
 {

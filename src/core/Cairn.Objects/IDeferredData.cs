@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace Cairn.Objects;
 
 /// <summary>
-/// Data that has not been read from its file yet. It can be sent to a socket directly from the file; any other use reads it into memory
-/// first.
+/// Data that has not been read from its file yet. It can be sent to a socket directly from the file; any other use
+/// reads it into memory first.
 /// </summary>
 public interface IDeferredData
 {
@@ -14,7 +14,9 @@ public interface IDeferredData
     /// <summary>The file ranges that hold the bytes, in order. They are valid until the buffer is disposed.</summary>
     IReadOnlyList<FileRange> Ranges { get; }
 
-    /// <summary>Reads the data into its array and verifies it, unless it has already been read. May block on disk I/O.</summary>
+    /// <summary>
+    /// Reads the data into its array and verifies it, unless it has already been read. May block on disk I/O.
+    /// </summary>
     /// <exception cref="IOException">The data cannot be read or does not match what was written.</exception>
     void Read();
 }

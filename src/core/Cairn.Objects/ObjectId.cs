@@ -4,8 +4,8 @@ using Cairn.Maps;
 namespace Cairn.Objects;
 
 /// <summary>
-/// Identifies an object by pool, namespace, name and snapshot. The sort order is the same as in Ceph: by bit-reversed hash, so that
-/// splitting a PG yields two contiguous ranges, then by namespace, name and snapshot.
+/// Identifies an object by pool, namespace, name and snapshot. The sort order is the same as in Ceph: by bit-reversed
+/// hash, so that splitting a PG yields two contiguous ranges, then by namespace, name and snapshot.
 /// </summary>
 public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
 {
@@ -16,11 +16,11 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     private const ulong Pending = Head - 1;
 
     public ObjectId(long pool, string nspace, string name, ulong snapshot = Head)
-        : this(pool, nspace, name, snapshot, ObjectHash.Compute(nspace, name))
-    {
-    }
+        : this(pool, nspace, name, snapshot, ObjectHash.Compute(nspace, name)) { }
 
-    /// <summary>Creates an id from a precomputed hash, for decoders. The hash must match the namespace and name.</summary>
+    /// <summary>
+    /// Creates an id from a precomputed hash, for decoders. The hash must match the namespace and name.
+    /// </summary>
     public ObjectId(long pool, string nspace, string name, ulong snapshot, uint hash)
     {
         Pool = pool;
@@ -30,7 +30,9 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
         Hash = hash;
     }
 
-    /// <summary>Returns a cursor that sorts before all objects with this hash. It does not identify an object.</summary>
+    /// <summary>
+    /// Returns a cursor that sorts before all objects with this hash. It does not identify an object.
+    /// </summary>
     public static ObjectId CreateCursorBefore(long pool, uint hash) => new(pool, "", "", 0, hash);
 
     public long Pool { get; }
@@ -42,20 +44,23 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     public ulong Snapshot { get; }
 
     /// <summary>
-    /// The id of the object's head. A PG treats the head and its clones as one unit: they share log entries, versions, an operation queue
-    /// and a missing item, and are backfilled and scrubbed together. They have the same hash and sort next to each other, with the head
-    /// last.
+    /// The id of the object's head. A PG treats the head and its clones as one unit: they share log entries, versions,
+    /// an operation queue and a missing item, and are backfilled and scrubbed together. They have the same hash and
+    /// sort next to each other, with the head last.
     /// </summary>
     public ObjectId HeadId => AtSnapshot(Head);
 
-    /// <summary>The hidden object that holds the data of this object's pending write on a shard. It is not a clone.</summary>
+    /// <summary>
+    /// The hidden object that holds the data of this object's pending write on a shard. It is not a clone.
+    /// </summary>
     public ObjectId PendingId => AtSnapshot(Pending);
 
     /// <summary>Whether this is a <see cref="PendingId"/>.</summary>
     public bool IsPending => Snapshot == Pending;
 
     /// <summary>Returns the id of the same object at a snapshot, or of its head.</summary>
-    public ObjectId AtSnapshot(ulong snapshot) => Snapshot == snapshot ? this : new ObjectId(Pool, Namespace, Name, snapshot, Hash);
+    public ObjectId AtSnapshot(ulong snapshot) =>
+        Snapshot == snapshot ? this : new ObjectId(Pool, Namespace, Name, snapshot, Hash);
 
     /// <summary>The rjenkins hash of the namespace and name, which determines the object's PG.</summary>
     public uint Hash { get; }
@@ -63,12 +68,18 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     public uint SortHash => GetSortHash(Hash);
 
     public bool Equals(ObjectId? other) =>
-        other is not null && Hash == other.Hash && Pool == other.Pool && Snapshot == other.Snapshot
-        && Name == other.Name && Namespace == other.Namespace;
+        other is not null
+        && Hash == other.Hash
+        && Pool == other.Pool
+        && Snapshot == other.Snapshot
+        && Name == other.Name
+        && Namespace == other.Namespace;
 
     public override bool Equals(object? obj) => Equals(obj as ObjectId);
 
-    /// <summary>Returns the placement hash. It is the same in every process, so no order depends on a random seed.</summary>
+    /// <summary>
+    /// Returns the placement hash. It is the same in every process, so no order depends on a random seed.
+    /// </summary>
     public override int GetHashCode() => (int)Hash;
 
     public int CompareTo(ObjectId? other)

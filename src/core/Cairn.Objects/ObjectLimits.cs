@@ -1,6 +1,8 @@
 namespace Cairn.Objects;
 
-/// <summary>The limits that apply to every object, with Ceph's defaults. Limits that correspond to an option can be lowered.</summary>
+/// <summary>
+/// The limits that apply to every object, with Ceph's defaults. Limits that correspond to an option can be lowered.
+/// </summary>
 public static class ObjectLimits
 {
     /// <summary>The default for <c>osd_max_object_size</c>, in bytes.</summary>
@@ -22,9 +24,9 @@ public static class ObjectLimits
     public const int MaxOperationBytes = 90 << 20;
 
     /// <summary>
-    /// The maximum size of the xattrs and omap entries that one operation sets or removes, and of all xattrs of an object. It includes
-    /// names and keys, plus <see cref="AttributeOverhead"/> for each entry. Together with the log entry, they must fit in a WAL record of
-    /// the smallest store, which holds 256 KiB in addition to data.
+    /// The maximum size of the xattrs and omap entries that one operation sets or removes, and of all xattrs of an
+    /// object. It includes names and keys, plus <see cref="AttributeOverhead"/> for each entry. Together with the log
+    /// entry, they must fit in a WAL record of the smallest store, which holds 256 KiB in addition to data.
     /// </summary>
     public const int MaxAttributeBytes = 224 << 10;
 
@@ -32,17 +34,20 @@ public static class ObjectLimits
     public const int AttributeOverhead = 16;
 
     /// <summary>
-    /// The maximum size of the data and values that one operation returns, enough for the largest object and its attributes. OSDs reserve
-    /// memory for a reply until the client has received it.
+    /// The maximum size of the data and values that one operation returns, enough for the largest object and its
+    /// attributes. OSDs reserve memory for a reply until the client has received it.
     /// </summary>
     public const int MaxReplyBytes = (128 + 16) << 20;
 
     /// <summary>
-    /// The maximum number of steps in one operation. It is far more than any client needs, and bounds the cost of a request.
+    /// The maximum number of steps in one operation. It is far more than any client needs, and bounds the cost of a
+    /// request.
     /// </summary>
     public const int MaxSteps = 1024;
 
-    /// <summary>The maximum size of an object's locks and watches, which fit in a WAL record together with its xattrs.</summary>
+    /// <summary>
+    /// The maximum size of an object's locks and watches, which fit in a WAL record together with its xattrs.
+    /// </summary>
     public const int MaxLeaseBytes = 24 << 10;
 
     /// <summary>The maximum number of locks and watches on one object.</summary>
@@ -57,10 +62,14 @@ public static class ObjectLimits
 
     public const int MaxNotifyBytes = 64 << 10;
 
-    /// <summary>The maximum size of one watcher's reply. The primary reserves this much for each watcher during a notification.</summary>
+    /// <summary>
+    /// The maximum size of one watcher's reply. The primary reserves this much for each watcher during a notification.
+    /// </summary>
     public const int MaxNotifyReplyBytes = 4 << 10;
 
-    /// <summary>The maximum number of bytes that the write-same steps of one operation produce in the primary's memory.</summary>
+    /// <summary>
+    /// The maximum number of bytes that the write-same steps of one operation produce in the primary's memory.
+    /// </summary>
     public const int MaxWriteSameBytes = 16 << 20;
 
     /// <summary>The hidden xattr that stores the locks and watches.</summary>

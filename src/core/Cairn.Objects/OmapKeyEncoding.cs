@@ -5,8 +5,8 @@ using System.Text.Unicode;
 namespace Cairn.Objects;
 
 /// <summary>
-/// Converts between the bytes of an omap key and the string that represents it in memory. Valid UTF-8 is decoded. Any other byte B becomes
-/// the unpaired surrogate U+DC00 + B, so every sequence of bytes has exactly one string.
+/// Converts between the bytes of an omap key and the string that represents it in memory. Valid UTF-8 is decoded. Any
+/// other byte B becomes the unpaired surrogate U+DC00 + B, so every sequence of bytes has exactly one string.
 /// </summary>
 /// <remarks>Source: Python's PEP 383, "Non-decodable Bytes in System Character Interfaces".</remarks>
 public static class OmapKeyEncoding
@@ -21,10 +21,15 @@ public static class OmapKeyEncoding
         }
 
         char[] chars = new char[bytes.Length];
-        for (int length = 0; ;)
+        for (int length = 0; ; )
         {
-            OperationStatus status =
-                Utf8.ToUtf16(bytes, chars.AsSpan(length), out int read, out int written, replaceInvalidSequences: false);
+            OperationStatus status = Utf8.ToUtf16(
+                bytes,
+                chars.AsSpan(length),
+                out int read,
+                out int written,
+                replaceInvalidSequences: false
+            );
             length += written;
             if (status == OperationStatus.Done)
             {
@@ -40,10 +45,15 @@ public static class OmapKeyEncoding
     /// <returns>The number of bytes written.</returns>
     public static int GetBytes(ReadOnlySpan<char> key, Span<byte> destination)
     {
-        for (int length = 0; ;)
+        for (int length = 0; ; )
         {
-            OperationStatus status =
-                Utf8.FromUtf16(key, destination[length..], out int read, out int written, replaceInvalidSequences: false);
+            OperationStatus status = Utf8.FromUtf16(
+                key,
+                destination[length..],
+                out int read,
+                out int written,
+                replaceInvalidSequences: false
+            );
             length += written;
             if (status == OperationStatus.Done)
             {
@@ -61,7 +71,8 @@ public static class OmapKeyEncoding
         return bytes[..GetBytes(key, bytes)].ToArray();
     }
 
-    public static int GetByteCount(string key) => IsBinary(key) ? GetBytes(key).Length : Encoding.UTF8.GetByteCount(key);
+    public static int GetByteCount(string key) =>
+        IsBinary(key) ? GetBytes(key).Length : Encoding.UTF8.GetByteCount(key);
 
     /// <summary>Whether the string has an unpaired surrogate, and so cannot be encoded as UTF-8.</summary>
     public static bool IsBinary(string key)

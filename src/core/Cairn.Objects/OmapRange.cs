@@ -14,7 +14,11 @@ public readonly record struct OmapRange(string From, string? To, bool IsReverse 
         Utf8Order.Instance.Compare(key, From) >= 0 && (To is null || Utf8Order.Instance.Compare(key, To) < 0);
 
     /// <summary>Returns what a listing has yet to cover after a key, or the entire range if that is null.</summary>
-    public OmapRange After(string? key) => key is null ? this
-        : IsReverse ? To is null || Utf8Order.Instance.Compare(key, To) < 0 ? this with { To = key } : this
-        : Utf8Order.Instance.Compare(key, From) >= 0 ? this with { From = key + '\0' } : this;
+    public OmapRange After(string? key) =>
+        key is null ? this
+        : IsReverse
+            ? To is null || Utf8Order.Instance.Compare(key, To) < 0 ? this with { To = key }
+                : this
+        : Utf8Order.Instance.Compare(key, From) >= 0 ? this with { From = key + '\0' }
+        : this;
 }

@@ -33,15 +33,18 @@ public readonly record struct StoredRange(ulong Offset, ulong Length)
         for (int i = 0; i < ranges.Length; i++)
         {
             ReadOnlySpan<byte> one = encoded[(i * EncodedBytes)..];
-            ranges[i] = new StoredRange(BinaryPrimitives.ReadUInt64LittleEndian(one), BinaryPrimitives.ReadUInt64LittleEndian(one[8..]));
+            ranges[i] = new StoredRange(
+                BinaryPrimitives.ReadUInt64LittleEndian(one),
+                BinaryPrimitives.ReadUInt64LittleEndian(one[8..])
+            );
         }
 
         return ranges;
     }
 
     /// <summary>
-    /// Sorts ranges and merges adjacent ones. If there are many, ranges less than a block apart are merged as well, because each range has
-    /// a cost and such small holes free no space.
+    /// Sorts ranges and merges adjacent ones. If there are many, ranges less than a block apart are merged as well,
+    /// because each range has a cost and such small holes free no space.
     /// </summary>
     public static IReadOnlyList<StoredRange> Merge(IEnumerable<StoredRange> ranges)
     {
@@ -68,7 +71,9 @@ public readonly record struct StoredRange(ulong Offset, ulong Length)
         return merged;
     }
 
-    /// <summary>Appends a range that comes after all others, merging it with the last one if they are adjacent.</summary>
+    /// <summary>
+    /// Appends a range that comes after all others, merging it with the last one if they are adjacent.
+    /// </summary>
     public static void Append(List<StoredRange> ranges, ulong offset, ulong end)
     {
         if (ranges.Count > 0 && ranges[^1].End == offset)

@@ -16,15 +16,17 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg;
 
 /// <summary>
-/// The state that all components of a PG share: its identity, mapping, log and info, the time, and the effect list. It is modified in
-/// place. A component that needs another one receives it through its constructor.
+/// The state that all components of a PG share: its identity, mapping, log and info, the time, and the effect list. It
+/// is modified in place. A component that needs another one receives it through its constructor.
 /// </summary>
 internal abstract class PgContext
 {
     /// <summary>This is well below the minimum of 500 epochs that monitors retain.</summary>
     private const uint SaveIntervalEpochs = 64;
 
-    /// <summary>A PG gets an input at least once a second, so a longer gap means that the process was stalled.</summary>
+    /// <summary>
+    /// A PG gets an input at least once a second, so a longer gap means that the process was stalled.
+    /// </summary>
     private const long MinStallMs = 1_500;
 
     private static readonly PgTime NoTime = new(0, 0);
@@ -95,10 +97,14 @@ internal abstract class PgContext
     /// <summary>The number of objects in the PG, including those missing here.</summary>
     public long ObjectCount { get; set; }
 
-    /// <summary>The primary's recount (see <see cref="PgHistory.MustRecount"/>), or null. It starts again after any recovery.</summary>
+    /// <summary>
+    /// The primary's recount (see <see cref="PgHistory.MustRecount"/>), or null. It starts again after any recovery.
+    /// </summary>
     public StatsRecount? Recount { get; set; }
 
-    /// <summary>On a replica, the <see cref="Messages.PgProtocol"/> version negotiated with the primary that activated it.</summary>
+    /// <summary>
+    /// On a replica, the <see cref="Messages.PgProtocol"/> version negotiated with the primary that activated it.
+    /// </summary>
     public uint PrimaryProtocolVersion { get; set; }
 
     public long Bytes { get; set; }
@@ -129,7 +135,8 @@ internal abstract class PgContext
     public bool AreStatsDirty { get; set; }
 
     /// <summary>
-    /// The serial number of the current input. It identifies the writes of this input, which are not visible in the catalog yet.
+    /// The serial number of the current input. It identifies the writes of this input, which are not visible in the
+    /// catalog yet.
     /// </summary>
     public ulong InputSerial { get; private set; }
 
@@ -139,12 +146,16 @@ internal abstract class PgContext
 
     public bool HasMinSize => Interval.ActingCount - Interval.ColocatedShards >= Pool.MinSize;
 
-    /// <summary>Whether the PG has as many complete replicas as the pool's size, so that its past intervals no longer matter.</summary>
+    /// <summary>
+    /// Whether the PG has as many complete replicas as the pool's size, so that its past intervals no longer matter.
+    /// </summary>
     public bool IsClean { get; set; }
 
     public bool HasUpThru => Map.GetOsd(Whoami.Osd) is { } self && self.UpThru >= Interval.Since;
 
-    /// <summary>How long a request may have been delayed because the process stalled recently, or 0 if it did not.</summary>
+    /// <summary>
+    /// How long a request may have been delayed because the process stalled recently, or 0 if it did not.
+    /// </summary>
     public long RecentStallMs => NowMs <= _stallUntilMs ? _stallMs : 0;
 
     public void BeginInput(PgTime now, EffectList effects)
@@ -169,7 +180,8 @@ internal abstract class PgContext
     /// <summary>Stores the PG's history and sends it to the replicas.</summary>
     public abstract void ShareHistory();
 
-    public void Send(PeerId to, PgMessage message) => Effects.Add(new SendMessage(to.Osd, Backend.Address(to, message)));
+    public void Send(PeerId to, PgMessage message) =>
+        Effects.Add(new SendMessage(to.Osd, Backend.Address(to, message)));
 
     /// <summary>Sends a peering message with this OSD's protocol version.</summary>
     public void Send(PeerId to, VersionedPgMessage message)
@@ -179,7 +191,8 @@ internal abstract class PgContext
     }
 
     /// <summary>Returns the newest protocol version that both this OSD and the message's sender support.</summary>
-    public uint NegotiateProtocolVersion(VersionedPgMessage message) => Math.Min(Options.ProtocolVersion, message.ProtocolVersion);
+    public uint NegotiateProtocolVersion(VersionedPgMessage message) =>
+        Math.Min(Options.ProtocolVersion, message.ProtocolVersion);
 
     public void LogEvent(PgEventLevel level, string text) => Effects.Add(new PgEvent(level, $"pg {Id} {text}"));
 
@@ -187,21 +200,25 @@ internal abstract class PgContext
 
     public void RequestUpThru() => Effects.Add(new RequestUpThru(Interval.Since));
 
-    public void RequestPgTemp(ImmutableArray<PeerId> acting) => Effects.Add(new RequestPgTemp([.. acting.Select(static p => p.Osd)]));
+    public void RequestPgTemp(ImmutableArray<PeerId> acting) =>
+        Effects.Add(new RequestPgTemp([.. acting.Select(static p => p.Osd)]));
 
-    public PgInfo BuildInfo() => new()
-    {
-        Pg = Id,
-        LastUpdate = Log.Head,
-        LastComplete = Missing.IsEmpty ? Log.Head : new Eversion(Missing.OldestNeed.Epoch, Missing.OldestNeed.Version - 1),
-        LogTail = Log.Tail,
-        LastEpochStarted = LastEpochStarted,
-        LastIntervalStarted = LastIntervalStarted,
-        LastBackfill = LastBackfill,
-        History = History,
-        ObjectCount = ObjectCount,
-        Bytes = Bytes,
-    };
+    public PgInfo BuildInfo() =>
+        new()
+        {
+            Pg = Id,
+            LastUpdate = Log.Head,
+            LastComplete = Missing.IsEmpty
+                ? Log.Head
+                : new Eversion(Missing.OldestNeed.Epoch, Missing.OldestNeed.Version - 1),
+            LogTail = Log.Tail,
+            LastEpochStarted = LastEpochStarted,
+            LastIntervalStarted = LastIntervalStarted,
+            LastBackfill = LastBackfill,
+            History = History,
+            ObjectCount = ObjectCount,
+            Bytes = Bytes,
+        };
 
     /// <summary>Persists the info together with a transaction's other changes.</summary>
     /// <param name="onDurable">Runs when the transaction is durable, unless the interval has ended.</param>
@@ -221,8 +238,8 @@ internal abstract class PgContext
     }
 
     /// <summary>
-    /// Persists the PG periodically even if it is idle, because a restart needs all maps since the stored epoch and monitors eventually
-    /// trim them. The saves are staggered, so that only a few PGs save in each epoch.
+    /// Persists the PG periodically even if it is idle, because a restart needs all maps since the stored epoch and
+    /// monitors eventually trim them. The saves are staggered, so that only a few PGs save in each epoch.
     /// </summary>
     public void SaveIfStale()
     {
@@ -241,16 +258,27 @@ internal abstract class PgContext
             withMissing.Add(Whoami);
         }
 
-        return PriorSet.Build(Map, Interval, PastIntervals, History.LastEpochStarted, withMissing, Id.Shard.IsValid ? Pool : null);
+        return PriorSet.Build(
+            Map,
+            Interval,
+            PastIntervals,
+            History.LastEpochStarted,
+            withMissing,
+            Id.Shard.IsValid ? Pool : null
+        );
     }
 
-    /// <summary>Chooses the authoritative log and the acting set. Returns null if no known replica is eligible.</summary>
+    /// <summary>
+    /// Chooses the authoritative log and the acting set. Returns null if no known replica is eligible.
+    /// </summary>
     public ActingChoice? ChooseActing()
     {
         List<(PeerId, PgInfo)> copies = [(Whoami, BuildInfo()), .. Peers.All.Select(static p => (p.Id, p.Info))];
         copies =
         [
-            .. copies.Select(c => WasMarkedLost(c.Item1, c.Item2) ? (c.Item1, c.Item2 with { LastBackfill = BackfillCursor.Start }) : c),
+            .. copies.Select(c =>
+                WasMarkedLost(c.Item1, c.Item2) ? (c.Item1, c.Item2 with { LastBackfill = BackfillCursor.Start }) : c
+            ),
         ];
         return Backend.ChooseActing(copies);
     }
@@ -288,22 +316,29 @@ internal abstract class PgContext
         peer.Info.IsContiguousWith(Log.Tail) && peer.Info.LogTail <= Log.Head && !WasMarkedLost(peer.Id, peer.Info);
 
     /// <summary>
-    /// Whether the OSD was marked lost, the PG continued without the writes that only it had, and it has now returned with them. Its log
-    /// may appear to match by version numbers alone, so it must be backfilled from the start.
+    /// Whether the OSD was marked lost, the PG continued without the writes that only it had, and it has now returned
+    /// with them. Its log may appear to match by version numbers alone, so it must be backfilled from the start.
     /// </summary>
     private bool WasMarkedLost(PeerId osd, PgInfo info) =>
-        info.LastEpochStarted < History.LastEpochStarted && Map.GetOsd(osd.Osd) is { } state && state.LostAt > info.LastEpochStarted;
+        info.LastEpochStarted < History.LastEpochStarted
+        && Map.GetOsd(osd.Osd) is { } state
+        && state.LostAt > info.LastEpochStarted;
 
     /// <summary>
-    /// Queries a peer for its missing set, and for enough of its log to find divergent entries: none if our log contains its newest entry,
-    /// otherwise everything that ours covers. The depth of the divergence cannot be derived from its info, because a replica may have
-    /// adopted another's divergent entries in an interval that never accepted writes.
+    /// Queries a peer for its missing set, and for enough of its log to find divergent entries: none if our log
+    /// contains its newest entry, otherwise everything that ours covers. The depth of the divergence cannot be derived
+    /// from its info, because a replica may have adopted another's divergent entries in an interval that never accepted
+    /// writes.
     /// </summary>
     public void QueryMissing(Peer peer) =>
-        Send(peer.Id, new PgQuery(QueryKind.Log, IsCommonVersion(peer.Info.LastUpdate) ? peer.Info.LastUpdate : Log.Tail)
-        {
-            Pg = Id, Epoch = Map.Epoch,
-        });
+        Send(
+            peer.Id,
+            new PgQuery(QueryKind.Log, IsCommonVersion(peer.Info.LastUpdate) ? peer.Info.LastUpdate : Log.Tail)
+            {
+                Pg = Id,
+                Epoch = Map.Epoch,
+            }
+        );
 
     /// <summary>Whether every log that has this version agrees with ours up to it.</summary>
     public bool IsCommonVersion(Eversion version) => version <= Log.Tail || Log.Contains(version);
@@ -313,7 +348,13 @@ internal abstract class PgContext
     {
         PgLog log = PgLog.From(reply.Log);
         var missing = new MissingSet(reply.Missing);
-        LogMergeResult result = LogMerger.Merge(log, missing, reply.Info.LastBackfill, Log.GetSegmentAfter(reply.Log.Tail), reply.Pending);
+        LogMergeResult result = LogMerger.Merge(
+            log,
+            missing,
+            reply.Info.LastBackfill,
+            Log.GetSegmentAfter(reply.Log.Tail),
+            reply.Pending
+        );
         peer.SetMissing(reply.Info, missing, result.CommonVersion);
     }
 
@@ -328,13 +369,14 @@ internal abstract class PgContext
             LogEvent(
                 result.Divergent.Count > 0 ? PgEventLevel.Info : PgEventLevel.Debug,
                 $"merged log: {result.Added.Count} entries added, {result.Divergent.Count} divergent entries after "
-                + $"{result.CommonVersion} rolled back ({result.Cases})");
+                    + $"{result.CommonVersion} rolled back ({result.Cases})"
+            );
         }
     }
 
     /// <summary>
-    /// Adopts the object and byte counts of the authoritative replica. After a merge, this replica has the same objects, including those
-    /// that are missing.
+    /// Adopts the object and byte counts of the authoritative replica. After a merge, this replica has the same
+    /// objects, including those that are missing.
     /// </summary>
     public void CopyAuthoritativeStats(PgInfo authority)
     {
@@ -346,7 +388,9 @@ internal abstract class PgContext
         }
     }
 
-    /// <summary>Keeps invalid counts marked for a recount. The PG may have been clean since, but with another replica's counts.</summary>
+    /// <summary>
+    /// Keeps invalid counts marked for a recount. The PG may have been clean since, but with another replica's counts.
+    /// </summary>
     protected void InvalidateStats(bool areInvalid)
     {
         if (areInvalid && !History.MustRecount)

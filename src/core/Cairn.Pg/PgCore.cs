@@ -51,12 +51,37 @@ internal sealed class PgCore : PgContext, IWriteObserver
         Backfills = new BackfillManager(this, ObjectLocks, WriteReplicator, Recovery, RecoveryScheduler, CanBackfill);
         Scrub = new Scrubber(this, ObjectLocks, WriteReplicator, MissingLocator, stored.Findings);
         RecoveryCoordinator = new RecoveryCoordinator(
-            this, Lease, WriteReplicator, MissingLocator, Recovery, RecoveryScheduler, Backfills, Scrub);
-        Clients = new ClientOpDispatcher(this, ObjectLocks, Lease, WriteReplicator, RecoveryScheduler, RecoveryCoordinator);
+            this,
+            Lease,
+            WriteReplicator,
+            MissingLocator,
+            Recovery,
+            RecoveryScheduler,
+            Backfills,
+            Scrub
+        );
+        Clients = new ClientOpDispatcher(
+            this,
+            ObjectLocks,
+            Lease,
+            WriteReplicator,
+            RecoveryScheduler,
+            RecoveryCoordinator
+        );
         SnapshotTrimmer = new SnapshotTrimmer(this, ObjectLocks, WriteReplicator, RecoveryCoordinator);
         LostObjects = new LostObjectHandler(this, ObjectLocks, WriteReplicator, MissingLocator, Recovery);
         Admin = new AdminCommandHandler(this, LostObjects, RecoveryCoordinator, Scrub);
-        Stats = new StatsReporter(this, Lease, MissingLocator, Recovery, Backfills, RecoveryCoordinator, Scrub, SnapshotTrimmer, Clients);
+        Stats = new StatsReporter(
+            this,
+            Lease,
+            MissingLocator,
+            Recovery,
+            Backfills,
+            RecoveryCoordinator,
+            Scrub,
+            SnapshotTrimmer,
+            Clients
+        );
     }
 
     public override PeeringState State => _state;
@@ -133,8 +158,9 @@ internal sealed class PgCore : PgContext, IWriteObserver
     }
 
     /// <summary>
-    /// Starts peering once everything that this replica logged in earlier intervals is durable. Otherwise peers could adopt those entries
-    /// as missing objects, and if this replica then lost them, the objects would be permanently unfound.
+    /// Starts peering once everything that this replica logged in earlier intervals is durable. Otherwise peers could
+    /// adopt those entries as missing objects, and if this replica then lost them, the objects would be permanently
+    /// unfound.
     /// </summary>
     /// <param name="onStarted">Runs once peering has begun.</param>
     public void StartInterval(Action onStarted)
@@ -184,7 +210,8 @@ internal sealed class PgCore : PgContext, IWriteObserver
     {
         History = History.MergeWith(history, Now.UnixMs) with
         {
-            LastScrubUnixMs = history.LastScrubUnixMs, LastDeepScrubUnixMs = history.LastDeepScrubUnixMs,
+            LastScrubUnixMs = history.LastScrubUnixMs,
+            LastDeepScrubUnixMs = history.LastDeepScrubUnixMs,
         };
         if (History.LastIntervalClean == Interval.Since)
         {
@@ -195,7 +222,8 @@ internal sealed class PgCore : PgContext, IWriteObserver
     }
 
     /// <summary>
-    /// Records that all members have durably activated. From now on peering can ignore the intervals before this activation.
+    /// Records that all members have durably activated. From now on peering can ignore the intervals before this
+    /// activation.
     /// </summary>
     public void OnAllActivated(Epoch started)
     {
@@ -228,7 +256,9 @@ internal sealed class PgCore : PgContext, IWriteObserver
             RemoteReservation.EndInterval();
             Scrub.EndInterval();
             SnapshotTrimmer.EndInterval();
-            Durability.PersistAcrossIntervals(new StoreTransaction().Add(new RemoveCollection()), () => Effects.Add(new PgRemoved()));
+            Durability.PersistAcrossIntervals(new StoreTransaction().Add(new RemoveCollection()), () =>
+                Effects.Add(new PgRemoved())
+            );
         }
     }
 

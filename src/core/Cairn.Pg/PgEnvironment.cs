@@ -3,7 +3,9 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Pg;
 
-/// <summary>Returns the up and acting sets of a PG in a map: <c>map.MapPg(pg)</c>, or the shell's cache of it.</summary>
+/// <summary>
+/// Returns the up and acting sets of a PG in a map: <c>map.MapPg(pg)</c>, or the shell's cache of it.
+/// </summary>
 public delegate PgMapping PgMapper(OsdMap map, PgId pg);
 
 /// <summary>The external state that a PG may read. None of it blocks.</summary>
@@ -14,7 +16,8 @@ public delegate PgMapping PgMapper(OsdMap map, PgId pg);
 public sealed record PgEnvironment(OsdId Whoami, IObjectCatalog Catalog, PgMapper Mapper, PgOptions Options)
 {
     /// <summary>
-    /// The options. An operator may change them at any time, but the shell must not replace them while a PG handles an input.
+    /// The options. An operator may change them at any time, but the shell must not replace them while a PG handles an
+    /// input.
     /// </summary>
     public PgOptions Options { get; set; } = Options;
 
@@ -24,11 +27,13 @@ public sealed record PgEnvironment(OsdId Whoami, IObjectCatalog Catalog, PgMappe
     public Func<int> PgCount { get; init; } = static () => 1;
 
     /// <summary>
-    /// Takes a client operation's connection token and a length, and returns a buffer with any content. The shell may reuse it once the
-    /// operation has been answered or dropped.
+    /// Takes a client operation's connection token and a length, and returns a buffer with any content. The shell may
+    /// reuse it once the operation has been answered or dropped.
     /// </summary>
     public Func<long, int, Memory<byte>> Allocate { get; init; } = static (_, length) => new byte[length];
 
-    /// <summary>Takes a connection token and what its operation will allocate. If it returns false, the operation waits.</summary>
+    /// <summary>
+    /// Takes a connection token and what its operation will allocate. If it returns false, the operation waits.
+    /// </summary>
     public Func<long, long, bool> TryReserve { get; init; } = static (_, _) => true;
 }

@@ -20,8 +20,9 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg;
 
 /// <summary>
-/// One replica of one PG, as a deterministic state machine. The input, the time and the catalog's contents determine the new state and the
-/// effects. It does no I/O itself. Only one thread may call it at a time, with inputs in the order in which they occurred.
+/// One replica of one PG, as a deterministic state machine. The input, the time and the catalog's contents determine
+/// the new state and the effects. It does no I/O itself. Only one thread may call it at a time, with inputs in the
+/// order in which they occurred.
 /// </summary>
 public sealed class PlacementGroup
 {
@@ -46,7 +47,8 @@ public sealed class PlacementGroup
     public bool IsActive => _core.IsActive;
 
     /// <summary>
-    /// Whether the map neither contains the PG's pool nor records its removal. The PG then keeps its data but stays inactive.
+    /// Whether the map neither contains the PG's pool nor records its removal. The PG then keeps its data but stays
+    /// inactive.
     /// </summary>
     public bool IsOrphan { get; private set; }
 
@@ -55,7 +57,8 @@ public sealed class PlacementGroup
     public PgInfo Info => _core.BuildInfo();
 
     /// <summary>
-    /// The inconsistent objects that this primary's scrubs have found and that have not been repaired, for <c>pg list-inconsistent</c>.
+    /// The inconsistent objects that this primary's scrubs have found and that have not been repaired, for
+    /// <c>pg list-inconsistent</c>.
     /// </summary>
     public IReadOnlyList<InconsistentObject> Inconsistencies => _core.Scrub.Inconsistencies;
 
@@ -63,26 +66,39 @@ public sealed class PlacementGroup
     public bool IsBlockingClients => _core.Clients.MustWait;
 
     /// <summary>
-    /// Whether no peer known to the primary has the object's newest version. Requests for it wait until one appears or an administrator
-    /// marks it lost.
+    /// Whether no peer known to the primary has the object's newest version. Requests for it wait until one appears or
+    /// an administrator marks it lost.
     /// </summary>
     public bool IsUnfound(ObjectId? id) =>
-        id is not null && (_core.Missing.TryGet(id, out MissingItem item)
-            ? _core.MissingLocator.FindSource(id, item.Need) is null
-            : IsActive && !_core.Backend.IsReadable(id));
+        id is not null
+        && (
+            _core.Missing.TryGet(id, out MissingItem item)
+                ? _core.MissingLocator.FindSource(id, item.Need) is null
+                : IsActive && !_core.Backend.IsReadable(id)
+        );
 
-    /// <summary>The objects for which <see cref="IsUnfound"/> is true, for <c>pg query</c>. It is empty until the PG is active.</summary>
+    /// <summary>
+    /// The objects for which <see cref="IsUnfound"/> is true, for <c>pg query</c>. It is empty until the PG is active.
+    /// </summary>
     public IEnumerable<ObjectId> Unfound => IsActive ? _core.MissingLocator.Unfound.Select(static m => m.Object) : [];
 
     internal PgCore Core => _core;
 
     /// <summary>
-    /// Creates an empty PG at the epoch of <paramref name="map"/>. In the epoch that creates the pool, pass a history with only
-    /// <see cref="PgHistory.EpochCreated"/> and no past intervals; later, pass the result of <see cref="PastIntervals.Build"/>.
+    /// Creates an empty PG at the epoch of <paramref name="map"/>. In the epoch that creates the pool, pass a history
+    /// with only <see cref="PgHistory.EpochCreated"/> and no past intervals; later, pass the result of
+    /// <see cref="PastIntervals.Build"/>.
     /// </summary>
     /// <remarks>Execute the effects, deliver any later epochs, then <see cref="ActMap"/>.</remarks>
     public static PlacementGroup Create(
-        PgId pg, OsdMap map, PgHistory history, PastIntervals past, PgEnvironment environment, PgTime now, EffectList effects)
+        PgId pg,
+        OsdMap map,
+        PgHistory history,
+        PastIntervals past,
+        PgEnvironment environment,
+        PgTime now,
+        EffectList effects
+    )
     {
         var tracker = new IntervalTracker(pg, map, environment.Mapper);
         if (history.SameIntervalSince > Epoch.None && history.SameIntervalSince <= map.Epoch)
@@ -92,63 +108,104 @@ public sealed class PlacementGroup
 
         var info = new PgInfo { Pg = pg, History = tracker.UpdateHistory(history) };
         var core = new PgCore(
-            pg, environment, tracker, new StoredPg(info, map.Epoch, tracker.Pool.PgNum, past, new PgLog(), new MissingSet()));
+            pg,
+            environment,
+            tracker,
+            new StoredPg(info, map.Epoch, tracker.Pool.PgNum, past, new PgLog(), new MissingSet())
+        );
         core.BeginInput(now, effects);
         core.Save(new StoreTransaction().Add(new CreateCollection()));
         return new PlacementGroup(core);
     }
 
     /// <summary>
-    /// Creates a PG to handle a message with <see cref="PgMessage.CreatesPg"/>: a stray's notify to a primary that does not have the PG, or
-    /// a primary's activation. Do not call this if the pool has been removed or has fewer PGs in the current map.
+    /// Creates a PG to handle a message with <see cref="PgMessage.CreatesPg"/>: a stray's notify to a primary that does
+    /// not have the PG, or a primary's activation. Do not call this if the pool has been removed or has fewer PGs in
+    /// the current map.
     /// </summary>
-    /// <param name="map">The map of the message's epoch. Deliver any later epochs, then <see cref="ActMap"/>, then the message.</param>
-    public static PlacementGroup CreateForMessage(PgMessage message, OsdMap map, PgEnvironment environment, PgTime now, EffectList effects)
+    /// <param name="map">
+    /// The map of the message's epoch. Deliver any later epochs, then <see cref="ActMap"/>, then the message.
+    /// </param>
+    public static PlacementGroup CreateForMessage(
+        PgMessage message,
+        OsdMap map,
+        PgEnvironment environment,
+        PgTime now,
+        EffectList effects
+    )
     {
         var (history, past) = message switch
         {
             PgNotify notify => (notify.Info.History, notify.PastIntervals),
             PgActivate activate => (activate.Info.History, activate.PastIntervals),
-            _ => throw new ArgumentException($"cannot create a PG from a {message.GetType().Name} message", nameof(message)),
+            _ => throw new ArgumentException(
+                $"cannot create a PG from a {message.GetType().Name} message",
+                nameof(message)
+            ),
         };
         return Create(message.Pg, map, history, past, environment, now, effects);
     }
 
-    /// <summary>Creates the reply to a message for a PG that does not exist on this OSD, or returns null if none is needed.</summary>
+    /// <summary>
+    /// Creates the reply to a message for a PG that does not exist on this OSD, or returns null if none is needed.
+    /// </summary>
     public static PgMessage? CreateReplyForAbsentPg(PgMessage message, OsdMap map)
     {
         const string Absent = "the PG does not exist on that OSD";
         var emptyInfo = new PgInfo { Pg = message.Pg };
         PgMessage? reply = message switch
         {
-            PgQuery { Kind: QueryKind.Info } => new PgNotify(emptyInfo, PastIntervals.None, []) { Pg = message.Pg, Epoch = map.Epoch },
-            PgQuery { Kind: QueryKind.Log } => new PgLogReply(emptyInfo, new LogSegment(Eversion.Zero, Eversion.Zero, [], []), [])
+            PgQuery { Kind: QueryKind.Info } => new PgNotify(emptyInfo, PastIntervals.None, [])
+            {
+                Pg = message.Pg,
+                Epoch = map.Epoch,
+            },
+            PgQuery { Kind: QueryKind.Log } => new PgLogReply(
+                emptyInfo,
+                new LogSegment(Eversion.Zero, Eversion.Zero, [], []),
+                []
+            )
             {
                 Pg = message.Pg,
                 Epoch = map.Epoch,
             },
             Pull pull => new PullRefused(pull.Object, pull.Version, Absent) { Pg = message.Pg, Epoch = map.Epoch },
-            ShardRead read => new ShardReadReply(read.Sequence, Absent, default, []) { Pg = message.Pg, Epoch = map.Epoch },
+            ShardRead read => new ShardReadReply(read.Sequence, Absent, default, [])
+            {
+                Pg = message.Pg,
+                Epoch = map.Epoch,
+            },
             _ => null,
         };
-        return reply is null ? null : reply with { Pg = message.Pg with { Shard = message.FromShard }, FromShard = message.Pg.Shard };
+        return reply is null
+            ? null
+            : reply with
+            {
+                Pg = message.Pg with { Shard = message.FromShard },
+                FromShard = message.Pg.Shard,
+            };
     }
 
     /// <summary>
-    /// Returns the epoch at which to <see cref="Load"/> a stored PG, or null if the collection is left over from an interrupted split,
-    /// which its parent will repeat.
+    /// Returns the epoch at which to <see cref="Load"/> a stored PG, or null if the collection is left over from an
+    /// interrupted split, which its parent will repeat.
     /// </summary>
     public static Epoch? GetStoredEpoch(IObjectCatalog catalog, PgId pg) => PgStorage.ReadStoredEpoch(catalog, pg);
 
-    /// <summary>Loads a PG from the store. Execute the effects, deliver any later epochs, then <see cref="ActMap"/>.</summary>
+    /// <summary>
+    /// Loads a PG from the store. Execute the effects, deliver any later epochs, then <see cref="ActMap"/>.
+    /// </summary>
     /// <param name="map">
-    /// The map of the epoch that <see cref="GetStoredEpoch"/> returned. If that has been trimmed, pass the oldest map, and then deliver
-    /// that one as well.
+    /// The map of the epoch that <see cref="GetStoredEpoch"/> returned. If that has been trimmed, pass the oldest map,
+    /// and then deliver that one as well.
     /// </param>
     public static PlacementGroup Load(PgId pg, OsdMap map, PgEnvironment environment, PgTime now, EffectList effects)
     {
         StoredPg stored = PgStorage.Read(environment.Catalog, pg, now);
-        Invariant.Require(stored.Epoch <= map.Epoch, $"pg {pg} must not be loaded at an epoch earlier than its stored epoch");
+        Invariant.Require(
+            stored.Epoch <= map.Epoch,
+            $"pg {pg} must not be loaded at an epoch earlier than its stored epoch"
+        );
         if (stored.Epoch < map.Epoch)
         {
             (stored, map) = MapGapHandler.SkipGap(stored, map);
@@ -190,7 +247,11 @@ public sealed class PlacementGroup
                 _core.Clients.OnClientOp(op);
                 break;
             case MessageReceived message:
-                _core.Router.OnMessage(new PeerId(message.From, message.Message.FromShard), message.Message, canAct: _intervalStarted);
+                _core.Router.OnMessage(
+                    new PeerId(message.From, message.Message.FromShard),
+                    message.Message,
+                    canAct: _intervalStarted
+                );
                 break;
             case Persisted persisted:
                 _core.Durability.OnPersisted(persisted.Token);
@@ -317,9 +378,11 @@ public sealed class PlacementGroup
         else if (!IsOrphan)
         {
             IsOrphan = true;
-            _core.LogEvent(PgEventLevel.Error,
+            _core.LogEvent(
+                PgEventLevel.Error,
                 $"is orphaned: map epoch {map.Epoch} does not contain pool {Id.Pool} and does not record its removal; "
-                + "the data is retained but inaccessible");
+                    + "the data is retained but inaccessible"
+            );
         }
     }
 

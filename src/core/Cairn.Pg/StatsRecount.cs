@@ -29,8 +29,12 @@ internal sealed class StatsRecount(PgContext pg)
     public bool Step(IEnumerable<InFlightWrite> unapplied)
     {
         IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch = pg.Catalog.ListObjects(pg.Id, _after, Batch);
-        foreach (InFlightWrite write in unapplied.Where(
-            w => w.Entry.Object.CompareTo(_after) > 0 && (batch.Count < Batch || w.Entry.Object.CompareTo(batch[^1].Id) <= 0)))
+        foreach (
+            InFlightWrite write in unapplied.Where(w =>
+                w.Entry.Object.CompareTo(_after) > 0
+                && (batch.Count < Batch || w.Entry.Object.CompareTo(batch[^1].Id) <= 0)
+            )
+        )
         {
             (_objects, _bytes) = (_objects + write.ObjectDelta, _bytes + write.ByteDelta);
         }

@@ -12,7 +12,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.BackupService;
 
-/// <summary>The command line of <c>cairn-backup</c>, which runs a <see cref="BackupScheduler"/> and publishes its status.</summary>
+/// <summary>
+/// The command line of <c>cairn-backup</c>, which runs a <see cref="BackupScheduler"/> and publishes its status.
+/// </summary>
 internal static class BackupCommandLine
 {
     /// <summary>The monitors keep eight, of which the last counts the rest.</summary>
@@ -21,22 +23,40 @@ internal static class BackupCommandLine
     private static readonly Option<string> Conf = ServiceCommand.CreateConfOption();
     private static readonly Option<string> Tls = ServiceCommand.CreateTlsOption(BackupAdmin.Client);
 
-    private static readonly Option<int> Concurrency =
-        new("--concurrency") { Description = "Backups in progress for each target, 1 to 32.", DefaultValueFactory = static _ => 2 };
-
-    private static readonly Option<string> Metrics =
-        new("--metrics") { Description = "Serve Prometheus metrics there.", HelpName = "ADDRESS:PORT" };
-
-    public static RootCommand Build() => new RootCommand("Carry out the cluster's backup policies.") { Conf, Tls, Concurrency, Metrics }
-        .RunsService("cairn-backup", "Cairn.Backup", RunAsync);
-
-    private static async Task RunAsync(ParseResult parsed, ILogger logger, TimeProvider time, CancellationToken stopping)
+    private static readonly Option<int> Concurrency = new("--concurrency")
     {
-        int concurrency = parsed.GetValue(Concurrency) is >= 1 and <= 32 and var given ? given
+        Description = "Backups in progress for each target, 1 to 32.",
+        DefaultValueFactory = static _ => 2,
+    };
+
+    private static readonly Option<string> Metrics = new("--metrics")
+    {
+        Description = "Serve Prometheus metrics there.",
+        HelpName = "ADDRESS:PORT",
+    };
+
+    public static RootCommand Build() =>
+        new RootCommand("Carry out the cluster's backup policies.") { Conf, Tls, Concurrency, Metrics }.RunsService(
+            "cairn-backup",
+            "Cairn.Backup",
+            RunAsync
+        );
+
+    private static async Task RunAsync(
+        ParseResult parsed,
+        ILogger logger,
+        TimeProvider time,
+        CancellationToken stopping
+    )
+    {
+        int concurrency = parsed.GetValue(Concurrency) is >= 1 and <= 32 and var given
+            ? given
             : throw new FormatException("--concurrency must be between 1 and 32");
         HostPort? address = parsed.GetValue(Metrics) is { } text ? HostPort.Parse(text) : null;
-        CairnClientOptions cluster =
-            CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), BackupAdmin.Client) with { TlsDirectory = parsed.GetValue(Tls) };
+        CairnClientOptions cluster = CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), BackupAdmin.Client) with
+        {
+            TlsDirectory = parsed.GetValue(Tls),
+        };
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
         (IReadOnlyList<BackupStatus> status, long storedBytes) = ([], 0);
         BackupScheduler scheduler = new(client, await client.OpenPoolAsync(BackupCatalog.PoolName, stopping), time)
@@ -48,14 +68,19 @@ internal static class BackupCommandLine
             },
             OnFailed = (what, e) => logger.Deferred(what, e.Message),
         };
-        Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages =
-            new() { ["/metrics"] = _ => Task.FromResult(MetricsReply.FromPages(CollectMetrics(status, storedBytes))) };
+        Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages = new()
+        {
+            ["/metrics"] = _ => Task.FromResult(MetricsReply.FromPages(CollectMetrics(status, storedBytes))),
+        };
         new SystemdNotifier().Notify(ServiceState.Ready);
         logger.Started();
 
         // If either fails, the process must exit, so that it is restarted.
         Task running = scheduler.RunAsync(concurrency, ReportAsync, stopping);
-        await await Task.WhenAny(running, new MetricsEndpoint(address?.Host ?? "", () => address, pages, time, logger).RunAsync(stopping));
+        await await Task.WhenAny(
+            running,
+            new MetricsEndpoint(address?.Host ?? "", () => address, pages, time, logger).RunAsync(stopping)
+        );
         await running;
 
         async Task ReportAsync(IReadOnlyList<BackupStatus> current)
@@ -65,8 +90,11 @@ internal static class BackupCommandLine
             // Only the client follows new keys, CAs and monitors, and records them. A new connection starts from those.
             await using CairnAdmin admin = new(cluster);
             await admin.Cluster.ReportProblemsAsync(
-                problems.Length <= MaxProblems ? problems : [.. problems[..MaxProblems], $"and {problems.Length - MaxProblems} more"],
-                stopping);
+                problems.Length <= MaxProblems
+                    ? problems
+                    : [.. problems[..MaxProblems], $"and {problems.Length - MaxProblems} more"],
+                stopping
+            );
         }
     }
 
@@ -80,13 +108,17 @@ internal static class BackupCommandLine
         void AddGauge(string name, string help, Func<BackupStatus, double> get)
         {
             MetricFamily family = page.AddGauge($"cairn_backup_{name}", help);
-            all.ToList().ForEach(s => family.Add(get(s), ("volume", s.Volume), ("policy", s.Policy), ("target", s.Target)));
+            all.ToList()
+                .ForEach(s => family.Add(get(s), ("volume", s.Volume), ("policy", s.Policy), ("target", s.Target)));
         }
 
-        AddGauge("last_success_timestamp_seconds", "When the last backup started, or 0.", s => s.LastSuccess?.ToUnixTimeSeconds() ?? 0);
+        AddGauge("last_success_timestamp_seconds", "When the last backup started, or 0.", s =>
+            s.LastSuccess?.ToUnixTimeSeconds() ?? 0
+        );
         AddGauge("late", "1 if there has been no backup for two periods.", static s => s.IsLate ? 1 : 0);
         AddGauge("failed", "1 if the last attempt failed.", static s => s.Error == "" ? 0 : 1);
-        page.AddCounter("cairn_backup_stored_bytes_total", "Bytes that this process has stored for completed backups.").Add(storedBytes);
+        page.AddCounter("cairn_backup_stored_bytes_total", "Bytes that this process has stored for completed backups.")
+            .Add(storedBytes);
         ProcessMetrics.AddTo(page, $"backup.{Environment.MachineName}");
         return page;
     }

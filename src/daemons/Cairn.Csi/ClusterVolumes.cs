@@ -10,15 +10,22 @@ internal sealed class ClusterVolumes(CairnAdmin admin)
 {
     public CairnAdmin Admin => admin;
 
-    public static CsiId Parse(string text, string field, bool isSnapshot = false) => CsiId.Parse(Require(text, field), isSnapshot)
-        ?? throw Error(StatusCode.NotFound, $"'{text}' is not the ID of a Cairn {(isSnapshot ? "snapshot" : "volume")}");
+    public static CsiId Parse(string text, string field, bool isSnapshot = false) =>
+        CsiId.Parse(Require(text, field), isSnapshot)
+        ?? throw Error(
+            StatusCode.NotFound,
+            $"'{text}' is not the ID of a Cairn {(isSnapshot ? "snapshot" : "volume")}"
+        );
 
     public CsiId GetId(VolumeInfo volume) => new(admin.Fsid, volume.PoolId, volume.Id, volume.SnapshotId);
 
-    /// <remarks>An ID of another cluster is an error, because "not found" would let the caller forget a volume that exists.</remarks>
-    public Task<VolumePool> OpenPoolAsync(CsiId id, CancellationToken token) => id.Fsid == admin.Fsid
-        ? admin.Volumes.OpenPoolAsync(id.Pool, token)
-        : throw Refused($"{id} belongs to another cluster; this driver uses cluster {admin.Fsid}");
+    /// <remarks>
+    /// An ID of another cluster is an error, because "not found" would let the caller forget a volume that exists.
+    /// </remarks>
+    public Task<VolumePool> OpenPoolAsync(CsiId id, CancellationToken token) =>
+        id.Fsid == admin.Fsid
+            ? admin.Volumes.OpenPoolAsync(id.Pool, token)
+            : throw Refused($"{id} belongs to another cluster; this driver uses cluster {admin.Fsid}");
 
     public async Task<(VolumePool Pool, VolumeInfo Volume)> GetAsync(CsiId id, CancellationToken token)
     {

@@ -18,52 +18,107 @@ namespace Cairn.Csi;
 /// <summary>The command line of <c>cairn-csi</c>.</summary>
 internal static class CsiCommandLine
 {
-    private static readonly Option<string> Conf = CreateOption("--conf", "Configuration file.", "/etc/cairn/cairn.conf");
+    private static readonly Option<string> Conf = CreateOption(
+        "--conf",
+        "Configuration file.",
+        "/etc/cairn/cairn.conf"
+    );
     private static readonly Option<string> Name = CreateOption("--name", "Name of the driver.", "csi.cairn.storage");
-    private static readonly Option<string> Socket = new("--socket") { Description = "Unix socket to listen on.", Required = true };
-    private static readonly Option<string> Id = new("--id") { Description = "Authenticate as client.ID.", Required = true };
-    private static readonly Option<string> Prefix = CreateOption("--node-prefix", "Prefix of the nodes' client IDs.", "k8s-");
+    private static readonly Option<string> Socket = new("--socket")
+    {
+        Description = "Unix socket to listen on.",
+        Required = true,
+    };
+    private static readonly Option<string> Id = new("--id")
+    {
+        Description = "Authenticate as client.ID.",
+        Required = true,
+    };
+    private static readonly Option<string> Prefix = CreateOption(
+        "--node-prefix",
+        "Prefix of the nodes' client IDs.",
+        "k8s-"
+    );
     private static readonly Option<TimeSpan> Timeout = CreateDuration("--timeout", "Time limit for each call.", "100s");
 
     private static readonly Option<string[]> Pools = new("--pool")
     {
-        Description = "Pool in which volumes can be created. Can be repeated; the first is the default.", Required = true,
+        Description = "Pool in which volumes can be created. Can be repeated; the first is the default.",
+        Required = true,
     };
 
-    private static readonly Option<TimeSpan> Retention =
-        CreateDuration("--trash-retention", "Time for which a deleted volume can be restored from the trash.", "0s");
+    private static readonly Option<TimeSpan> Retention = CreateDuration(
+        "--trash-retention",
+        "Time for which a deleted volume can be restored from the trash.",
+        "0s"
+    );
 
     private static readonly Option<string> Account = new("--node-account")
     {
-        Description = "Issue certificates to the pods of this service account, given as system:serviceaccount:NAMESPACE:NAME.",
+        Description =
+            "Issue certificates to the pods of this service account, given as system:serviceaccount:NAMESPACE:NAME.",
     };
 
-    private static readonly Option<string> Registry =
-        new("--registry") { Description = "Register with the kubelet that watches this directory." };
+    private static readonly Option<string> Registry = new("--registry")
+    {
+        Description = "Register with the kubelet that watches this directory.",
+    };
 
-    private static readonly Option<string> FileSystem =
-        CreateOption("--fs-type", "File system to create if the request names none.", "ext4").AcceptOnlyFromAmong("ext4", "xfs");
+    private static readonly Option<string> FileSystem = CreateOption(
+            "--fs-type",
+            "File system to create if the request names none.",
+            "ext4"
+        )
+        .AcceptOnlyFromAmong("ext4", "xfs");
 
-    private static readonly Argument<string> NodeName = new("node") { Description = "Name of this node in Kubernetes." };
+    private static readonly Argument<string> NodeName = new("node")
+    {
+        Description = "Name of this node in Kubernetes.",
+    };
 
     public static RootCommand Build()
     {
         Command controller = new("controller", "Create, publish and snapshot volumes for the CSI sidecars.")
         {
-            Conf, Id, Name, Socket, Timeout, Pools, Retention, Account, Prefix,
+            Conf,
+            Id,
+            Name,
+            Socket,
+            Timeout,
+            Pools,
+            Retention,
+            Account,
+            Prefix,
         };
         Command node = new("node", "Attach and mount volumes for the kubelet, through this node's cairn-nbd.")
         {
-            Conf, Id, Name, Socket, Timeout, Registry, FileSystem,
+            Conf,
+            Id,
+            Name,
+            Socket,
+            Timeout,
+            Registry,
+            FileSystem,
         };
-        Command enroll = new("enroll", "Get this node's key from the controller unless it has one, and print its client ID.")
+        Command enroll = new(
+            "enroll",
+            "Get this node's key from the controller unless it has one, and print its client ID."
+        )
         {
-            NodeName, Conf, Name, Prefix,
+            NodeName,
+            Conf,
+            Name,
+            Prefix,
         };
         SetAction(controller, RunControllerAsync);
         SetAction(node, RunNodeAsync);
         SetAction(enroll, EnrollAsync);
-        RootCommand root = new("Provide Cairn volumes to Kubernetes through the Container Storage Interface.") { controller, node, enroll };
+        RootCommand root = new("Provide Cairn volumes to Kubernetes through the Container Storage Interface.")
+        {
+            controller,
+            node,
+            enroll,
+        };
         root.HelpName = "cairn-csi";
         return root;
     }
@@ -80,45 +135,74 @@ internal static class CsiCommandLine
         ControllerOptions options = new([.. parsed.GetRequiredValue(Pools).Distinct()], parsed.GetValue(Retention));
         CsiSnapshots snapshots = new(cluster, options);
         await using WebApplication server = await ListenAsync(
-            parsed, parsed.GetRequiredValue(Socket), logger,
-            services => services.AddSingleton(new ControllerService(cluster, snapshots, options))
-                .AddSingleton(new GroupControllerService(cluster, snapshots)),
+            parsed,
+            parsed.GetRequiredValue(Socket),
+            logger,
+            services =>
+                services
+                    .AddSingleton(new ControllerService(cluster, snapshots, options))
+                    .AddSingleton(new GroupControllerService(cluster, snapshots)),
             static app =>
             {
                 app.MapGrpcService<ControllerService>();
                 app.MapGrpcService<GroupControllerService>();
-            });
-        await (api is null
-            ? WaitUntilStoppedAsync(stopping)
-            : CreateEnrollment(parsed, api).ServeAsync(admin, parsed.GetValue(Account)!, logger, stopping));
+            }
+        );
+        await (
+            api is null
+                ? WaitUntilStoppedAsync(stopping)
+                : CreateEnrollment(parsed, api).ServeAsync(admin, parsed.GetValue(Account)!, logger, stopping)
+        );
     }
 
     private static async Task RunNodeAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
     {
         await using CairnAdmin admin = CreateAdmin(parsed);
-        (string name, string socket) = (parsed.GetRequiredValue(Name), Path.GetFullPath(parsed.GetRequiredValue(Socket)));
+        (string name, string socket) = (
+            parsed.GetRequiredValue(Name),
+            Path.GetFullPath(parsed.GetRequiredValue(Socket))
+        );
         NodeService node = new(
-            $"client.{parsed.GetValue(Id)}", new ClusterVolumes(admin), new VolumeAttacher(),
-            new FileSystems(parsed.GetRequiredValue(FileSystem), logger), TimeProvider.System);
+            $"client.{parsed.GetValue(Id)}",
+            new ClusterVolumes(admin),
+            new VolumeAttacher(),
+            new FileSystems(parsed.GetRequiredValue(FileSystem), logger),
+            TimeProvider.System
+        );
         await using WebApplication server = await ListenAsync(
-            parsed, socket, logger, services => services.AddSingleton(node), static app => app.MapGrpcService<NodeService>());
+            parsed,
+            socket,
+            logger,
+            services => services.AddSingleton(node),
+            static app => app.MapGrpcService<NodeService>()
+        );
 
-        // This comes last, because the kubelet allows about one second for the registration, and then backs off for up to two minutes.
-        await using WebApplication? registration = parsed.GetValue(Registry) is not { } registry ? null : await ListenAsync(
-            parsed, Path.Combine(registry, $"{name}.sock"), logger,
-            services => services.AddSingleton(new RegistrationService(name, socket, logger)),
-            static app => app.MapGrpcService<RegistrationService>());
+        // This comes last, because the kubelet allows about one second for the registration, and then backs off for up
+        // to two minutes.
+        await using WebApplication? registration = parsed.GetValue(Registry) is not { } registry
+            ? null
+            : await ListenAsync(
+                parsed,
+                Path.Combine(registry, $"{name}.sock"),
+                logger,
+                services => services.AddSingleton(new RegistrationService(name, socket, logger)),
+                static app => app.MapGrpcService<RegistrationService>()
+            );
         await WaitUntilStoppedAsync(stopping);
     }
 
     private static async Task EnrollAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
     {
-        string client = NodeEnrollment.GetClientName(parsed.GetRequiredValue(Prefix), parsed.GetRequiredValue(NodeName));
+        string client = NodeEnrollment.GetClientName(
+            parsed.GetRequiredValue(Prefix),
+            parsed.GetRequiredValue(NodeName)
+        );
         await using CairnAdmin admin = new(CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), client));
         if (!File.Exists(Path.Combine(admin.Auth.TlsDirectory, $"{client}.crt")))
         {
             using KubernetesApi api = new();
-            await CreateEnrollment(parsed, api).RequestAsync(parsed.GetRequiredValue(NodeName), admin.Auth.TlsDirectory, stopping);
+            await CreateEnrollment(parsed, api)
+                .RequestAsync(parsed.GetRequiredValue(NodeName), admin.Auth.TlsDirectory, stopping);
         }
 
         await parsed.InvocationConfiguration.Output.WriteLineAsync(client["client.".Length..]);
@@ -137,7 +221,12 @@ internal static class CsiCommandLine
     }
 
     private static async Task<WebApplication> ListenAsync(
-        ParseResult parsed, string socket, ILogger logger, Action<IServiceCollection> add, Action<IEndpointRouteBuilder> map)
+        ParseResult parsed,
+        string socket,
+        ILogger logger,
+        Action<IServiceCollection> add,
+        Action<IEndpointRouteBuilder> map
+    )
     {
         socket = Path.GetFullPath(socket);
         Directory.CreateDirectory(Path.GetDirectoryName(socket)!);
@@ -160,37 +249,46 @@ internal static class CsiCommandLine
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     private static void SetAction(Command command, Func<ParseResult, ILogger, CancellationToken, Task> run) =>
-        command.SetAction(async (parsed, stopping) =>
-        {
-            using ILoggerFactory logging = LoggerFactory.Create(static builder => DaemonHost.AddLogging(builder, TimeProvider.System));
-            try
+        command.SetAction(
+            async (parsed, stopping) =>
             {
-                await run(parsed, logging.CreateLogger("Cairn.Csi"), stopping);
-                return 0;
+                using ILoggerFactory logging = LoggerFactory.Create(static builder =>
+                    DaemonHost.AddLogging(builder, TimeProvider.System)
+                );
+                try
+                {
+                    await run(parsed, logging.CreateLogger("Cairn.Csi"), stopping);
+                    return 0;
+                }
+                catch (Exception e) when (IsExpected(e))
+                {
+                    await parsed.InvocationConfiguration.Error.WriteLineAsync(
+                        AdminException.From(e).Reason.Format($"cairn-csi: {e.Message}")
+                    );
+                    return 1;
+                }
             }
-            catch (Exception e) when (IsExpected(e))
-            {
-                await parsed.InvocationConfiguration.Error.WriteLineAsync(AdminException.From(e).Reason.Format($"cairn-csi: {e.Message}"));
-                return 1;
-            }
-        });
+        );
 
     private static Option<string> CreateOption(string name, string description, string value) =>
         new(name) { Description = description, DefaultValueFactory = _ => value };
 
-    private static Option<TimeSpan> CreateDuration(string name, string description, string value) => new(name)
-    {
-        Description = description,
-        DefaultValueFactory = _ => QuantityParser.ParseDuration(value)!.Value,
-        CustomParser = result =>
+    private static Option<TimeSpan> CreateDuration(string name, string description, string value) =>
+        new(name)
         {
-            TimeSpan? parsed = QuantityParser.ParseDuration(result.Tokens[0].Value);
-            if (parsed is null)
+            Description = description,
+            DefaultValueFactory = _ => QuantityParser.ParseDuration(value)!.Value,
+            CustomParser = result =>
             {
-                result.AddError($"Invalid {name} '{result.Tokens[0].Value}': expected a duration such as 30s or 7d.");
-            }
+                TimeSpan? parsed = QuantityParser.ParseDuration(result.Tokens[0].Value);
+                if (parsed is null)
+                {
+                    result.AddError(
+                        $"Invalid {name} '{result.Tokens[0].Value}': expected a duration such as 30s or 7d."
+                    );
+                }
 
-            return parsed ?? default;
-        },
-    };
+                return parsed ?? default;
+            },
+        };
 }

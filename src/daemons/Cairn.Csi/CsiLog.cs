@@ -12,7 +12,11 @@ internal static partial class CsiLog
     [LoggerMessage(6002, LogLevel.Warning, "{Method} failed with {Code}: {Reason}")]
     public static partial void CallFailed(this ILogger logger, string method, StatusCode code, string reason);
 
-    [LoggerMessage(6003, LogLevel.Information, "creating an {FileSystem} file system on volume {Volume}, which holds no data")]
+    [LoggerMessage(
+        6003,
+        LogLevel.Information,
+        "creating an {FileSystem} file system on volume {Volume}, which holds no data"
+    )]
     public static partial void Formatting(this ILogger logger, string fileSystem, string volume);
 
     [LoggerMessage(6004, LogLevel.Error, "the kubelet has rejected the driver: {Reason}")]

@@ -11,7 +11,8 @@ internal static class Errors
 
     public static RpcException Refused(string message) => Error(StatusCode.FailedPrecondition, message);
 
-    public static string Require(string value, string field) => value.Length > 0 ? value : throw Invalid($"{field} is required");
+    public static string Require(string value, string field) =>
+        value.Length > 0 ? value : throw Invalid($"{field} is required");
 
     public static string RequirePath(string value, string field) =>
         Path.IsPathRooted(Require(value, field)) && !value.Contains('\0', StringComparison.Ordinal)

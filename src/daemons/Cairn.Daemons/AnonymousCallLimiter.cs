@@ -4,15 +4,19 @@ using Microsoft.AspNetCore.Http;
 namespace Cairn.Daemons;
 
 /// <summary>
-/// Serves calls from peers that have no certificate and connect to obtain one. They share no limits with clients, so neither group can lock
-/// out the other. Each connection may have one call at a time, and <see cref="GrpcConnectionManager"/> limits the number of connections.
+/// Serves calls from peers that have no certificate and connect to obtain one. They share no limits with clients, so
+/// neither group can lock out the other. Each connection may have one call at a time, and
+/// <see cref="GrpcConnectionManager"/> limits the number of connections.
 /// </summary>
 internal sealed class AnonymousCallLimiter(TimeProvider time)
 {
     /// <summary>Several times the size of a certificate, or of a token with a key.</summary>
     private const int MaxRequestBytes = 16 << 10;
 
-    /// <summary>The minimum interval between the starts of two calls. Issuing a certificate takes a few milliseconds of CPU time.</summary>
+    /// <summary>
+    /// The minimum interval between the starts of two calls. Issuing a certificate takes a few milliseconds of CPU
+    /// time.
+    /// </summary>
     private const int CallIntervalMs = 20;
 
     private readonly Lock _gate = new();

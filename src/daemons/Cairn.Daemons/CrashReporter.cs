@@ -7,12 +7,12 @@ using Google.Protobuf;
 namespace Cairn.Daemons;
 
 /// <summary>
-/// Reports a daemon's crashes to the monitors. A daemon that crashes because of a bug writes a report to its data directory. If it was
-/// killed, the next start detects the unclean exit. The daemon sends the report as soon as it can.
+/// Reports a daemon's crashes to the monitors. A daemon that crashes because of a bug writes a report to its data
+/// directory. If it was killed, the next start detects the unclean exit. The daemon sends the report as soon as it can.
 /// </summary>
 /// <remarks>
-/// Crash reporting must never keep a daemon from working, so a report that cannot be written, for example on a full disk, is dropped. A
-/// daemon in a crash loop reports every ten minutes, with the number of crashes.
+/// Crash reporting must never keep a daemon from working, so a report that cannot be written, for example on a full
+/// disk, is dropped. A daemon in a crash loop reports every ten minutes, with the number of crashes.
 /// </remarks>
 public sealed class CrashReporter : IDisposable
 {
@@ -39,7 +39,9 @@ public sealed class CrashReporter : IDisposable
 
     private string ReportedPath => Path.Combine(_dataDirectory, "crash.told");
 
-    /// <summary>Starts crash detection. Until the result is disposed, any exit of this process counts as a crash.</summary>
+    /// <summary>
+    /// Starts crash detection. Until the result is disposed, any exit of this process counts as a crash.
+    /// </summary>
     /// <param name="dataDirectory">The daemon's data directory, which no other process uses.</param>
     public static CrashReporter Start(string dataDirectory, EntityName daemon, TimeProvider time)
     {
@@ -51,9 +53,10 @@ public sealed class CrashReporter : IDisposable
                 string since = Timestamp.Format(started.ToUniversalTime());
                 reporter.Write(
                     $"the process that started at {since} exited unexpectedly; possible causes include a signal, an out-of-memory kill, "
-                    + "or a disk I/O timeout",
+                        + "or a disk I/O timeout",
                     "",
-                    []);
+                    []
+                );
             }
         });
         RunIgnoringIOErrors(() => CrashMarker.Create(dataDirectory, time.GetUtcNow()));
@@ -62,17 +65,19 @@ public sealed class CrashReporter : IDisposable
     }
 
     /// <summary>
-    /// Records an exception that terminated a daemon before <see cref="Start"/> was called, or that escaped the monitored block.
+    /// Records an exception that terminated a daemon before <see cref="Start"/> was called, or that escaped the
+    /// monitored block.
     /// </summary>
     public static void Write(string dataDirectory, EntityName daemon, Exception bug, TimeProvider time) =>
         Task.Run(() => new CrashReporter(dataDirectory, daemon, time).Write(bug)).Wait(ExitTimeout);
 
     /// <summary>Records that the process is exiting because of a bug.</summary>
-    public void Write(Exception bug) => RunIgnoringIOErrors(() =>
-    {
-        Write($"{bug.GetType().Name}: {bug.Message}", bug.ToString(), RecentLogBuffer.All);
-        CrashMarker.Remove(_dataDirectory); // The next start must not report this crash as a kill.
-    });
+    public void Write(Exception bug) =>
+        RunIgnoringIOErrors(() =>
+        {
+            Write($"{bug.GetType().Name}: {bug.Message}", bug.ToString(), RecentLogBuffer.All);
+            CrashMarker.Remove(_dataDirectory); // The next start must not report this crash as a kill.
+        });
 
     /// <summary>Sends the pending report, if there is one, and returns when the monitors have received it.</summary>
     /// <param name="send">Sends a report. It is retried if it throws.</param>
@@ -85,7 +90,8 @@ public sealed class CrashReporter : IDisposable
             return;
         }
 
-        TimeSpan sinceLast = _time.GetUtcNow() - File.GetLastWriteTimeUtc(ReportedPath); // A missing file counts as very old.
+        // A missing file counts as very old.
+        TimeSpan sinceLast = _time.GetUtcNow() - File.GetLastWriteTimeUtc(ReportedPath);
         if (sinceLast >= TimeSpan.Zero && sinceLast < ReportInterval)
         {
             await Task.Delay(ReportInterval - sinceLast, _time, stop);
@@ -156,7 +162,8 @@ public sealed class CrashReporter : IDisposable
             report = bug;
         }
 
-        string temporaryPath = $"{PendingPath}.new"; // Use a temporary file, because the write may be partial on a full disk.
+        // Use a temporary file, because the write may be partial on a full disk.
+        string temporaryPath = $"{PendingPath}.new";
         File.WriteAllBytes(temporaryPath, report.ToByteArray());
         File.Move(temporaryPath, PendingPath, overwrite: true);
     }
@@ -166,7 +173,9 @@ public sealed class CrashReporter : IDisposable
     {
         try
         {
-            return File.Exists(PendingPath) && CrashReport.Parser.ParseFrom(File.ReadAllBytes(PendingPath)) is { Daemon.Length: > 0 } report
+            return
+                File.Exists(PendingPath)
+                && CrashReport.Parser.ParseFrom(File.ReadAllBytes(PendingPath)) is { Daemon.Length: > 0 } report
                 ? report
                 : null;
         }

@@ -17,7 +17,9 @@ using Microsoft.Extensions.Logging.Console;
 
 namespace Cairn.Daemons;
 
-/// <summary>The hosting code common to all daemons: gRPC over mutual TLS, and structured logging to stderr for the journal.</summary>
+/// <summary>
+/// The hosting code common to all daemons: gRPC over mutual TLS, and structured logging to stderr for the journal.
+/// </summary>
 public static class DaemonHost
 {
     /// <summary>Creates a host that serves gRPC at the address. The caller adds services and maps them.</summary>
@@ -28,12 +30,21 @@ public static class DaemonHost
         EntityIdentity identity,
         GrpcClientLimiter limiter,
         Func<IServiceProvider, PeerAuthInterceptor> guard,
-        bool allowAnonymous = false)
+        bool allowAnonymous = false
+    )
     {
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
+            new WebApplicationOptions { ApplicationName = "cairn" }
+        );
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration();
         builder.WebHost.ConfigureKestrel(kestrel =>
-            kestrel.ListenGrpc(new IPEndPoint(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port), identity, limiter, allowAnonymous));
+            kestrel.ListenGrpc(
+                new IPEndPoint(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port),
+                identity,
+                limiter,
+                allowAnonymous
+            )
+        );
         builder.Services.AddSingleton(limiter);
         AddLogging(builder.Logging, identity.Time);
         builder.Services.AddRouting();
@@ -44,20 +55,25 @@ public static class DaemonHost
             grpc.MaxSendMessageSize = GrpcChannelFactory.MaxMessageBytes;
             grpc.Interceptors.Add<PeerAuthInterceptor>();
         });
-        // Cairn never uses compression. An attacker could otherwise make a daemon decompress a thousand times what was sent before the
-        // caller is authorized. PostConfigure runs after AddGrpc has set its defaults.
+        // Cairn never uses compression. An attacker could otherwise make a daemon decompress a thousand times what was
+        // sent before the caller is authorized. PostConfigure runs after AddGrpc has set its defaults.
         builder.Services.PostConfigure<GrpcServiceOptions>(static grpc => grpc.CompressionProviders.Clear());
         return builder;
     }
 
-    /// <summary>Creates a host that serves gRPC to local processes over a Unix socket. The file's permissions control access.</summary>
+    /// <summary>
+    /// Creates a host that serves gRPC to local processes over a Unix socket. The file's permissions control access.
+    /// </summary>
     public static WebApplicationBuilder CreateLocalBuilder(string socketPath, TimeProvider time)
     {
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
+            new WebApplicationOptions { ApplicationName = "cairn" }
+        );
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
-            kestrel.RequestHeaderEncodingSelector = static name => name == ":authority" ? LocalhostEncoding.Instance : null;
+            kestrel.RequestHeaderEncodingSelector = static name =>
+                name == ":authority" ? LocalhostEncoding.Instance : null;
             kestrel.ListenUnixSocket(socketPath, static listen => listen.Protocols = HttpProtocols.Http2);
         });
         AddLogging(builder.Logging, time);
@@ -69,7 +85,10 @@ public static class DaemonHost
     /// <summary>Returns the address that a started host listens on.</summary>
     public static HostPort GetBoundAddress(this WebApplication host)
     {
-        string url = host.Services.GetRequiredService<IServer>().Features.Get<IServerAddressesFeature>()!.Addresses.First();
+        string url = host
+            .Services.GetRequiredService<IServer>()
+            .Features.Get<IServerAddressesFeature>()!
+            .Addresses.First();
         var uri = new Uri(url);
         return new HostPort(uri.IdnHost, uri.Port);
     }
@@ -78,14 +97,15 @@ public static class DaemonHost
     public static LogLevel MinimumLevel { get; private set; } = LogLevel.Information;
 
     /// <summary>Applies the <c>log_level</c> option.</summary>
-    public static void SetMinimumLevel(CairnConfig config) => MinimumLevel = config.GetText("log_level") switch
-    {
-        "trace" => LogLevel.Trace,
-        "debug" => LogLevel.Debug,
-        "warning" => LogLevel.Warning,
-        "error" => LogLevel.Error,
-        _ => LogLevel.Information,
-    };
+    public static void SetMinimumLevel(CairnConfig config) =>
+        MinimumLevel = config.GetText("log_level") switch
+        {
+            "trace" => LogLevel.Trace,
+            "debug" => LogLevel.Debug,
+            "warning" => LogLevel.Warning,
+            "error" => LogLevel.Error,
+            _ => LogLevel.Information,
+        };
 
     /// <summary>Sets up logging to stderr, in the journal's format.</summary>
     public static void AddLogging(ILoggingBuilder logging, TimeProvider time)
@@ -95,16 +115,22 @@ public static class DaemonHost
         logging.AddFilter("Microsoft", LogLevel.Warning);
         // Kestrel warns about each connection that exceeds its limit, which anyone can cause.
         LogRateLimiter limiter = new();
-        logging.AddFilter("Microsoft.AspNetCore.Server.Kestrel", level => level >= LogLevel.Warning && limiter.TryAcquire(time));
+        logging.AddFilter("Microsoft.AspNetCore.Server.Kestrel", level =>
+            level >= LogLevel.Warning && limiter.TryAcquire(time)
+        );
         logging.AddFilter("Grpc", LogLevel.Warning);
         logging.AddFilter("System", LogLevel.Warning);
         logging.AddProvider(new RecentLogBuffer(time));
         logging.AddSystemdConsole(static options => options.TimestampFormat = "yyyy-MM-ddTHH:mm:ss.fff ");
         // stdout is reserved for output that the user requested.
-        logging.Services.Configure<ConsoleLoggerOptions>(static options => options.LogToStandardErrorThreshold = LogLevel.Trace);
+        logging.Services.Configure<ConsoleLoggerOptions>(static options =>
+            options.LogToStandardErrorThreshold = LogLevel.Trace
+        );
     }
 
-    /// <summary>Decodes anything as "localhost". The kubelet sends the socket's path as the host name, which Kestrel rejects.</summary>
+    /// <summary>
+    /// Decodes anything as "localhost". The kubelet sends the socket's path as the host name, which Kestrel rejects.
+    /// </summary>
     private sealed class LocalhostEncoding : Encoding
     {
         private const string Host = "localhost";

@@ -11,24 +11,30 @@ using Microsoft.AspNetCore.Http;
 namespace Cairn.Daemons;
 
 /// <summary>
-/// Limits clients' use of a daemon's gRPC port: connections, calls in flight, and streams. Each of these uses memory before any method can
-/// authorize the caller. The cluster's daemons are exempt, so clients cannot lock them out.
+/// Limits clients' use of a daemon's gRPC port: connections, calls in flight, and streams. Each of these uses memory
+/// before any method can authorize the caller. The cluster's daemons are exempt, so clients cannot lock them out.
 /// </summary>
 public sealed class GrpcClientLimiter
 {
     /// <summary>Each call can hold a partially received request of up to 256 KiB.</summary>
     private const int MaxCalls = 256;
 
-    /// <summary>A client with more calls in flight than this is throttled if <see cref="IsThrottled"/> is set.</summary>
+    /// <summary>
+    /// A client with more calls in flight than this is throttled if <see cref="IsThrottled"/> is set.
+    /// </summary>
     private const int MaxUnthrottledCalls = 16;
 
     /// <summary>A stream keeps its request in memory for as long as it lasts.</summary>
     private const int MaxStreamRequestBytes = 4 << 10;
 
-    /// <summary>After an expensive call, the client's next one waits this many times as long as the call took.</summary>
+    /// <summary>
+    /// After an expensive call, the client's next one waits this many times as long as the call took.
+    /// </summary>
     private const int CooldownFactor = 3;
 
-    /// <summary>The delay for each additional call in flight. It limits a client to about 500 calls per second.</summary>
+    /// <summary>
+    /// The delay for each additional call in flight. It limits a client to about 500 calls per second.
+    /// </summary>
     private static readonly TimeSpan ThrottleDelay = TimeSpan.FromMilliseconds(2);
 
     private static readonly TimeSpan MaxCooldown = TimeSpan.FromSeconds(2);
@@ -59,7 +65,9 @@ public sealed class GrpcClientLimiter
     /// <summary>Whether a peer has any capabilities on this daemon.</summary>
     public Func<Credential, bool> HasCapabilities { get; set; } = static _ => true;
 
-    /// <summary>Whether a peer may send large requests. Checked for each call before any of the message is read.</summary>
+    /// <summary>
+    /// Whether a peer may send large requests. Checked for each call before any of the message is read.
+    /// </summary>
     public Func<Credential, bool> AllowsLargeRequests { get; set; } = static _ => false;
 
     /// <summary>Whether calls share the CPU with latency-sensitive work, such as Raft heartbeats.</summary>
@@ -68,7 +76,9 @@ public sealed class GrpcClientLimiter
     /// <summary>The names of the methods that return an unbounded stream.</summary>
     public IReadOnlyList<string> Streams { get; init; } = [];
 
-    /// <summary>The names of the CPU-intensive methods. A client may run one of these at a time, with a cooldown in between.</summary>
+    /// <summary>
+    /// The names of the CPU-intensive methods. A client may run one of these at a time, with a cooldown in between.
+    /// </summary>
     public IReadOnlyList<string> ExpensiveMethods { get; init; } = [];
 
     internal ClientSlotPool<ConnectionContext> Connections { get; }
@@ -92,7 +102,8 @@ public sealed class GrpcClientLimiter
     }
 
     /// <summary>
-    /// Whether the limits apply to a peer. A daemon that was removed or whose key was revoked is treated as a client without capabilities.
+    /// Whether the limits apply to a peer. A daemon that was removed or whose key was revoked is treated as a client
+    /// without capabilities.
     /// </summary>
     internal bool IsLimited(Credential peer) => peer.Name.Type == EntityType.Client || !HasCapabilities(peer);
 
@@ -100,7 +111,9 @@ public sealed class GrpcClientLimiter
     internal static void Reject(HttpContext call) => call.Response.StatusCode = StatusCodes.Status429TooManyRequests;
 
     private static bool MatchesMethod(IReadOnlyList<string> methods, HttpContext call) =>
-        methods.Any(name => call.Request.Path.Value!.TrimEnd('/').EndsWith($"/{name}", StringComparison.OrdinalIgnoreCase));
+        methods.Any(name =>
+            call.Request.Path.Value!.TrimEnd('/').EndsWith($"/{name}", StringComparison.OrdinalIgnoreCase)
+        );
 
     private static bool TryAcquireSlot(ClientSlotPool<HttpContext> slots, Credential client, HttpContext call) =>
         slots.TryAcquire(client, call, static victim => victim.Abort());
@@ -163,7 +176,9 @@ public sealed class GrpcClientLimiter
         }
     }
 
-    /// <summary>Counts a call as a stream from now on, because its request has been read and it is mostly idle.</summary>
+    /// <summary>
+    /// Counts a call as a stream from now on, because its request has been read and it is mostly idle.
+    /// </summary>
     private Task PromoteToStream(Credential client, HttpContext call)
     {
         // A failed call starts its response only after it has released its slot.

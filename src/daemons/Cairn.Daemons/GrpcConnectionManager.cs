@@ -7,13 +7,16 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Cairn.Daemons;
 
 /// <summary>
-/// Manages a daemon's gRPC connections once TLS has identified the peer. Peers without a certificate get only a few slots, for a short
-/// time. When these are all in use, the host with the most connections loses its oldest, so that no host can hold them all.
+/// Manages a daemon's gRPC connections once TLS has identified the peer. Peers without a certificate get only a few
+/// slots, for a short time. When these are all in use, the host with the most connections loses its oldest, so that no
+/// host can hold them all.
 /// </summary>
 /// <param name="limiter">The client limits, or null to allow as many connections as Kestrel does.</param>
 internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProvider time)
 {
-    /// <summary>With this many handshakes in progress, each new connection closes one that has taken too long.</summary>
+    /// <summary>
+    /// With this many handshakes in progress, each new connection closes one that has taken too long.
+    /// </summary>
     private static readonly int MaxHandshakes = Math.Min(1024, OpenFileLimit.Max / 16);
 
     public const int MaxAnonymousConnections = 32;
@@ -41,13 +44,17 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
     {
         ((IDisposable)connection.Items[_handshakeTracker]!).Dispose();
-        if (connection.Features.Get<ITlsConnectionFeature>()?.ClientCertificate is { } certificate
-            && Credential.TryRead(certificate, out Credential credential))
+        if (
+            connection.Features.Get<ITlsConnectionFeature>()?.ClientCertificate is { } certificate
+            && Credential.TryRead(certificate, out Credential credential)
+        )
         {
             connection.Features.Set(new PeerFeature(credential));
-            await (limiter is not null && limiter.IsLimited(credential)
-                ? ServeClientAsync(limiter.Connections, credential, connection, serve)
-                : serve(connection));
+            await (
+                limiter is not null && limiter.IsLimited(credential)
+                    ? ServeClientAsync(limiter.Connections, credential, connection, serve)
+                    : serve(connection)
+            );
             return;
         }
 
@@ -58,7 +65,11 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
     }
 
     private static async Task ServeClientAsync(
-        ClientSlotPool<ConnectionContext> slots, Credential client, ConnectionContext connection, ConnectionDelegate serve)
+        ClientSlotPool<ConnectionContext> slots,
+        Credential client,
+        ConnectionContext connection,
+        ConnectionDelegate serve
+    )
     {
         try
         {

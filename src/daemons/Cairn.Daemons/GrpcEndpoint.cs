@@ -17,19 +17,23 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Daemons;
 
-/// <summary>Configures how daemons serve gRPC: HTTP/2 over TLS 1.3, with peers authenticated by their certificates.</summary>
+/// <summary>
+/// Configures how daemons serve gRPC: HTTP/2 over TLS 1.3, with peers authenticated by their certificates.
+/// </summary>
 public static class GrpcEndpoint
 {
     /// <summary>Listens for gRPC with mutual TLS.</summary>
     /// <param name="allowAnonymous">
-    /// Whether peers without a certificate may connect. <see cref="RestrictAnonymousAccess"/> determines what they may call.
+    /// Whether peers without a certificate may connect. <see cref="RestrictAnonymousAccess"/> determines what they may
+    /// call.
     /// </param>
     public static void ListenGrpc(
         this KestrelServerOptions kestrel,
         IPEndPoint endPoint,
         EntityIdentity identity,
         GrpcClientLimiter? limiter = null,
-        bool allowAnonymous = false)
+        bool allowAnonymous = false
+    )
     {
         kestrel.AddServerHeader = false;
         kestrel.Limits.MaxConcurrentConnections = OpenFileLimit.Max / 4;
@@ -47,11 +51,16 @@ public static class GrpcEndpoint
             GrpcConnectionManager connections = new(limiter, identity.Time);
             listen.Use(next => connection => connections.TrackHandshakeAsync(connection, next));
             HandshakeLog log = new(
-                "gRPC", identity.Time, kestrel.ApplicationServices.GetRequiredService<ILoggerFactory>().CreateLogger("Cairn.Daemons"));
+                "gRPC",
+                identity.Time,
+                kestrel.ApplicationServices.GetRequiredService<ILoggerFactory>().CreateLogger("Cairn.Daemons")
+            );
             bool Validate(X509Certificate? certificate, EndPoint? remote)
             {
                 string error = "it presented no certificate";
-                bool isValid = certificate is X509Certificate2 peer ? identity.TryVerify(peer, out _, out error) : allowAnonymous;
+                bool isValid = certificate is X509Certificate2 peer
+                    ? identity.TryVerify(peer, out _, out error)
+                    : allowAnonymous;
                 if (!isValid)
                 {
                     log.Write(remote, error);
@@ -61,34 +70,45 @@ public static class GrpcEndpoint
             }
 
             // The options are created for each connection, because the certificate may have been renewed.
-            listen.UseHttps(new TlsHandshakeCallbackOptions
-            {
-                OnConnection = context => ValueTask.FromResult(new SslServerAuthenticationOptions
+            listen.UseHttps(
+                new TlsHandshakeCallbackOptions
                 {
-                    ServerCertificateContext = identity.TlsContext,
-                    ClientCertificateRequired = true,
-                    EnabledSslProtocols = SslProtocols.Tls13,
-                    CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                    RemoteCertificateValidationCallback =
-                        (_, certificate, _, _) => Validate(certificate, context.Connection.RemoteEndPoint),
-                }),
-            });
+                    OnConnection = context =>
+                        ValueTask.FromResult(
+                            new SslServerAuthenticationOptions
+                            {
+                                ServerCertificateContext = identity.TlsContext,
+                                ClientCertificateRequired = true,
+                                EnabledSslProtocols = SslProtocols.Tls13,
+                                CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
+                                RemoteCertificateValidationCallback = (_, certificate, _, _) =>
+                                    Validate(certificate, context.Connection.RemoteEndPoint),
+                            }
+                        ),
+                }
+            );
             listen.Use(next => connection => connections.ServeAsync(connection, next));
         });
     }
 
     /// <summary>Restricts peers without a certificate to one service, before any of their message is read.</summary>
     /// <param name="service">The full name of that service.</param>
-    public static void RestrictAnonymousAccess(this IApplicationBuilder app, string service) => app.Use((context, next) =>
-    {
-        if (context.Features.Get<PeerFeature>() is not null || context.Request.Path.StartsWithSegments($"/{service}"))
-        {
-            return next(context);
-        }
+    public static void RestrictAnonymousAccess(this IApplicationBuilder app, string service) =>
+        app.Use(
+            (context, next) =>
+            {
+                if (
+                    context.Features.Get<PeerFeature>() is not null
+                    || context.Request.Path.StartsWithSegments($"/{service}")
+                )
+                {
+                    return next(context);
+                }
 
-        context.Response.StatusCode = StatusCodes.Status401Unauthorized;
-        return Task.CompletedTask;
-    });
+                context.Response.StatusCode = StatusCodes.Status401Unauthorized;
+                return Task.CompletedTask;
+            }
+        );
 
     /// <summary>Returns the authenticated caller.</summary>
     /// <exception cref="RpcException">The caller is not authenticated.</exception>
@@ -98,11 +118,14 @@ public static class GrpcEndpoint
     /// <exception cref="RpcException">The caller is not authenticated.</exception>
     public static Credential GetPeerCredential(this ServerCallContext context) =>
         context.GetHttpContext().Features.Get<PeerFeature>()?.Credential
-            ?? throw new RpcException(
-                new Status(StatusCode.Unauthenticated, "a client certificate issued by this cluster is required"),
-                ErrorCode.CertificateUntrusted.ToTrailers());
+        ?? throw new RpcException(
+            new Status(StatusCode.Unauthenticated, "a client certificate issued by this cluster is required"),
+            ErrorCode.CertificateUntrusted.ToTrailers()
+        );
 
-    /// <summary>Returns the client that the caller claims to act for, or null. The claim has not been authorized yet.</summary>
+    /// <summary>
+    /// Returns the client that the caller claims to act for, or null. The claim has not been authorized yet.
+    /// </summary>
     /// <exception cref="RpcException">The name is not that of a client.</exception>
     public static EntityName? GetClaimedUser(this ServerCallContext context) =>
         context.RequestHeaders.GetValue(ActAs.Header) is not { } text ? null

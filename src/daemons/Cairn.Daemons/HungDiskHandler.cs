@@ -7,7 +7,9 @@ public static class HungDiskHandler
 {
     private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>Kills this process immediately. An orderly shutdown would block on the disk, and so might logging.</summary>
+    /// <summary>
+    /// Kills this process immediately. An orderly shutdown would block on the disk, and so might logging.
+    /// </summary>
     /// <param name="reportExit">Reports the exit reason to the monitors.</param>
     public static void KillProcess(string program, string reason, Func<string, Task> reportExit)
     {
@@ -15,7 +17,11 @@ public static class HungDiskHandler
 
         // The thread pool may have no free thread, because its threads are blocked on the same disk.
         Task printing = Task.Factory.StartNew(
-            () => Console.Error.WriteLine(line), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            () => Console.Error.WriteLine(line),
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default
+        );
         Task.WaitAll([printing, Task.Run(() => reportExit(reason))], ReportTimeout);
         using Process self = Process.GetCurrentProcess();
         self.Kill();

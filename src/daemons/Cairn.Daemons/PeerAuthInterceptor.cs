@@ -7,21 +7,29 @@ using Grpc.Core.Interceptors;
 namespace Cairn.Daemons;
 
 /// <summary>
-/// Rejects all calls, to any service, from daemons that are no longer in the cluster. A removed daemon still has its key, and daemons are
-/// allowed to do nearly everything.
+/// Rejects all calls, to any service, from daemons that are no longer in the cluster. A removed daemon still has its
+/// key, and daemons are allowed to do nearly everything.
 /// </summary>
-/// <param name="getRefusalReason">Returns the reason for rejecting a peer that has a valid certificate, or null to accept it.</param>
+/// <param name="getRefusalReason">
+/// Returns the reason for rejecting a peer that has a valid certificate, or null to accept it.
+/// </param>
 /// <param name="exemptMethods">The names of the methods that authorize their callers themselves.</param>
-public sealed class PeerAuthInterceptor(Func<Credential, string?> getRefusalReason, params string[] exemptMethods) : Interceptor
+public sealed class PeerAuthInterceptor(Func<Credential, string?> getRefusalReason, params string[] exemptMethods)
+    : Interceptor
 {
     private const string RefusalTrailer = "cairn-refuses-peer";
 
-    /// <summary>Selects single requests of clients that the service authorizes itself, like those of an exempt method.</summary>
+    /// <summary>
+    /// Selects single requests of clients that the service authorizes itself, like those of an exempt method.
+    /// </summary>
     public Func<object, bool> IsExemptClientRequest { get; init; } = static _ => false;
 
     /// <inheritdoc/>
     public override Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
-        TRequest request, ServerCallContext context, UnaryServerMethod<TRequest, TResponse> continuation)
+        TRequest request,
+        ServerCallContext context,
+        UnaryServerMethod<TRequest, TResponse> continuation
+    )
     {
         if (!IsExemptClientRequest(request) || context.GetPeerCredential().Name.Type != EntityType.Client)
         {
@@ -36,7 +44,8 @@ public sealed class PeerAuthInterceptor(Func<Credential, string?> getRefusalReas
         TRequest request,
         IServerStreamWriter<TResponse> responseStream,
         ServerCallContext context,
-        ServerStreamingServerMethod<TRequest, TResponse> continuation)
+        ServerStreamingServerMethod<TRequest, TResponse> continuation
+    )
     {
         Authorize(context);
         return continuation(request, responseStream, context);
@@ -44,7 +53,9 @@ public sealed class PeerAuthInterceptor(Func<Credential, string?> getRefusalReas
 
     private void Authorize(ServerCallContext context)
     {
-        bool isExempt = Array.Exists(exemptMethods, name => context.Method.EndsWith($"/{name}", StringComparison.Ordinal));
+        bool isExempt = Array.Exists(exemptMethods, name =>
+            context.Method.EndsWith($"/{name}", StringComparison.Ordinal)
+        );
         if (!isExempt && getRefusalReason(context.GetPeerCredential()) is { } reason)
         {
             Metadata trailers = ErrorCode.CertificateRejected.ToTrailers();
@@ -54,7 +65,8 @@ public sealed class PeerAuthInterceptor(Func<Credential, string?> getRefusalReas
     }
 
     /// <summary>
-    /// Whether a call failed because the server rejects all calls from this daemon, regardless of on whose behalf they are made.
+    /// Whether a call failed because the server rejects all calls from this daemon, regardless of on whose behalf they
+    /// are made.
     /// </summary>
     public static bool IsPeerRejection(RpcException e) => e.Trailers.GetValue(RefusalTrailer) is not null;
 }

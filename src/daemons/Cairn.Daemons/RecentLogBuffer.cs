@@ -21,17 +21,24 @@ internal sealed class RecentLogBuffer(TimeProvider time) : ILoggerProvider, ILog
     public bool IsEnabled(LogLevel logLevel) => true;
 
     public void Log<TState>(
-        LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+        LogLevel logLevel,
+        EventId eventId,
+        TState state,
+        Exception? exception,
+        Func<TState, Exception?, string> formatter
+    )
     {
-        Lines.Enqueue(string.Create(
-            CultureInfo.InvariantCulture, $"{time.GetUtcNow():yyyy-MM-ddTHH:mm:ss.fff}Z {logLevel}: {formatter(state, exception)}"));
+        Lines.Enqueue(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{time.GetUtcNow():yyyy-MM-ddTHH:mm:ss.fff}Z {logLevel}: {formatter(state, exception)}"
+            )
+        );
         while (Lines.Count > MaxLines)
         {
             Lines.TryDequeue(out _);
         }
     }
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 }

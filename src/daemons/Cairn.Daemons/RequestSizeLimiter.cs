@@ -10,11 +10,14 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace Cairn.Daemons;
 
-/// <summary>Limits the memory used by gRPC requests. A message is fully buffered before its method can inspect it.</summary>
+/// <summary>
+/// Limits the memory used by gRPC requests. A message is fully buffered before its method can inspect it.
+/// </summary>
 internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
 {
     /// <summary>
-    /// The size limit for requests, unless the caller is allowed larger ones. Nearly all requests are a few hundred bytes.
+    /// The size limit for requests, unless the caller is allowed larger ones. Nearly all requests are a few hundred
+    /// bytes.
     /// </summary>
     public const int MaxSmallBytes = 256 << 10;
 
@@ -34,8 +37,8 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
 
     /// <summary>Serves a call that may be large, if its client is within its limit.</summary>
     /// <remarks>
-    /// A call that exceeds the limit is rejected. If it waited instead, its data would fill the connection's flow-control window, and the
-    /// calls it is waiting for could not be read completely.
+    /// A call that exceeds the limit is rejected. If it waited instead, its data would fill the connection's
+    /// flow-control window, and the calls it is waiting for could not be read completely.
     /// </remarks>
     public async Task ServeLargeAsync(Credential client, HttpContext call, RequestDelegate serve)
     {
@@ -50,7 +53,9 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
                 return;
             }
 
-            rejectionLog.Record($"{client.Name} has reached the limit of {MaxBytesPerClient >> 20} MiB of gRPC requests in flight");
+            rejectionLog.Record(
+                $"{client.Name} has reached the limit of {MaxBytesPerClient >> 20} MiB of gRPC requests in flight"
+            );
             GrpcClientLimiter.Reject(call);
         }
         finally
@@ -60,14 +65,18 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
     }
 
     /// <returns>
-    /// The announced length, or 0 if the request ended or failed first. gRPC then detects the same condition and responds to it.
+    /// The announced length, or 0 if the request ended or failed first. gRPC then detects the same condition and
+    /// responds to it.
     /// </returns>
     private static async Task<long> PeekLengthAsync(PipeReader body)
     {
         try
         {
             ReadOnlySequence<byte> buffer = (await body.ReadAtLeastAsync(PrefixBytes)).Buffer;
-            long length = buffer.Length < PrefixBytes ? 0 : BinaryPrimitives.ReadUInt32BigEndian(buffer.Slice(1, sizeof(uint)).ToArray());
+            long length =
+                buffer.Length < PrefixBytes
+                    ? 0
+                    : BinaryPrimitives.ReadUInt32BigEndian(buffer.Slice(1, sizeof(uint)).ToArray());
             body.AdvanceTo(buffer.Start);
             return length;
         }

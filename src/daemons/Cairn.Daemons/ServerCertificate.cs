@@ -6,7 +6,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Daemons;
 
-/// <summary>The operator's certificate. New connections use the files' new contents as soon as the certificate and the key match.</summary>
+/// <summary>
+/// The operator's certificate. New connections use the files' new contents as soon as the certificate and the key
+/// match.
+/// </summary>
 public sealed partial class ServerCertificate
 {
     /// <summary>OpenSSL loads a shorter key, but then fails every handshake.</summary>
@@ -30,7 +33,9 @@ public sealed partial class ServerCertificate
     public TlsHandshakeCallbackOptions Tls =>
         new() { OnConnection = _ => new(new SslServerAuthenticationOptions { ServerCertificateContext = Get() }) };
 
-    /// <summary>Reading two small files costs far less than the handshake, and works however they are replaced.</summary>
+    /// <summary>
+    /// Reading two small files costs far less than the handshake, and works however they are replaced.
+    /// </summary>
     private SslStreamCertificateContext Get()
     {
         lock (_gate)
@@ -56,7 +61,12 @@ public sealed partial class ServerCertificate
     public string? FindProblem(DateTimeOffset now)
     {
         DateTime expiry = Get().TargetCertificate.NotAfter.ToUniversalTime();
-        return _problem ?? (expiry < now.AddDays(7) ? $"the certificate in {_paths[0]} is valid only until {expiry:u}; replace it" : null);
+        return _problem
+            ?? (
+                expiry < now.AddDays(7)
+                    ? $"the certificate in {_paths[0]} is valid only until {expiry:u}; replace it"
+                    : null
+            );
     }
 
     [LoggerMessage(7005, LogLevel.Information, "loaded the certificate of {Subject}, which expires at {Expiry:u}")]
@@ -76,7 +86,9 @@ public sealed partial class ServerCertificate
                 using RSA? rsa = leaf.GetRSAPublicKey();
                 if (rsa?.KeySize < MinRsaBits)
                 {
-                    throw new CryptographicException($"the RSA key has only {rsa.KeySize} bits, but needs at least {MinRsaBits}");
+                    throw new CryptographicException(
+                        $"the RSA key has only {rsa.KeySize} bits, but needs at least {MinRsaBits}"
+                    );
                 }
 
                 X509Certificate2Collection chain = [];
@@ -88,7 +100,10 @@ public sealed partial class ServerCertificate
         catch (Exception e) when (e is CryptographicException or ArgumentException or UnauthorizedAccessException)
         {
             string files = string.Join(" and ", _paths.Distinct());
-            throw new IOException($"cannot read a certificate and its key in PEM format from {files}: {e.Message.TrimEnd('.')}", e);
+            throw new IOException(
+                $"cannot read a certificate and its key in PEM format from {files}: {e.Message.TrimEnd('.')}",
+                e
+            );
         }
     }
 }

@@ -53,18 +53,37 @@ internal static partial class NbdLog
     [LoggerMessage(5016, LogLevel.Warning, "waiting for the cluster: {Reason}")]
     public static partial void WaitingForCluster(this ILogger logger, string reason);
 
-    [LoggerMessage(5017, LogLevel.Warning, "{Client} has reached its connection limit; new connections wait until one closes")]
+    [LoggerMessage(
+        5017,
+        LogLevel.Warning,
+        "{Client} has reached its connection limit; new connections wait until one closes"
+    )]
     public static partial void ConnectionDelayed(this ILogger logger, string client);
 
-    [LoggerMessage(5019, LogLevel.Warning,
-        "cannot save the list of connected NBD clients: {Reason}; after a restart, they cannot reconnect to a renamed volume")]
+    [LoggerMessage(
+        5019,
+        LogLevel.Warning,
+        "cannot save the list of connected NBD clients: {Reason}; after a restart, they cannot reconnect to a renamed volume"
+    )]
     public static partial void CannotRecordClients(this ILogger logger, string reason);
 
-    [LoggerMessage(5020, LogLevel.Warning,
+    [LoggerMessage(
+        5020,
+        LogLevel.Warning,
         "clients that connect to {Address} will reject the certificate of {Entity}, which does not contain that address; issue one with "
-        + "'cairn auth issue {Client} --host ADDRESS --keep-old'")]
-    public static partial void CertificateLacksAddress(this ILogger logger, string address, string entity, string client);
+            + "'cairn auth issue {Client} --host ADDRESS --keep-old'"
+    )]
+    public static partial void CertificateLacksAddress(
+        this ILogger logger,
+        string address,
+        string entity,
+        string client
+    );
 
-    [LoggerMessage(5021, LogLevel.Error, "I/O error on volume {Volume}: {Reason}; further errors on this connection are not logged")]
+    [LoggerMessage(
+        5021,
+        LogLevel.Error,
+        "I/O error on volume {Volume}: {Reason}; further errors on this connection are not logged"
+    )]
     public static partial void RequestFailed(this ILogger logger, string volume, string reason);
 }

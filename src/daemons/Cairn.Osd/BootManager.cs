@@ -14,8 +14,15 @@ namespace Cairn.Osd;
 
 /// <summary>Asks the monitors to mark this OSD up: at startup, and again whenever it was wrongly marked down.</summary>
 internal sealed class BootManager(
-    OsdOptions options, Guid uuid, IObjectStore store, MonitorSession monitors, HeartbeatService heartbeats, HostPort dataAddress,
-    HostPort? clusterAddress, ILogger logger)
+    OsdOptions options,
+    Guid uuid,
+    IObjectStore store,
+    MonitorSession monitors,
+    HeartbeatService heartbeats,
+    HostPort dataAddress,
+    HostPort? clusterAddress,
+    ILogger logger
+)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(5);
@@ -47,8 +54,13 @@ internal sealed class BootManager(
         }
 
         IsUp = self.Up && self.UpFrom >= _bootEpoch && _bootEpoch > Epoch.None;
-        if (!self.Up && _bootEpoch > Epoch.None && map.Epoch > _bootEpoch && !_stopping.IsCancellationRequested
-            && Interlocked.Exchange(ref _isBooting, 1) == 0)
+        if (
+            !self.Up
+            && _bootEpoch > Epoch.None
+            && map.Epoch > _bootEpoch
+            && !_stopping.IsCancellationRequested
+            && Interlocked.Exchange(ref _isBooting, 1) == 0
+        )
         {
             logger.WronglyMarkedDown(map.Epoch);
             _ = BootLoopAsync(_stopping.Token);
@@ -56,8 +68,8 @@ internal sealed class BootManager(
     }
 
     /// <summary>
-    /// Notifies the monitors that this OSD is stopping, and waits briefly for the map that marks it down. With that map, its PGs redirect
-    /// their clients to the new primaries.
+    /// Notifies the monitors that this OSD is stopping, and waits briefly for the map that marks it down. With that
+    /// map, its PGs redirect their clients to the new primaries.
     /// </summary>
     public async Task StopAsync(SharedMapCache maps)
     {
@@ -70,7 +82,11 @@ internal sealed class BootManager(
         try
         {
             using var timeout = new CancellationTokenSource(StopTimeout, monitors.Time);
-            var request = new OsdMarkMeDownRequest { Osd = options.Id.Value, UpFrom = maps.Newest.GetOsd(options.Id)?.UpFrom.Value ?? 0 };
+            var request = new OsdMarkMeDownRequest
+            {
+                Osd = options.Id.Value,
+                UpFrom = maps.Newest.GetOsd(options.Id)?.UpFrom.Value ?? 0,
+            };
             await monitors.CallAsync((client, call) => client.OsdMarkMeDownAsync(request, call), timeout.Token);
             await _markedDown.Task.WaitAsync(timeout.Token);
         }
@@ -90,16 +106,22 @@ internal sealed class BootManager(
             {
                 if (_bootEpoch > Epoch.None && !await heartbeats.IsReachableAsync(cancellationToken))
                 {
-                    logger.UnreachableByPeers(clusterAddress is null ? $"{dataAddress}" : $"both {dataAddress} and {clusterAddress}");
+                    logger.UnreachableByPeers(
+                        clusterAddress is null ? $"{dataAddress}" : $"both {dataAddress} and {clusterAddress}"
+                    );
                     await Task.Delay(RetryDelay, monitors.Time, cancellationToken);
                     continue;
                 }
 
                 try
                 {
-                    // A repeated request has no effect while this process is marked up, because its incarnation is the same.
+                    // A repeated request has no effect while this process is marked up, because its incarnation is the
+                    // same.
                     OsdBootRequest request = CreateBootRequest();
-                    OsdBootReply reply = await monitors.CallAsync((client, call) => client.OsdBootAsync(request, call), cancellationToken);
+                    OsdBootReply reply = await monitors.CallAsync(
+                        (client, call) => client.OsdBootAsync(request, call),
+                        cancellationToken
+                    );
                     _bootEpoch = new Epoch(reply.Epoch);
                     IsUp = isUp = true;
                     logger.Booted(_bootEpoch);
@@ -121,10 +143,12 @@ internal sealed class BootManager(
         }
         finally
         {
-            Interlocked.Exchange(ref _isBooting, 0); // This is a full fence: a concurrent OnMap sees it, or its map is seen below.
+            // This is a full fence: a concurrent OnMap sees it, or its map is seen below.
+            Interlocked.Exchange(ref _isBooting, 0);
         }
 
-        // A map that arrived in the meantime may have marked this OSD down again, and the next map may not arrive for a long time.
+        // A map that arrived in the meantime may have marked this OSD down again, and the next map may not arrive for a
+        // long time.
         OsdMap newest = _maps!.Newest;
         if (newest.Epoch > _bootEpoch && newest.GetOsd(options.Id) is { } self)
         {
@@ -151,7 +175,9 @@ internal sealed class BootManager(
             Incarnation = _incarnation,
             FeatureLevel = FeatureLevel.Latest,
         };
-        request.Location.AddRange(options.CrushLocation.Select(static l => new CrushLocation { Type = l.Type, Name = l.Name }));
+        request.Location.AddRange(
+            options.CrushLocation.Select(static l => new CrushLocation { Type = l.Type, Name = l.Name })
+        );
         return request;
     }
 }

@@ -24,7 +24,8 @@ internal sealed class DataPlaneEndpoint(
     OsdClock clock,
     DialBackProber dialBackProber,
     Action<Epoch> requestMap,
-    ILogger logger) : IFrameHandler
+    ILogger logger
+) : IFrameHandler
 {
     private long _lastConnectionId;
 
@@ -40,11 +41,13 @@ internal sealed class DataPlaneEndpoint(
                 return;
             case OsdOpFrame { Op: var op }:
                 AssignToShardLoop(connection);
-                shards.GetShard(op.Pg).Post(new ClientRequestWorkItem(new ClientRequest(op, connection, payload, clock.MonotonicUs)));
+                shards
+                    .GetShard(op.Pg)
+                    .Post(new ClientRequestWorkItem(new ClientRequest(op, connection, payload, clock.MonotonicUs)));
                 return;
             case DiscardedOpFrame request when IsFutureEpoch(request.MapEpoch):
-                // A newer map, which the client already has, may allow the request. The client must therefore retry until this OSD also has
-                // that map.
+                // A newer map, which the client already has, may allow the request. The client must therefore retry
+                // until this OSD also has that map.
                 requestMap(request.MapEpoch);
                 connection.Reject(new OpRejectedFrame(request.Id, request.MapEpoch, maps.Newest.Epoch), payload);
                 return;
@@ -68,7 +71,9 @@ internal sealed class DataPlaneEndpoint(
             default:
                 connection.Close(
                     new FrameFormatException(
-                        $"unexpected {frame.GetType().Name} from {connection.Peer}: not allowed for this type of peer"));
+                        $"unexpected {frame.GetType().Name} from {connection.Peer}: not allowed for this type of peer"
+                    )
+                );
                 break;
         }
 
@@ -86,10 +91,16 @@ internal sealed class DataPlaneEndpoint(
         bool isBlocklisted = !maps.IsEmpty && clients.Get(client).IsBlocklisted(maps.Newest, request.Id.Client);
         (OpStatus status, string message) =
             request.PayloadLength > Max
-                ? (OpStatus.TooLarge, $"the operation payload of {request.PayloadLength} bytes exceeds the limit of {Max} bytes")
+                ? (
+                    OpStatus.TooLarge,
+                    $"the operation payload of {request.PayloadLength} bytes exceeds the limit of {Max} bytes"
+                )
             : isBlocklisted ? (OpStatus.Blocklisted, $"{client.Name} is blocklisted")
-            : (OpStatus.PermissionDenied,
-                client.GetRevocationReason(maps.IsEmpty ? null : maps.Newest) ?? $"{client.Name} has no OSD capabilities");
+            : (
+                OpStatus.PermissionDenied,
+                client.GetRevocationReason(maps.IsEmpty ? null : maps.Newest)
+                    ?? $"{client.Name} has no OSD capabilities"
+            );
         return new OsdOpReply(request.Id, status, default, [], message);
     }
 
@@ -101,8 +112,8 @@ internal sealed class DataPlaneEndpoint(
 
     private bool IsFutureEpoch(Epoch epoch) => !maps.IsEmpty && epoch > maps.Newest.Epoch;
 
-    // A connection moves to a shard's loop with its first operation. Heartbeat connections do not move, because a shard that is blocked on
-    // its disk must not make the OSD appear dead.
+    // A connection moves to a shard's loop with its first operation. Heartbeat connections do not move, because a shard
+    // that is blocked on its disk must not make the OSD appear dead.
     private void AssignToShardLoop(DataConnection connection)
     {
         if (connection.Tag is null)
@@ -129,10 +140,14 @@ internal sealed class DataPlaneEndpoint(
                 owner = PooledBuffer.Empty;
             }
 
-            shards.GetShard(frame.Pg).Post(new PeerMessageWorkItem(frame.From, message, data, owner, (PeerConnection)connection.Tag!)
-            {
-                Span = ShardTracer.StartReplicaSpan(frame.Trace),
-            });
+            shards
+                .GetShard(frame.Pg)
+                .Post(
+                    new PeerMessageWorkItem(frame.From, message, data, owner, (PeerConnection)connection.Tag!)
+                    {
+                        Span = ShardTracer.StartReplicaSpan(frame.Trace),
+                    }
+                );
         }
         catch (FormatException e)
         {

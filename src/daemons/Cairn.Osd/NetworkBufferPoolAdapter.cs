@@ -4,8 +4,8 @@ using Cairn.Store;
 namespace Cairn.Osd;
 
 /// <summary>
-/// Lets the store serve reads from the arrays that the network uses to receive writes, so that an OSD that writes and then reads large
-/// objects keeps one set of buffers instead of two.
+/// Lets the store serve reads from the arrays that the network uses to receive writes, so that an OSD that writes and
+/// then reads large objects keeps one set of buffers instead of two.
 /// </summary>
 internal sealed class NetworkBufferPoolAdapter : IReadBufferPool
 {

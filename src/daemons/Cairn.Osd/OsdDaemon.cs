@@ -34,15 +34,20 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd;
 
 /// <summary>
-/// Manages the lifecycle of one OSD: opens the store, catches up with the maps, boots, serves requests, and shuts down cleanly.
+/// Manages the lifecycle of one OSD: opens the store, catches up with the maps, boots, serves requests, and shuts down
+/// cleanly.
 /// </summary>
 internal sealed class OsdDaemon : IAsyncDisposable
 {
-    /// <summary>A stall raises SLOW_OPS after this long. A shard that is stuck stops the OSD after at least the second time.</summary>
+    /// <summary>
+    /// A stall raises SLOW_OPS after this long. A shard that is stuck stops the OSD after at least the second time.
+    /// </summary>
     private const int ReportedStallSeconds = 5;
     private const int StuckSeconds = 30;
 
-    /// <summary>The metrics port of osd.0; other OSDs add their ID. The other ports of 10,000 OSDs end just below it.</summary>
+    /// <summary>
+    /// The metrics port of osd.0; other OSDs add their ID. The other ports of 10,000 OSDs end just below it.
+    /// </summary>
     private const int MetricsPort = 26800;
 
     /// <summary>The minimum wait for memory that is reported. Busy clients wait briefly all the time.</summary>
@@ -82,7 +87,9 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private readonly DataListener _listener;
     private readonly DataListener? _clusterListener;
     private readonly BootManager _boot;
-    private readonly TaskCompletionSource<string> _restartRequired = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<string> _restartRequired = new(
+        TaskCreationOptions.RunContinuationsAsynchronously
+    );
     private readonly TaskCompletionSource<string> _fatalError = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
     private volatile int _stalledSeconds;
@@ -99,7 +106,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
         MonitorSession monitors,
         DataPlaneOptions dataPlane,
         Func<string, Task> reportExitReason,
-        ILoggerFactory loggers)
+        ILoggerFactory loggers
+    )
     {
         _identity = identity;
         _clock = new OsdClock(identity.Time);
@@ -115,46 +123,105 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _logger = loggers.CreateLogger("Cairn.Osd");
         _metrics = new MetricsEndpoint(
             options.AdminAddress.Host,
-            () => MetricsEndpoint.GetConfiguredAddress(_configTracker.Options.Config, options.AdminAddress, MetricsPort + options.Id.Value),
-            new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> { ["/metrics"] = _ => Task.FromResult(CollectMetrics()) },
+            () =>
+                MetricsEndpoint.GetConfiguredAddress(
+                    _configTracker.Options.Config,
+                    options.AdminAddress,
+                    MetricsPort + options.Id.Value
+                ),
+            new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>>
+            {
+                ["/metrics"] = _ => Task.FromResult(CollectMetrics()),
+            },
             Time,
-            _logger);
+            _logger
+        );
         _traces = new TraceExporter(options.Id, options.Fsid, _logger);
         _traces.SetEndpoint(options.Traces.Endpoint);
         _storedMap = PersistentMapStore.ReadNewest(store);
         _mapStore = new PersistentMapStore(store);
         _fetcher = new MapFetcher(monitors);
-        dataPlane = dataPlane with { RefusalReason = GetRefusalReason, HasCapabilities = HasAnyAccess, GetMap = () => NewestMap };
+        dataPlane = dataPlane with
+        {
+            RefusalReason = GetRefusalReason,
+            HasCapabilities = HasAnyAccess,
+            GetMap = () => NewestMap,
+        };
         var connector = new DataConnector(dataPlane);
         HostPort? clusterAddress = PeerAddressSelector.SelectClusterAddress(
-            options.ClusterNetworks, options.DataAddress, PeerAddressSelector.ListLocalAddresses());
+            options.ClusterNetworks,
+            options.DataAddress,
+            PeerAddressSelector.ListLocalAddresses()
+        );
         var addressSelector = new PeerAddressSelector(HasClusterNetwork: clusterAddress is not null);
         _peers = new PeerLinkManager(options.Id, connector, _logger, addressSelector);
         // Heartbeats avoid local sockets, because they have to notice a failed network.
         var networkConnector = new DataConnector(dataPlane with { LocalSockets = false });
         _heartbeats = new HeartbeatService(
-            options.Id, networkConnector, monitors, _maps, _clock, options.HeartbeatInterval, options.HeartbeatGrace, addressSelector,
-            _logger);
+            options.Id,
+            networkConnector,
+            monitors,
+            _maps,
+            _clock,
+            options.HeartbeatInterval,
+            options.HeartbeatGrace,
+            addressSelector,
+            _logger
+        );
         _follower = new MapDistributor(
-            options.Id, _maps, _mapStore, _shards, _fetcher, OnMap, reason => _restartRequired.TrySetResult(reason), Time, _logger);
+            options.Id,
+            _maps,
+            _mapStore,
+            _shards,
+            _fetcher,
+            OnMap,
+            reason => _restartRequired.TrySetResult(reason),
+            Time,
+            _logger
+        );
         _reports = new MonitorRequestBatcher(options.Id, monitors, _maps, _logger);
         _statsReporter = new OsdStatsReporter(
-            options.Id, _pgStats, _shards, monitors, _maps, _clock, BuildOsdStat, () => _options.ReportInterval, ApplyOptionsAsync,
-            _logger);
+            options.Id,
+            _pgStats,
+            _shards,
+            monitors,
+            _maps,
+            _clock,
+            BuildOsdStat,
+            () => _options.ReportInterval,
+            ApplyOptionsAsync,
+            _logger
+        );
         _pgStats.StateChanged = _statsReporter.ScheduleReport;
         var endpoint = new DataPlaneEndpoint(
-            options.Id, _shards, _maps, _clients, _clock, new DialBackProber(networkConnector, _maps, addressSelector),
+            options.Id,
+            _shards,
+            _maps,
+            _clients,
+            _clock,
+            new DialBackProber(networkConnector, _maps, addressSelector),
             _follower.RequestMap,
-            _logger);
+            _logger
+        );
         RequestBudget = new ReceiveBudget(options.MaxRequestBytes, options.MaxRequests, Time);
         _listener = CreateListener(options.DataAddress, dataPlane, endpoint);
         _clusterListener = clusterAddress is { } backAddress ? CreateListener(backAddress, dataPlane, endpoint) : null;
         _boot = new BootManager(
-            options, store.Identity.OsdUuid, store, monitors, _heartbeats, _listener.Address, _clusterListener?.Address, _logger);
+            options,
+            store.Identity.OsdUuid,
+            store,
+            monitors,
+            _heartbeats,
+            _listener.Address,
+            _clusterListener?.Address,
+            _logger
+        );
         _space = new StoreSpacePolicy(store, _maps, Time, _logger);
         _reservationManager = new ReservationManager(_shards, options.MaxBackfills);
         ShardServices services = _services = CreateShardServices(options);
-        _shards.Start(options.ShardCount, options.UsesIoUring, (loop, number) => new Shard(services, number, loop, OnUnhandledException));
+        _shards.Start(options.ShardCount, options.UsesIoUring, (loop, number) =>
+            new Shard(services, number, loop, OnUnhandledException)
+        );
     }
 
     /// <summary>Completes with the reason when the OSD must stop immediately.</summary>
@@ -164,7 +231,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
     public Exception? FatalException { get; private set; }
 
     /// <summary>
-    /// Completes with the reason when the OSD must restart to catch up, because the monitors have trimmed maps that it missed.
+    /// Completes with the reason when the OSD must restart to catch up, because the monitors have trimmed maps that it
+    /// missed.
     /// </summary>
     public Task<string> RestartRequired => _restartRequired.Task;
 
@@ -179,7 +247,9 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     public Guid Fsid => _options.Fsid;
 
-    /// <summary>Limits the memory held by client requests, whether they arrived on the data plane or over gRPC.</summary>
+    /// <summary>
+    /// Limits the memory held by client requests, whether they arrived on the data plane or over gRPC.
+    /// </summary>
     public ReceiveBudget RequestBudget { get; }
 
     public PgStatsTable Stats => _pgStats;
@@ -191,7 +261,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
     public SharedMapCache Maps => _maps;
 
     /// <summary>
-    /// The newest map, or the stored one while the OSD still waits for the monitors. Null if the OSD has never had a map.
+    /// The newest map, or the stored one while the OSD still waits for the monitors. Null if the OSD has never had a
+    /// map.
     /// </summary>
     public OsdMap? NewestMap => _maps.IsEmpty ? _storedMap : _maps.Newest;
 
@@ -202,34 +273,47 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     public OsdClock Clock => _clock;
 
-    public string State => _stopping.IsCancellationRequested ? "stopping" : _boot.IsUp ? "active" : "booting";
+    public string State =>
+        _stopping.IsCancellationRequested ? "stopping"
+        : _boot.IsUp ? "active"
+        : "booting";
 
     /// <summary>
-    /// Returns the reason why a peer's certificate is rejected, or null if it is accepted. Clients are restricted by their capabilities
-    /// instead. Monitors connect like clients, to back up the volume catalog.
+    /// Returns the reason why a peer's certificate is rejected, or null if it is accepted. Clients are restricted by
+    /// their capabilities instead. Monitors connect like clients, to back up the volume catalog.
     /// </summary>
-    public string? GetRefusalReason(Credential peer) => peer.Name.Type switch
-    {
-        EntityType.Client when peer.User is null => null,
-        _ when _maps.IsEmpty => $"osd.{_options.Id.Value} has no OSD map yet and cannot authenticate {peer.Name}",
-        _ when peer.User is { } user => MonCaps.GetActAsDenial(_maps.Newest, $"{peer.Name}", $"{user}")
-            ?? (user.Type == EntityType.Client && ClientCaps.Exists(_maps.Newest, $"{user}") ? null : $"{user} is not a known client"),
-        EntityType.Monitor when _maps.Newest.Monitors.FindMember(peer.Name.Id) is null => $"{peer.Name} is not a monitor in this cluster",
-        _ => CertificateValidator.GetRefusalReason(peer, _maps.Newest),
-    };
+    public string? GetRefusalReason(Credential peer) =>
+        peer.Name.Type switch
+        {
+            EntityType.Client when peer.User is null => null,
+            _ when _maps.IsEmpty => $"osd.{_options.Id.Value} has no OSD map yet and cannot authenticate {peer.Name}",
+            _ when peer.User is { } user => MonCaps.GetActAsDenial(_maps.Newest, $"{peer.Name}", $"{user}")
+                ?? (
+                    user.Type == EntityType.Client && ClientCaps.Exists(_maps.Newest, $"{user}")
+                        ? null
+                        : $"{user} is not a known client"
+                ),
+            EntityType.Monitor when _maps.Newest.Monitors.FindMember(peer.Name.Id) is null =>
+                $"{peer.Name} is not a monitor in this cluster",
+            _ => CertificateValidator.GetRefusalReason(peer, _maps.Newest),
+        };
 
     /// <summary>Returns the reason why all gRPC calls from this peer are rejected, or null if they are not.</summary>
-    public string? GetRpcRefusalReason(Credential peer) => peer.Name.Type == EntityType.Monitor
-        ? $"{peer.Name} is not allowed to make this call: only clients and OSDs may use this service"
-        : GetRefusalReason(peer) ?? peer.GetRevocationReason(NewestMap);
+    public string? GetRpcRefusalReason(Credential peer) =>
+        peer.Name.Type == EntityType.Monitor
+            ? $"{peer.Name} is not allowed to make this call: only clients and OSDs may use this service"
+            : GetRefusalReason(peer) ?? peer.GetRevocationReason(NewestMap);
 
-    /// <summary>Whether the entity is allowed to make any request to this OSD, according to the newest local map.</summary>
+    /// <summary>
+    /// Whether the entity is allowed to make any request to this OSD, according to the newest local map.
+    /// </summary>
     public bool HasAnyAccess(Credential entity) =>
         GetRefusalReason(entity) is null && (_maps.IsEmpty || !_clients.Get(entity).HasNoAccess(_maps.Newest));
 
     /// <summary>Whether the entity is allowed to write anything. No other entity has data to send.</summary>
     public bool CanWrite(Credential entity) =>
-        HasAnyAccess(entity) && (_maps.IsEmpty || _clients.Get(entity).GetCaps(_maps.Newest).AllowsAnyObject(Access.Write));
+        HasAnyAccess(entity)
+        && (_maps.IsEmpty || _clients.Get(entity).GetCaps(_maps.Newest).AllowsAnyObject(Access.Write));
 
     /// <summary>Catches up with the maps, boots, and starts serving. Returns when the OSD is marked up.</summary>
     /// <param name="adminAddress">The address of the OSD's gRPC services.</param>
@@ -237,9 +321,17 @@ internal sealed class OsdDaemon : IAsyncDisposable
     public async Task StartAsync(HostPort adminAddress, CancellationToken cancellationToken)
     {
         _metricsTask = SuperviseAsync(_metrics.RunAsync(_stopping.Token));
-        var loader = new PgLoader(_store, _fetcher, stopping => _statsReporter.VerifyMapHistoryAsync(_storedMap, stopping), Time, _logger);
-        (IReadOnlyList<OsdMap> maps,
-            IReadOnlyList<(PgId Pg, OsdMap Map)> stored) = await loader.LoadPgsAndMapsAsync(_storedMap, cancellationToken);
+        var loader = new PgLoader(
+            _store,
+            _fetcher,
+            stopping => _statsReporter.VerifyMapHistoryAsync(_storedMap, stopping),
+            Time,
+            _logger
+        );
+        (IReadOnlyList<OsdMap> maps, IReadOnlyList<(PgId Pg, OsdMap Map)> stored) = await loader.LoadPgsAndMapsAsync(
+            _storedMap,
+            cancellationToken
+        );
         OsdMap newest = maps[^1];
         ValidateOwnMapEntry(newest);
         _mapStore.Save(newest);
@@ -251,7 +343,13 @@ internal sealed class OsdDaemon : IAsyncDisposable
         }
 
         _shards.PostToAllShards(new InitialMapWorkItem(LocalPgMapping.Create(newest, _options.Id, null)));
-        _logger.Started(_options.Id.Value, stored.Count, newest.Epoch, _listener.Address.ToString(), adminAddress.ToString());
+        _logger.Started(
+            _options.Id.Value,
+            stored.Count,
+            newest.Epoch,
+            _listener.Address.ToString(),
+            adminAddress.ToString()
+        );
         _monitors.Subscribe(newest, _follower, isOsd: true);
         _loops = Task.WhenAll(
             SuperviseAsync(_heartbeats.RunAsync(_stopping.Token)),
@@ -260,9 +358,11 @@ internal sealed class OsdDaemon : IAsyncDisposable
             SuperviseAsync(RunTickLoopAsync(_stopping.Token)),
             SuperviseAsync(RotateDiskKeysAsync(_stopping.Token)),
             SuperviseAsync(RunWatchdogAsync(_stopping.Token)),
-            SuperviseAsync(AbortOnStoreFailureAsync(_stopping.Token)));
+            SuperviseAsync(AbortOnStoreFailureAsync(_stopping.Token))
+        );
 
-        // Peers send work to an OSD as soon as it is up, so it must not boot before its PGs have caught up with the map.
+        // Peers send work to an OSD as soon as it is up, so it must not boot before its PGs have caught up with the
+        // map.
         await Task.WhenAny(_shards.DrainAsync(), _fatalError.Task).WaitAsync(cancellationToken);
         if (!_fatalError.Task.IsCompleted)
         {
@@ -270,7 +370,9 @@ internal sealed class OsdDaemon : IAsyncDisposable
         }
     }
 
-    /// <summary>Stops the OSD. It is marked down first, so that other OSDs take over its PGs before its sockets close.</summary>
+    /// <summary>
+    /// Stops the OSD. It is marked down first, so that other OSDs take over its PGs before its sockets close.
+    /// </summary>
     public async ValueTask DisposeAsync()
     {
         _logger.Stopping();
@@ -289,36 +391,39 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _traces.Dispose();
     }
 
-    private ShardServices CreateShardServices(OsdOptions options) => new()
-    {
-        Whoami = options.Id,
-        Store = _store,
-        Space = _space,
-        PgOptions = options.Pg,
-        Maps = _maps,
-        Peers = _peers,
-        Monitors = _reports,
-        Stats = _pgStats,
-        Scheduling = options.Scheduling,
-        OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds,
-        RequestBudget = RequestBudget,
-        Clients = _clients,
-        TraceRatio = options.Traces.Ratio,
-        SlowOps = new SlowOpHistory { ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds },
-        ReservationManager = _reservationManager,
-        Shards = _shards,
-        Clock = _clock,
-        Logger = _logger,
-        FetchHistory = (pg, from) => _ = _follower.FetchHistoryAsync(pg, from),
-        RequestMap = _follower.RequestMap,
-    };
+    private ShardServices CreateShardServices(OsdOptions options) =>
+        new()
+        {
+            Whoami = options.Id,
+            Store = _store,
+            Space = _space,
+            PgOptions = options.Pg,
+            Maps = _maps,
+            Peers = _peers,
+            Monitors = _reports,
+            Stats = _pgStats,
+            Scheduling = options.Scheduling,
+            OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds,
+            RequestBudget = RequestBudget,
+            Clients = _clients,
+            TraceRatio = options.Traces.Ratio,
+            SlowOps = new SlowOpHistory { ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds },
+            ReservationManager = _reservationManager,
+            Shards = _shards,
+            Clock = _clock,
+            Logger = _logger,
+            FetchHistory = (pg, from) => _ = _follower.FetchHistoryAsync(pg, from),
+            RequestMap = _follower.RequestMap,
+        };
 
-    private DataListener CreateListener(HostPort address, DataPlaneOptions dataPlane, DataPlaneEndpoint endpoint) => new(
-        dataPlane,
-        new System.Net.IPEndPoint(System.Net.IPAddress.Parse(address.Host), address.Port),
-        _ => endpoint,
-        peer => peer.IsOsd ? null : RequestBudget,
-        _logger);
+    private DataListener CreateListener(HostPort address, DataPlaneOptions dataPlane, DataPlaneEndpoint endpoint) =>
+        new(
+            dataPlane,
+            new System.Net.IPEndPoint(System.Net.IPAddress.Parse(address.Host), address.Port),
+            _ => endpoint,
+            peer => peer.IsOsd ? null : RequestBudget,
+            _logger
+        );
 
     private void OnMap(LocalPgMapping view)
     {
@@ -336,7 +441,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
         {
             Abort(
                 ErrorCode.OsdNotFound,
-                $"osd.{_options.Id.Value} was removed or replaced: map epoch {view.Map.Epoch} no longer lists it with this store's UUID");
+                $"osd.{_options.Id.Value} was removed or replaced: map epoch {view.Map.Epoch} no longer lists it with this store's UUID"
+            );
             return;
         }
 
@@ -360,7 +466,10 @@ internal sealed class OsdDaemon : IAsyncDisposable
         // An attacker could have replaced the LUKS header with a plain store that has the same identity.
         if (map.Encryption.EncryptedOsds.Contains(id) && EncryptedDisks.GetDevices(Config.Config) is [])
         {
-            throw new OsdStartException(ErrorCode.StoreMismatch, $"osd.{id} is encrypted, but its osd_luks_block is not set");
+            throw new OsdStartException(
+                ErrorCode.StoreMismatch,
+                $"osd.{id} is encrypted, but its osd_luks_block is not set"
+            );
         }
 
         OsdState self = map.GetOsd(_options.Id)!;
@@ -369,15 +478,20 @@ internal sealed class OsdDaemon : IAsyncDisposable
             throw new OsdStartException(
                 ErrorCode.StoreMismatch,
                 $"osd.{id} has UUID {self.Uuid} in the cluster map, but the store in {_options.DataDirectory} has UUID "
-                + $"{_store.Identity.OsdUuid}");
+                    + $"{_store.Identity.OsdUuid}"
+            );
         }
     }
 
-    private Task RotateDiskKeysAsync(CancellationToken stopping) => EncryptedDisks.GetDevices(Config.Config) is [_, ..] devices
-        ? new DiskKeyRotator(
-            new(_store.Identity, devices, new MonitorDiskKeyStore(_monitors)), () => _maps.Newest.Encryption, Time, _logger)
-            .RunAsync(stopping)
-        : Task.CompletedTask;
+    private Task RotateDiskKeysAsync(CancellationToken stopping) =>
+        EncryptedDisks.GetDevices(Config.Config) is [_, ..] devices
+            ? new DiskKeyRotator(
+                new(_store.Identity, devices, new MonitorDiskKeyStore(_monitors)),
+                () => _maps.Newest.Encryption,
+                Time,
+                _logger
+            ).RunAsync(stopping)
+            : Task.CompletedTask;
 
     private async Task RunTickLoopAsync(CancellationToken stopping)
     {
@@ -391,26 +505,34 @@ internal sealed class OsdDaemon : IAsyncDisposable
         }
     }
 
-    /// <summary>Runs the watchdog in its own loop, so that it cannot be blocked by anything that waits for the store.</summary>
+    /// <summary>
+    /// Runs the watchdog in its own loop, so that it cannot be blocked by anything that waits for the store.
+    /// </summary>
     private async Task RunWatchdogAsync(CancellationToken stopping)
     {
         (StallTimer disk, StallTimer[] shards) = (new(), [.. _shards.All.Select(static _ => new StallTimer())]);
         using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1), Time);
         while (await timer.WaitForNextTickAsync(stopping))
         {
-            _store.Kick(); // Transactions deferred by a long loop iteration would otherwise appear to be waiting for the disk.
+            // Transactions deferred by a long loop iteration would otherwise appear to be waiting for the disk.
+            _store.Kick();
             int diskSeconds = disk.Check(_store.DurableSequence, _store.HasPending);
-            int shardSeconds = shards.Zip(_shards.All, static (stall, shard) => stall.Check(shard.Progress, shard.IsBusy)).Max();
+            int shardSeconds = shards
+                .Zip(_shards.All, static (stall, shard) => stall.Check(shard.Progress, shard.IsBusy))
+                .Max();
             _stalledSeconds = Math.Max(diskSeconds, shardSeconds);
             double timeout = _options.DiskTimeout.TotalSeconds;
             if (diskSeconds >= timeout || shardSeconds >= Math.Max(timeout, StuckSeconds))
             {
                 HungDiskHandler.KillProcess(
                     "cairn-osd",
-                    (diskSeconds >= timeout
-                        ? $"the disk containing {_options.DataDirectory} has not completed a write for {diskSeconds} s; "
-                        : $"a shard has been stuck for {shardSeconds} s; ") + "exiting so that other OSDs can take over",
-                    _reportExitReason);
+                    (
+                        diskSeconds >= timeout
+                            ? $"the disk containing {_options.DataDirectory} has not completed a write for {diskSeconds} s; "
+                            : $"a shard has been stuck for {shardSeconds} s; "
+                    ) + "exiting so that other OSDs can take over",
+                    _reportExitReason
+                );
             }
         }
     }
@@ -421,7 +543,9 @@ internal sealed class OsdDaemon : IAsyncDisposable
         Abort(ErrorCode.StoreFailed, $"the store failed: {failure.Message}");
     }
 
-    /// <summary>Applies the options that can change at run time. Each shard picks them up when it reaches the posted work.</summary>
+    /// <summary>
+    /// Applies the options that can change at run time. Each shard picks them up when it reaches the posted work.
+    /// </summary>
     private async Task ApplyOptionsAsync(ulong digest, CancellationToken stopping)
     {
         if (!await _configTracker.RefreshAsync(digest, stopping))
@@ -480,7 +604,10 @@ internal sealed class OsdDaemon : IAsyncDisposable
         if (_stalledSeconds is >= ReportedStallSeconds and var stalled)
         {
             // A shard that is stuck cannot count its operations.
-            (stat.SlowOps, stat.OldestOpMs) = (Math.Max(stat.SlowOps, 1), Math.Max(stat.OldestOpMs, (ulong)stalled * 1000));
+            (stat.SlowOps, stat.OldestOpMs) = (
+                Math.Max(stat.SlowOps, 1),
+                Math.Max(stat.OldestOpMs, (ulong)stalled * 1000)
+            );
         }
 
         _diskLatency.PopulateOsdStat(stat);
@@ -494,8 +621,11 @@ internal sealed class OsdDaemon : IAsyncDisposable
     {
         string name = $"osd.{_options.Id.Value}";
         MetricPage page = new OsdMetrics(name).BuildPage(
-            _space.Usage, [.. _shards.All.Select(static s => s.Stats)], [.. _shards.All.Select(static s => s.OpCounters)],
-            _pgStats.Recovered);
+            _space.Usage,
+            [.. _shards.All.Select(static s => s.Stats)],
+            [.. _shards.All.Select(static s => s.OpCounters)],
+            _pgStats.Recovered
+        );
         ProcessMetrics.AddTo(page, name);
         return MetricsReply.FromPages(page);
     }
@@ -510,8 +640,12 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
         if (e is StoreFullException or FileNotFoundException)
         {
-            // Writes stop long before the store is full, so the likely cause is corrupt data, which keeps its segments from being cleaned.
-            Abort(ErrorCode.StoreFailed, $"{e.Message.TrimEnd('.')}; run 'cairn-osd store fsck', and replace the OSD if it finds errors");
+            // Writes stop long before the store is full, so the likely cause is corrupt data, which keeps its segments
+            // from being cleaned.
+            Abort(
+                ErrorCode.StoreFailed,
+                $"{e.Message.TrimEnd('.')}; run 'cairn-osd store fsck', and replace the OSD if it finds errors"
+            );
             return;
         }
 
@@ -546,7 +680,9 @@ internal sealed class OsdDaemon : IAsyncDisposable
 }
 
 /// <summary>The OSD cannot start. The message gives the reason.</summary>
-internal sealed class OsdStartException(ErrorCode code, string message, Exception? inner = null) : Exception(message, inner), IHasErrorCode
+internal sealed class OsdStartException(ErrorCode code, string message, Exception? inner = null)
+    : Exception(message, inner),
+        IHasErrorCode
 {
     public ErrorCode Code { get; } = code;
 }

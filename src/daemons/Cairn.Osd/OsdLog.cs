@@ -8,7 +8,10 @@ namespace Cairn.Osd;
 internal static partial class OsdLog
 {
     [LoggerMessage(
-        3001, LogLevel.Information, "osd.{Id} started with {Pgs} PGs at map epoch {Epoch}; data address {Data}, gRPC address {Admin}")]
+        3001,
+        LogLevel.Information,
+        "osd.{Id} started with {Pgs} PGs at map epoch {Epoch}; data address {Data}, gRPC address {Admin}"
+    )]
     public static partial void Started(this ILogger logger, int id, int pgs, Epoch epoch, string data, string admin);
 
     [LoggerMessage(3002, LogLevel.Information, "marked up in map epoch {Epoch}")]
@@ -20,13 +23,12 @@ internal static partial class OsdLog
     [LoggerMessage(3004, LogLevel.Warning, "boot request failed: {Reason}")]
     public static partial void BootFailed(this ILogger logger, string reason);
 
-    [
-        LoggerMessage(
-            3015,
-            LogLevel.Warning,
-            "not booting: this OSD can reach its peers, but no peer can connect to this OSD at {Address}; check the network, "
-            + "the firewall and the osd_addr option"),
-    ]
+    [LoggerMessage(
+        3015,
+        LogLevel.Warning,
+        "not booting: this OSD can reach its peers, but no peer can connect to this OSD at {Address}; check the network, "
+            + "the firewall and the osd_addr option"
+    ),]
     public static partial void UnreachableByPeers(this ILogger logger, string address);
 
     [LoggerMessage(3016, LogLevel.Information, "stop requested by {Requester}")]
@@ -44,14 +46,20 @@ internal static partial class OsdLog
     [LoggerMessage(3008, LogLevel.Warning, "cannot fetch maps: {Reason}")]
     public static partial void MapFetchFailed(this ILogger logger, string reason);
 
-    [LoggerMessage(3009, LogLevel.Warning,
+    [LoggerMessage(
+        3009,
+        LogLevel.Warning,
         "the monitors' latest map is {Newest}, but this OSD has seen {Needed}; waiting for an up-to-date monitor. If none exists, "
-        + "run 'cairn-mon promote' to continue from this OSD's map")]
+            + "run 'cairn-mon promote' to continue from this OSD's map"
+    )]
     public static partial void MonitorMapsOutdated(this ILogger logger, Epoch newest, Epoch needed);
 
-    [LoggerMessage(3018, LogLevel.Error,
+    [LoggerMessage(
+        3018,
+        LogLevel.Error,
         "the monitors have lost their map history or belong to another cluster: {Reason}. Waiting for a monitor with the correct history. "
-        + "If none exists, run 'cairn-mon promote' to continue from this OSD's map")]
+            + "If none exists, run 'cairn-mon promote' to continue from this OSD's map"
+    )]
     public static partial void MapHistoryDiverged(this ILogger logger, string reason);
 
     [LoggerMessage(3017, LogLevel.Warning, "{Reason}; restarting to reload the PGs")]
@@ -67,8 +75,10 @@ internal static partial class OsdLog
     public static partial void PeerUnreachable(this ILogger logger, OsdId peer, string reason);
 
     [LoggerMessage(
-        3012, LogLevel.Warning,
-        "no heartbeat from {Peer}{Where} for {ElapsedMs} ms{Cause}; reporting it to the monitors")]
+        3012,
+        LogLevel.Warning,
+        "no heartbeat from {Peer}{Where} for {ElapsedMs} ms{Cause}; reporting it to the monitors"
+    )]
     public static partial void PeerFailed(this ILogger logger, OsdId peer, string where, long elapsedMs, string cause);
 
     [LoggerMessage(3013, LogLevel.Warning, "received a malformed message from {Peer}: {Reason}")]
@@ -89,7 +99,11 @@ internal static partial class OsdLog
     [LoggerMessage(3033, LogLevel.Warning, "ignoring the central configuration change: {Reason}")]
     public static partial void OptionsIgnored(this ILogger logger, string reason);
 
-    [LoggerMessage(3071, LogLevel.Warning, "ignoring central configuration option {Name}: this release does not support it")]
+    [LoggerMessage(
+        3071,
+        LogLevel.Warning,
+        "ignoring central configuration option {Name}: this release does not support it"
+    )]
     public static partial void OptionUnknown(this ILogger logger, string name);
 
     public static void PgEvent(this ILogger logger, PgEvent entry)
@@ -108,8 +122,11 @@ internal static partial class OsdLog
     [LoggerMessage(EventId = 3040, Message = "{Text}")]
     private static partial void LogPgMessage(ILogger logger, LogLevel level, string text);
 
-    [LoggerMessage(3070, LogLevel.Warning,
-        "cannot export spans to the collector at {Collector} (osd_trace_endpoint); dropping spans until it is available again")]
+    [LoggerMessage(
+        3070,
+        LogLevel.Warning,
+        "cannot export spans to the collector at {Collector} (osd_trace_endpoint); dropping spans until it is available again"
+    )]
     public static partial void SpanExportFailed(this ILogger logger, string collector);
 
     [LoggerMessage(3072, LogLevel.Warning, "cannot replace the disk key; retrying: {Reason}")]

@@ -1,15 +1,18 @@
 namespace Cairn.Osd;
 
 /// <summary>
-/// Measures how long a disk or a shard has been stuck. The OSD still answers heartbeats then, so no other OSD would take over its PGs. It
-/// counts checks instead of reading a clock, which excludes time during which the entire process was paused.
+/// Measures how long a disk or a shard has been stuck. The OSD still answers heartbeats then, so no other OSD would
+/// take over its PGs. It counts checks instead of reading a clock, which excludes time during which the entire process
+/// was paused.
 /// </summary>
 internal sealed class StallTimer
 {
     private ulong _progress;
     private int _checks;
 
-    /// <summary>The duration of the current stall. The first check proves nothing: the work may have only just arrived.</summary>
+    /// <summary>
+    /// The duration of the current stall. The first check proves nothing: the work may have only just arrived.
+    /// </summary>
     public int Seconds => Math.Max(0, _checks - 1);
 
     /// <summary>Must be called every second.</summary>

@@ -7,18 +7,20 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd;
 
-/// <summary>Decides what this OSD's store still has space for: client writes, data from other replicas, and backfill.</summary>
+/// <summary>
+/// Decides what this OSD's store still has space for: client writes, data from other replicas, and backfill.
+/// </summary>
 internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, TimeProvider time, ILogger logger)
 {
     /// <summary>
-    /// The space kept free in addition to the full ratio. Writes in flight on this and other primaries started while there was space, and
-    /// must still fit on every replica.
+    /// The space kept free in addition to the full ratio. Writes in flight on this and other primaries started while
+    /// there was space, and must still fit on every replica.
     /// </summary>
     private const long HeadroomBytes = 256L << 20;
 
     /// <summary>
-    /// Backfill resumes only when usage is this fraction of the capacity below the limit. It stops exactly at the limit, so without this
-    /// hysteresis every write would stop it again.
+    /// Backfill resumes only when usage is this fraction of the capacity below the limit. It stops exactly at the
+    /// limit, so without this hysteresis every write would stop it again.
     /// </summary>
     private const double BackfillMargin = 0.01;
 
@@ -35,8 +37,9 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
     public bool IsFull => Fullness == StoreFullness.Full;
 
     /// <summary>
-    /// The usage that the fullness ratios apply to, and that the OSD reports. On a small store, the headroom is larger than the space above
-    /// the full ratio. The capacity is then reduced, so that the store is full exactly at that ratio.
+    /// The usage that the fullness ratios apply to, and that the OSD reports. On a small store, the headroom is larger
+    /// than the space above the full ratio. The capacity is then reduced, so that the store is full exactly at that
+    /// ratio.
     /// </summary>
     public StoreUsage Usage => ExcludeHeadroom(store.Usage);
 
@@ -56,9 +59,10 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
                 Interlocked.Exchange(ref _fullAtMs, now);
             }
 
-            // A full store stays full briefly unless there is space for more than the next write. Otherwise the state would flap, and all
-            // PGs would have to be notified each time.
-            bool full = excess >= (_wasFull && now - Interlocked.Read(ref _fullAtMs) < AccountingDelayMs ? -headroom / 16 : 0);
+            // A full store stays full briefly unless there is space for more than the next write. Otherwise the state
+            // would flap, and all PGs would have to be notified each time.
+            bool full =
+                excess >= (_wasFull && now - Interlocked.Read(ref _fullAtMs) < AccountingDelayMs ? -headroom / 16 : 0);
             if (full && !_wasFull)
             {
                 logger.StoreFull((int)(usage.UsedRatio * 100));
@@ -66,13 +70,15 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
 
             _wasFull = full;
             _wasBackfillFull = usage.UsedRatio >= map.BackfillfullRatio - (_wasBackfillFull ? BackfillMargin : 0);
-            return full ? StoreFullness.Full : _wasBackfillFull ? StoreFullness.BackfillFull : StoreFullness.Normal;
+            return full ? StoreFullness.Full
+                : _wasBackfillFull ? StoreFullness.BackfillFull
+                : StoreFullness.Normal;
         }
     }
 
     /// <summary>
-    /// The bytes accepted most recently. They estimate what is still on its way from other primaries, which can exceed the headroom of a
-    /// small store.
+    /// The bytes accepted most recently. They estimate what is still on its way from other primaries, which can exceed
+    /// the headroom of a small store.
     /// </summary>
     private long PendingBytes
     {
@@ -84,8 +90,8 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
     }
 
     /// <summary>
-    /// Accounts for data that has been accepted but not stored yet. Other OSDs keep sending, so they must learn immediately when the store
-    /// is full.
+    /// Accounts for data that has been accepted but not stored yet. Other OSDs keep sending, so they must learn
+    /// immediately when the store is full.
     /// </summary>
     public void AddPendingBytes(long bytes)
     {
@@ -94,13 +100,13 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
     }
 
     /// <summary>
-    /// Whether the store can accept data from another OSD, using its headroom. If it accepted more, it could fail to store a write that its
-    /// PG has logged, and the OSD would stop.
+    /// Whether the store can accept data from another OSD, using its headroom. If it accepted more, it could fail to
+    /// store a write that its PG has logged, and the OSD would stop.
     /// </summary>
     /// <param name="bytes">The size of the data.</param>
     /// <param name="isLogged">
-    /// Whether the data is a logged write. Dropping one blocks all later writes, including removals, so recovery must leave half of the
-    /// headroom to writes.
+    /// Whether the data is a logged write. Dropping one blocks all later writes, including removals, so recovery must
+    /// leave half of the headroom to writes.
     /// </param>
     public bool HasSpaceFor(long bytes, bool isLogged)
     {
@@ -119,9 +125,14 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
         }
     }
 
-    private StoreUsage ExcludeHeadroom(StoreUsage raw) => maps.IsEmpty
-        ? raw
-        : raw with { TotalBytes = (long)Math.Min(raw.TotalBytes, (raw.TotalBytes - GetHeadroom(raw)) / maps.Newest.FullRatio) };
+    private StoreUsage ExcludeHeadroom(StoreUsage raw) =>
+        maps.IsEmpty
+            ? raw
+            : raw with
+            {
+                TotalBytes = (long)
+                    Math.Min(raw.TotalBytes, (raw.TotalBytes - GetHeadroom(raw)) / maps.Newest.FullRatio),
+            };
 
     private static long GetHeadroom(StoreUsage usage) => Math.Min(HeadroomBytes, usage.TotalBytes / 4);
 }

@@ -4,8 +4,9 @@ using Cairn.Common;
 namespace Cairn.Configuration;
 
 /// <summary>
-/// The configuration of one entity. Sources, from lowest to highest precedence: defaults, the file's [global], [TYPE] and [TYPE.ID]
-/// sections, the environment (<c>CAIRN_OPTION_NAME</c>), the command line, and the central configuration. All values are validated on load.
+/// The configuration of one entity. Sources, from lowest to highest precedence: defaults, the file's [global], [TYPE]
+/// and [TYPE.ID] sections, the environment (<c>CAIRN_OPTION_NAME</c>), the command line, and the central configuration.
+/// All values are validated on load.
 /// </summary>
 public sealed class CairnConfig
 {
@@ -19,7 +20,8 @@ public sealed class CairnConfig
         EntityName entity,
         IReadOnlyList<MonitorMember> members,
         Dictionary<string, string> values,
-        Dictionary<string, string> origins)
+        Dictionary<string, string> origins
+    )
     {
         _catalog = catalog;
         Path = path;
@@ -34,7 +36,9 @@ public sealed class CairnConfig
 
     public EntityName Entity { get; }
 
-    /// <summary>The monitors defined by [mon.X] sections, sorted by name. They are the initial members of a new cluster.</summary>
+    /// <summary>
+    /// The monitors defined by [mon.X] sections, sorted by name. They are the initial members of a new cluster.
+    /// </summary>
     /// <remarks>Empty in the client library, which does not validate the options of monitors.</remarks>
     public IReadOnlyList<MonitorMember> InitialMembers { get; }
 
@@ -52,19 +56,24 @@ public sealed class CairnConfig
     /// <param name="overrides">Options that override the values in the file.</param>
     /// <param name="origin">The source of the overrides, for error messages.</param>
     /// <param name="catalog">The options to validate against; by default, those of the client library.</param>
-    /// <exception cref="ConfigException">The file cannot be read, or contains an unknown or malformed entry.</exception>
+    /// <exception cref="ConfigException">
+    /// The file cannot be read, or contains an unknown or malformed entry.
+    /// </exception>
     public static CairnConfig Load(
         string? path,
         string entityName,
         IEnumerable<KeyValuePair<string, string>>? overrides = null,
         string origin = "command line",
-        OptionCatalog? catalog = null)
+        OptionCatalog? catalog = null
+    )
     {
         catalog ??= OptionCatalog.ForClients;
         if (!EntityName.TryParse(entityName, out EntityName entity))
         {
             throw new ConfigException(
-                ErrorCode.InvalidName, $"invalid entity name '{entityName}': expected mon.NAME, osd.NUMBER or client.NAME");
+                ErrorCode.InvalidName,
+                $"invalid entity name '{entityName}': expected mon.NAME, osd.NUMBER or client.NAME"
+            );
         }
 
         string? fullPath = path is null ? null : System.IO.Path.GetFullPath(path);
@@ -79,25 +88,33 @@ public sealed class CairnConfig
         EntityName entity,
         IEnumerable<KeyValuePair<string, string>> environment,
         IEnumerable<KeyValuePair<string, string>> overrides,
-        string origin = "command line")
+        string origin = "command line"
+    )
     {
         ConfigSources sources = new(catalog, path, entity);
         IReadOnlyList<IniLine> lines = IniParser.Parse(text, path ?? "configuration");
         sources.AddFile(lines);
         sources.Add(environment, "environment");
         sources.Add(overrides, origin);
-        IReadOnlyList<MonitorMember> members = catalog.Find("mon_addr") is null ? [] : sources.ParseMonitorMembers(lines);
+        IReadOnlyList<MonitorMember> members = catalog.Find("mon_addr") is null
+            ? []
+            : sources.ParseMonitorMembers(lines);
         return new CairnConfig(catalog, path, entity, members, sources.Values, sources.Origins)
         {
             Osds =
             [
-                .. lines.Select(static l => l.Section).Where(static s => s.StartsWith("osd.", StringComparison.Ordinal))
-                    .Distinct().Select(EntityName.Parse),
+                .. lines
+                    .Select(static l => l.Section)
+                    .Where(static s => s.StartsWith("osd.", StringComparison.Ordinal))
+                    .Distinct()
+                    .Select(EntityName.Parse),
             ],
         };
     }
 
-    /// <summary>Returns a copy with the central configuration from the monitors applied. It overrides all other sources.</summary>
+    /// <summary>
+    /// Returns a copy with the central configuration from the monitors applied. It overrides all other sources.
+    /// </summary>
     /// <exception cref="ConfigException">An option is unknown or malformed.</exception>
     public CairnConfig WithCentralOptions(IEnumerable<KeyValuePair<string, string>> options)
     {
@@ -110,7 +127,8 @@ public sealed class CairnConfig
     public bool IsSet(string name) => _values.ContainsKey(name);
 
     /// <summary>
-    /// Returns the source of the value: <c>FILE:LINE</c>, <c>environment</c>, <c>command line</c>, <c>monitors</c> or <c>default</c>.
+    /// Returns the source of the value: <c>FILE:LINE</c>, <c>environment</c>, <c>command line</c>, <c>monitors</c> or
+    /// <c>default</c>.
     /// </summary>
     public string GetOrigin(string name) => _origins.GetValueOrDefault(name, "default");
 
@@ -118,7 +136,8 @@ public sealed class CairnConfig
     /// <exception cref="ConfigException">The option has no default and is not set.</exception>
     public string GetText(string name)
     {
-        ConfigOption option = _catalog.Find(name) ?? throw new ArgumentException($"unknown option '{name}'", nameof(name));
+        ConfigOption option = _catalog.Find(name)
+            ?? throw new ArgumentException($"unknown option '{name}'", nameof(name));
         if (_values.TryGetValue(option.Name, out string? value))
         {
             return value;
@@ -155,7 +174,11 @@ public sealed class CairnConfig
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new ConfigException(ErrorCode.ConfigUnreadable, $"cannot read configuration file {path}: {e.Message}", e);
+            throw new ConfigException(
+                ErrorCode.ConfigUnreadable,
+                $"cannot read configuration file {path}: {e.Message}",
+                e
+            );
         }
     }
 }

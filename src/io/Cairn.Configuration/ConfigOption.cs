@@ -2,9 +2,12 @@ using Cairn.Common;
 
 namespace Cairn.Configuration;
 
-/// <summary>The definition of an option: its type, range, default and description. Shown by <c>cairn config help</c>.</summary>
+/// <summary>
+/// The definition of an option: its type, range, default and description. Shown by <c>cairn config help</c>.
+/// </summary>
 /// <param name="Default">
-/// The default in configuration file syntax, or null if the option has no default and must be set wherever it is needed.
+/// The default in configuration file syntax, or null if the option has no default and must be set wherever it is
+/// needed.
 /// </param>
 /// <param name="Doc">One or two sentences that explain what the option does and why it has this default.</param>
 public sealed record ConfigOption(string Name, OptionKind Kind, string? Default, string Doc)
@@ -20,7 +23,8 @@ public sealed record ConfigOption(string Name, OptionKind Kind, string? Default,
     public bool RequiresRestart { get; init; }
 
     /// <summary>
-    /// Whether the option cannot be set in the central configuration, because a wrong value could disconnect daemons or disable encryption.
+    /// Whether the option cannot be set in the central configuration, because a wrong value could disconnect daemons or
+    /// disable encryption.
     /// </summary>
     public bool IsLocal { get; init; }
 

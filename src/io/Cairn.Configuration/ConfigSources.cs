@@ -3,7 +3,9 @@ using Cairn.Common;
 
 namespace Cairn.Configuration;
 
-/// <summary>Collects the option values of one entity from all sources and validates each value where it is set.</summary>
+/// <summary>
+/// Collects the option values of one entity from all sources and validates each value where it is set.
+/// </summary>
 internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityName entity)
 {
     private const string EnvironmentPrefix = "CAIRN_";
@@ -13,7 +15,8 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         string? path,
         EntityName entity,
         IEnumerable<KeyValuePair<string, string>> values,
-        IEnumerable<KeyValuePair<string, string>> origins)
+        IEnumerable<KeyValuePair<string, string>> origins
+    )
         : this(catalog, path, entity)
     {
         Values = new Dictionary<string, string>(values);
@@ -25,8 +28,8 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
     public Dictionary<string, string> Origins { get; } = [];
 
     /// <summary>
-    /// Adds the file's options. Every line is validated, including the sections of other daemons, so that errors are found before those
-    /// daemons start.
+    /// Adds the file's options. Every line is validated, including the sections of other daemons, so that errors are
+    /// found before those daemons start.
     /// </summary>
     public void AddFile(IReadOnlyList<IniLine> lines)
     {
@@ -43,7 +46,8 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
             {
                 throw new ConfigException(
                     ErrorCode.OptionMisplaced,
-                    $"{where}: option '{option.Name}' must be set in a daemon-specific section such as [mon.a], not in [{line.Section}]");
+                    $"{where}: option '{option.Name}' must be set in a daemon-specific section such as [mon.a], not in [{line.Section}]"
+                );
             }
 
             if (!seen.TryAdd((line.Section, option.Name), line.LineNumber))
@@ -51,7 +55,8 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
                 throw new ConfigException(
                     ErrorCode.ConfigSyntax,
                     $"{where}: option '{option.Name}' is set twice in [{line.Section}] (first on line "
-                    + $"{seen[(line.Section, option.Name)]})");
+                        + $"{seen[(line.Section, option.Name)]})"
+                );
             }
         }
 
@@ -74,15 +79,18 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
     }
 
     /// <summary>
-    /// Returns the environment variables that name an option. Others with the same prefix, such as CAIRN_CONF, are ignored.
+    /// Returns the environment variables that name an option. Others with the same prefix, such as CAIRN_CONF, are
+    /// ignored.
     /// </summary>
     public static IEnumerable<KeyValuePair<string, string>> FromEnvironment(OptionCatalog catalog)
     {
         foreach (DictionaryEntry variable in Environment.GetEnvironmentVariables())
         {
             string name = (string)variable.Key;
-            if (name.StartsWith(EnvironmentPrefix, StringComparison.Ordinal)
-                && catalog.Find(name[EnvironmentPrefix.Length..].ToLowerInvariant()) is { } option)
+            if (
+                name.StartsWith(EnvironmentPrefix, StringComparison.Ordinal)
+                && catalog.Find(name[EnvironmentPrefix.Length..].ToLowerInvariant()) is { } option
+            )
             {
                 yield return new(option.Name, (string)variable.Value!);
             }
@@ -92,17 +100,27 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
     public IReadOnlyList<MonitorMember> ParseMonitorMembers(IReadOnlyList<IniLine> lines)
     {
         List<MonitorMember> members = [];
-        foreach (var section in lines.Where(l => l.Section.StartsWith("mon.", StringComparison.Ordinal))
-            .GroupBy(l => l.Section).OrderBy(g => g.Key, StringComparer.Ordinal))
+        foreach (
+            var section in lines
+                .Where(l => l.Section.StartsWith("mon.", StringComparison.Ordinal))
+                .GroupBy(l => l.Section)
+                .OrderBy(g => g.Key, StringComparer.Ordinal)
+        )
         {
             EntityName monitor = EntityName.Parse(section.Key);
-            HostPort GetAddress(string option) => HostPort.Parse(ExpandMetavariables(
-                section.FirstOrDefault(l => l.Name == option) is { Name: not null } line
-                    ? line.Value
-                    : throw new ConfigException(
-                        ErrorCode.OptionMissing, $"{path}: section [{section.Key}] is missing the required option '{option}'"),
-                path,
-                monitor));
+            HostPort GetAddress(string option) =>
+                HostPort.Parse(
+                    ExpandMetavariables(
+                        section.FirstOrDefault(l => l.Name == option) is { Name: not null } line
+                            ? line.Value
+                            : throw new ConfigException(
+                                ErrorCode.OptionMissing,
+                                $"{path}: section [{section.Key}] is missing the required option '{option}'"
+                            ),
+                        path,
+                        monitor
+                    )
+                );
             members.Add(new MonitorMember(monitor.Id, GetAddress("mon_addr"), GetAddress("mon_raft_addr")));
         }
 
@@ -110,14 +128,18 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
     }
 
     /// <summary>
-    /// Expands <c>$id</c>, <c>$name</c>, <c>$type</c>, <c>$host</c> and <c>$cluster_dir</c> (the directory of the configuration file).
+    /// Expands <c>$id</c>, <c>$name</c>, <c>$type</c>, <c>$host</c> and <c>$cluster_dir</c> (the directory of the
+    /// configuration file).
     /// </summary>
     public static string ExpandMetavariables(string value, string? path, EntityName entity) =>
         !value.Contains('$', StringComparison.Ordinal)
             ? value
             : value
                 .Replace(
-                    "$cluster_dir", path is null ? Directory.GetCurrentDirectory() : Path.GetDirectoryName(path), StringComparison.Ordinal)
+                    "$cluster_dir",
+                    path is null ? Directory.GetCurrentDirectory() : Path.GetDirectoryName(path),
+                    StringComparison.Ordinal
+                )
                 .Replace("$name", entity.ToString(), StringComparison.Ordinal)
                 .Replace("$type", entity.TypeName, StringComparison.Ordinal)
                 .Replace("$host", Environment.MachineName, StringComparison.Ordinal)
@@ -129,7 +151,9 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         Origins[name] = origin;
     }
 
-    /// <returns>Null for an option of another program. A near miss of a known name is treated as a typo instead.</returns>
+    /// <returns>
+    /// Null for an option of another program. A near miss of a known name is treated as a typo instead.
+    /// </returns>
     private ConfigOption? Validate(string name, string value, string where)
     {
         if (catalog.Find(name) is null && catalog.HasIgnoredPrefix(name) && catalog.FormatSuggestion(name) is "")
@@ -138,7 +162,10 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         }
 
         ConfigOption option = catalog.Find(name)
-            ?? throw new ConfigException(ErrorCode.OptionUnknown, $"{where}: unknown option '{name}'{catalog.FormatSuggestion(name)}");
+            ?? throw new ConfigException(
+                ErrorCode.OptionUnknown,
+                $"{where}: unknown option '{name}'{catalog.FormatSuggestion(name)}"
+            );
         try
         {
             string expanded = ExpandMetavariables(value, path, entity);
@@ -147,7 +174,11 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         }
         catch (FormatException e)
         {
-            throw new ConfigException(ErrorCode.OptionInvalid, $"{where}: invalid value '{value}' for option '{name}': {e.Message}", e);
+            throw new ConfigException(
+                ErrorCode.OptionInvalid,
+                $"{where}: invalid value '{value}' for option '{name}': {e.Message}",
+                e
+            );
         }
     }
 }

@@ -4,14 +4,18 @@ using System.Net.Sockets;
 
 namespace Cairn.Configuration;
 
-/// <summary>An address as written in configurations and maps: <c>host:port</c>, <c>10.0.0.1:6800</c>, <c>[::1]:6800</c>.</summary>
+/// <summary>
+/// An address as written in configurations and maps: <c>host:port</c>, <c>10.0.0.1:6800</c>, <c>[::1]:6800</c>.
+/// </summary>
 public readonly record struct HostPort(string Host, int Port)
 {
     /// <exception cref="FormatException">The text is not of the form HOST:PORT.</exception>
     public static HostPort Parse(string text) =>
         TryParse(text, out HostPort address)
             ? address
-            : throw new FormatException($"invalid address '{text}': expected HOST:PORT, with an IPv6 address in brackets");
+            : throw new FormatException(
+                $"invalid address '{text}': expected HOST:PORT, with an IPv6 address in brackets"
+            );
 
     public static bool TryParse(string? text, out HostPort address)
     {
@@ -32,9 +36,11 @@ public readonly record struct HostPort(string Host, int Port)
             return false;
         }
 
-        if (Uri.CheckHostName(host) == UriHostNameType.Unknown
+        if (
+            Uri.CheckHostName(host) == UriHostNameType.Unknown
             || !int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out int port)
-            || port > ushort.MaxValue)
+            || port > ushort.MaxValue
+        )
         {
             return false;
         }
@@ -58,9 +64,11 @@ public readonly record struct HostPort(string Host, int Port)
         IPAddress[] all = await Dns.GetHostAddressesAsync(Host, cancellationToken).ConfigureAwait(false);
         // IPv4 first: "localhost" often resolves to ::1 where nothing listens.
         return new IPEndPoint(
-            all.FirstOrDefault(a => a.AddressFamily == AddressFamily.InterNetwork) ?? all.FirstOrDefault()
+            all.FirstOrDefault(a => a.AddressFamily == AddressFamily.InterNetwork)
+                ?? all.FirstOrDefault()
                 ?? throw new SocketException((int)SocketError.HostNotFound),
-            Port);
+            Port
+        );
     }
 
     public static HostPort From(IPEndPoint endPoint)
@@ -70,5 +78,7 @@ public readonly record struct HostPort(string Host, int Port)
     }
 
     public override string ToString() =>
-        Host.Contains(':', StringComparison.Ordinal) ? $"[{Host}]:{Port}" : string.Create(CultureInfo.InvariantCulture, $"{Host}:{Port}");
+        Host.Contains(':', StringComparison.Ordinal)
+            ? $"[{Host}]:{Port}"
+            : string.Create(CultureInfo.InvariantCulture, $"{Host}:{Port}");
 }

@@ -3,8 +3,8 @@ using Cairn.Common;
 namespace Cairn.Configuration;
 
 /// <summary>
-/// Parses Ceph-style INI configuration: sections, <c>name = value</c> lines, and comments that start with <c>#</c> or <c>;</c> at the
-/// beginning of a line or after whitespace.
+/// Parses Ceph-style INI configuration: sections, <c>name = value</c> lines, and comments that start with <c>#</c> or
+/// <c>;</c> at the beginning of a line or after whitespace.
 /// </summary>
 internal static class IniParser
 {
@@ -24,29 +24,42 @@ internal static class IniParser
 
             if (line[0] == '[')
             {
-                section = line.Length > 2 && line[^1] == ']' && IsValidSectionName(line[1..^1].Trim())
-                    ? line[1..^1].Trim()
-                    : throw new ConfigException(
-                        ErrorCode.ConfigSyntax,
-                        $"{path}:{number}: invalid section '{line}': expected [global], [mon], [osd], "
-                        + "[client] or a daemon section such as [osd.0]");
+                section =
+                    line.Length > 2 && line[^1] == ']' && IsValidSectionName(line[1..^1].Trim())
+                        ? line[1..^1].Trim()
+                        : throw new ConfigException(
+                            ErrorCode.ConfigSyntax,
+                            $"{path}:{number}: invalid section '{line}': expected [global], [mon], [osd], "
+                                + "[client] or a daemon section such as [osd.0]"
+                        );
                 continue;
             }
 
             int equals = line.IndexOf('=', StringComparison.Ordinal);
             if (equals <= 0)
             {
-                throw new ConfigException(ErrorCode.ConfigSyntax, $"{path}:{number}: expected 'option = value', found '{line}'");
+                throw new ConfigException(
+                    ErrorCode.ConfigSyntax,
+                    $"{path}:{number}: expected 'option = value', found '{line}'"
+                );
             }
 
             if (section is null)
             {
                 throw new ConfigException(
                     ErrorCode.ConfigSyntax,
-                    $"{path}:{number}: option '{line[..equals].Trim()}' must be inside a section, such as [global]");
+                    $"{path}:{number}: option '{line[..equals].Trim()}' must be inside a section, such as [global]"
+                );
             }
 
-            lines.Add(new IniLine(section, OptionCatalog.NormalizeName(line[..equals]), Unquote(line[(equals + 1)..].Trim()), number));
+            lines.Add(
+                new IniLine(
+                    section,
+                    OptionCatalog.NormalizeName(line[..equals]),
+                    Unquote(line[(equals + 1)..].Trim()),
+                    number
+                )
+            );
         }
 
         return lines;
@@ -70,5 +83,6 @@ internal static class IniParser
         return line;
     }
 
-    private static string Unquote(string value) => value.Length >= 2 && value[0] == '"' && value[^1] == '"' ? value[1..^1] : value;
+    private static string Unquote(string value) =>
+        value.Length >= 2 && value[0] == '"' && value[^1] == '"' ? value[1..^1] : value;
 }

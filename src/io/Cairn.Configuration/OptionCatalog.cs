@@ -2,16 +2,30 @@ using System.Collections.Frozen;
 
 namespace Cairn.Configuration;
 
-/// <summary>The options that a program can validate and read. Daemons and the command line use <c>KnownOptions.Catalog</c>.</summary>
-/// <param name="foreignPrefixes">Prefixes of options that belong to other programs. They are accepted without validation.</param>
+/// <summary>
+/// The options that a program can validate and read. Daemons and the command line use <c>KnownOptions.Catalog</c>.
+/// </summary>
+/// <param name="foreignPrefixes">
+/// Prefixes of options that belong to other programs. They are accepted without validation.
+/// </param>
 public sealed partial class OptionCatalog(IEnumerable<ConfigOption> options, params string[] foreignPrefixes)
 {
     private readonly FrozenDictionary<string, ConfigOption> _byName = options.ToFrozenDictionary(static o => o.Name);
 
-    /// <summary>The catalog of the client library, which shares its configuration file with the daemons but not their options.</summary>
-    public static OptionCatalog ForClients { get; } = new(
-        DefineCommonOptions().Concat(DefineClientOptions()), "mon_", "osd_", "balancer_", "upmap_", "crush_", "cluster_network",
-        "target_max_misplaced_ratio");
+    /// <summary>
+    /// The catalog of the client library, which shares its configuration file with the daemons but not their options.
+    /// </summary>
+    public static OptionCatalog ForClients { get; } =
+        new(
+            DefineCommonOptions().Concat(DefineClientOptions()),
+            "mon_",
+            "osd_",
+            "balancer_",
+            "upmap_",
+            "crush_",
+            "cluster_network",
+            "target_max_misplaced_ratio"
+        );
 
     public IEnumerable<ConfigOption> All => _byName.Values.OrderBy(o => o.Name, StringComparer.Ordinal);
 
@@ -20,14 +34,18 @@ public sealed partial class OptionCatalog(IEnumerable<ConfigOption> options, par
     /// <summary>Normalizes an option name. As in Ceph, spaces, dashes and underscores are equivalent.</summary>
     public static string NormalizeName(string name) => name.Trim().Replace(' ', '_').Replace('-', '_');
 
-    /// <summary>Returns " (did you mean 'NAME'?)" for the nearest option, or an empty string if none is close.</summary>
+    /// <summary>
+    /// Returns " (did you mean 'NAME'?)" for the nearest option, or an empty string if none is close.
+    /// </summary>
     public string FormatSuggestion(string name, int maxEdits = 2) =>
-        All.Where(o => Math.Abs(o.Name.Length - name.Length) <= maxEdits).MinBy(o => GetEditDistance(o.Name, name)) is { } nearest
+        All.Where(o => Math.Abs(o.Name.Length - name.Length) <= maxEdits).MinBy(o => GetEditDistance(o.Name, name))
+            is { } nearest
         && GetEditDistance(nearest.Name, name) <= maxEdits
             ? $" (did you mean '{nearest.Name}'?)"
             : "";
 
-    internal bool HasIgnoredPrefix(string name) => foreignPrefixes.Any(p => name.StartsWith(p, StringComparison.Ordinal));
+    internal bool HasIgnoredPrefix(string name) =>
+        foreignPrefixes.Any(p => name.StartsWith(p, StringComparison.Ordinal));
 
     /// <summary>Computes the Levenshtein edit distance.</summary>
     private static int GetEditDistance(string a, string b)

@@ -18,7 +18,8 @@ public enum OptionKind
     Duration,
 
     /// <summary>
-    /// A size with a unit: <c>4096 64KiB 4MiB 10GiB 1TiB</c>. <c>kB MB GB</c> are powers of 1000; K, M, G and T alone are powers of 1024.
+    /// A size with a unit: <c>4096 64KiB 4MiB 10GiB 1TiB</c>. <c>kB MB GB</c> are powers of 1000; K, M, G and T alone
+    /// are powers of 1024.
     /// </summary>
     Bytes,
 

@@ -3,8 +3,8 @@ using Cairn.Configuration;
 namespace Cairn.Hosting;
 
 /// <summary>
-/// A file in an OSD's data directory that contains its admin address. The address is also in the map, but no map is available when lost
-/// monitors are being rebuilt.
+/// A file in an OSD's data directory that contains its admin address. The address is also in the map, but no map is
+/// available when lost monitors are being rebuilt.
 /// </summary>
 public static class AdminAddressFile
 {
@@ -27,7 +27,9 @@ public static class AdminAddressFile
     {
         try
         {
-            return HostPort.TryParse(File.ReadAllText(Path.Combine(directory, Name)).Trim(), out HostPort address) ? address : null;
+            return HostPort.TryParse(File.ReadAllText(Path.Combine(directory, Name)).Trim(), out HostPort address)
+                ? address
+                : null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -4,8 +4,9 @@ namespace Cairn.Hosting;
 public static class ClockOffsetEstimator
 {
     /// <summary>
-    /// Returns a lower bound on how far the remote clock is ahead (positive) or behind (negative), or 0 if the clocks may agree. The remote
-    /// clock was read between the two local readings, so a busy host or a slow link makes the result less precise but never wrong.
+    /// Returns a lower bound on how far the remote clock is ahead (positive) or behind (negative), or 0 if the clocks
+    /// may agree. The remote clock was read between the two local readings, so a busy host or a slow link makes the
+    /// result less precise but never wrong.
     /// </summary>
     public static long EstimateMs(long sentUnixMs, long remoteUnixMs, long receivedUnixMs) =>
         remoteUnixMs > receivedUnixMs ? remoteUnixMs - receivedUnixMs : Math.Min(0, remoteUnixMs - sentUnixMs);

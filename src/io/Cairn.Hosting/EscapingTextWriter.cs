@@ -4,23 +4,24 @@ using Cairn.Common;
 namespace Cairn.Hosting;
 
 /// <summary>
-/// The only path by which text leaves the process for a terminal or a log. Terminal control characters are escaped here, so code can safely
-/// print names from untrusted sources.
+/// The only path by which text leaves the process for a terminal or a log. Terminal control characters are escaped
+/// here, so code can safely print names from untrusted sources.
 /// </summary>
 /// <remarks>
-/// Tabs and newlines pass through, because their origin is unknown here. Untrusted text that must stay on one line goes through
-/// <see cref="PrintableText"/> first. The daemons' loggers already put each message on a single line.
+/// Tabs and newlines pass through, because their origin is unknown here. Untrusted text that must stay on one line goes
+/// through <see cref="PrintableText"/> first. The daemons' loggers already put each message on a single line.
 /// </remarks>
 public sealed class EscapingTextWriter(TextWriter inner) : TextWriter
 {
     /// <summary>
-    /// Clears the screen when written on its own. It is recognized by reference, which only this literal has; the same characters from any
-    /// other source are escaped.
+    /// Clears the screen when written on its own. It is recognized by reference, which only this literal has; the same
+    /// characters from any other source are escaped.
     /// </summary>
     public const string ClearScreen = "\e[H\e[2J";
 
     /// <summary>
-    /// Standard error as it was before <see cref="Install"/> was called, for progress bars. Text written to it must be escaped first.
+    /// Standard error as it was before <see cref="Install"/> was called, for progress bars. Text written to it must be
+    /// escaped first.
     /// </summary>
     public static TextWriter RawError { get; } = Console.Error;
 
@@ -28,7 +29,8 @@ public sealed class EscapingTextWriter(TextWriter inner) : TextWriter
     public override Encoding Encoding => inner.Encoding;
 
     /// <summary>
-    /// Routes all console output of this process, including its log, through this writer. Every executable calls this first.
+    /// Routes all console output of this process, including its log, through this writer. Every executable calls this
+    /// first.
     /// </summary>
     public static void Install()
     {
@@ -46,7 +48,8 @@ public sealed class EscapingTextWriter(TextWriter inner) : TextWriter
     public override void Write(ReadOnlySpan<char> buffer) => inner.Write(Escape(buffer));
 
     /// <inheritdoc/>
-    public override void Write(string? value) => inner.Write(ReferenceEquals(value, ClearScreen) ? value : Escape(value));
+    public override void Write(string? value) =>
+        inner.Write(ReferenceEquals(value, ClearScreen) ? value : Escape(value));
 
     /// <summary>Writes the line in one call, so that it takes a single system call.</summary>
     public override void WriteLine(string? value) => inner.WriteLine(Escape(value));

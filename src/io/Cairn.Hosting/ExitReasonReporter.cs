@@ -10,14 +10,16 @@ using Grpc.Net.Client;
 namespace Cairn.Hosting;
 
 /// <summary>
-/// Reports to every monitor why a daemon is exiting on its own. The daemon may stay down until an administrator intervenes, and this lets
-/// cluster health show a reason that would otherwise appear only in the host's journal.
+/// Reports to every monitor why a daemon is exiting on its own. The daemon may stay down until an administrator
+/// intervenes, and this lets cluster health show a reason that would otherwise appear only in the host's journal.
 /// </summary>
 public static class ExitReasonReporter
 {
     private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>Reports the exit reason. Returns within about a second, whether or not any monitor received it.</summary>
+    /// <summary>
+    /// Reports the exit reason. Returns within about a second, whether or not any monitor received it.
+    /// </summary>
     public static Task ReportAsync(IEnumerable<HostPort> monitors, EntityIdentity identity, string reason)
     {
         Task all = Task.WhenAll(monitors.Select(monitor => ReportAsync(monitor, identity, reason)));
@@ -30,7 +32,10 @@ public static class ExitReasonReporter
         try
         {
             await new MonitorService.MonitorServiceClient(channel)
-                .LeaveLastWordsAsync(new ExitReportRequest { Reason = reason }, deadline: identity.Time.GetDeadline(ReportTimeout))
+                .LeaveLastWordsAsync(
+                    new ExitReportRequest { Reason = reason },
+                    deadline: identity.Time.GetDeadline(ReportTimeout)
+                )
                 .ConfigureAwait(false);
         }
         catch (RpcException)

@@ -4,8 +4,8 @@ using Cairn.Maps.Monitors;
 namespace Cairn.Hosting;
 
 /// <summary>
-/// A file in an OSD's data directory with the monitors' last known addresses. All monitors may have been replaced since the configuration
-/// file was written, and a restarting OSD has to find the current ones.
+/// A file in an OSD's data directory with the monitors' last known addresses. All monitors may have been replaced since
+/// the configuration file was written, and a restarting OSD has to find the current ones.
 /// </summary>
 public static class MonitorAddressFile
 {

@@ -9,8 +9,8 @@ using Google.Protobuf;
 namespace Cairn.Hosting;
 
 /// <summary>
-/// Converts operations between the object service's messages and the core records. It uses the data-plane codec so that both paths have the
-/// same semantics.
+/// Converts operations between the object service's messages and the core records. It uses the data-plane codec so that
+/// both paths have the same semantics.
 /// </summary>
 public static class OperationMessageCodec
 {

@@ -9,7 +9,8 @@ public static class ProcessUsageSampler
 {
     public static ProcessUsage Sample()
     {
-        // The Process class would also read the statistics of every thread, and a monitor takes a sample for every probe.
+        // The Process class would also read the statistics of every thread, and a monitor takes a sample for every
+        // probe.
         string[] status = File.ReadAllLines("/proc/self/status");
         DataPlaneStats counts = DataPlaneCounters.Read();
         GCMemoryInfo heap = GC.GetGCMemoryInfo(GCKind.Any);

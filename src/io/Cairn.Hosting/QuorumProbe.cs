@@ -10,43 +10,61 @@ using Grpc.Net.Client;
 namespace Cairn.Hosting;
 
 /// <summary>
-/// Probes each monitor to see whether it is running and knows of a leader. When all other requests fail, the result shows which monitors to
-/// start.
+/// Probes each monitor to see whether it is running and knows of a leader. When all other requests fail, the result
+/// shows which monitors to start.
 /// </summary>
 public static class QuorumProbe
 {
     /// <summary>
-    /// Probes the monitors, and returns when all have replied or the timeout expires. It can take twice as long if a monitor reports peers
-    /// that were not in the list.
+    /// Probes the monitors, and returns when all have replied or the timeout expires. It can take twice as long if a
+    /// monitor reports peers that were not in the list.
     /// </summary>
     /// <param name="monitors">The initial addresses, which may be out of date.</param>
     public static async Task<QuorumProbeResult> ProbeAsync(
-        IReadOnlyList<HostPort> monitors, EntityIdentity identity, TimeSpan timeout, CancellationToken cancellationToken)
+        IReadOnlyList<HostPort> monitors,
+        EntityIdentity identity,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
         MonitorProbeResult[] probed = await ProbeAllAsync(monitors).ConfigureAwait(false);
-        (string Address, string Name)[] known = [.. probed.SelectMany(static m => m.KnownMonitors).DistinctBy(static k => k.Name)];
+        (string Address, string Name)[] known =
+        [
+            .. probed.SelectMany(static m => m.KnownMonitors).DistinctBy(static k => k.Name),
+        ];
         if (known.Length == 0)
         {
             return new QuorumProbeResult(probed);
         }
 
         MonitorProbeResult[] others = await ProbeAllAsync(
-            known.Select(static k => k.Address).Except(probed.Select(static m => m.Address)).Select(HostPort.Parse)).ConfigureAwait(false);
+                known.Select(static k => k.Address).Except(probed.Select(static m => m.Address)).Select(HostPort.Parse)
+            )
+            .ConfigureAwait(false);
         // The name of an unreachable monitor is taken from the other monitors' replies.
-        return new QuorumProbeResult(
-        [
-            .. known.Select(k => probed.Concat(others).First(m => m.Address == k.Address) with
-            {
-                Name = k.Name, OtherAddress = probed.FirstOrDefault(m => m.Name == k.Name && m.Address != k.Address)?.Address,
-            }),
+        return new QuorumProbeResult([
+            .. known.Select(k =>
+                probed.Concat(others).First(m => m.Address == k.Address) with
+                {
+                    Name = k.Name,
+                    OtherAddress = probed.FirstOrDefault(m => m.Name == k.Name && m.Address != k.Address)?.Address,
+                }
+            ),
         ]);
 
         Task<MonitorProbeResult[]> ProbeAllAsync(IEnumerable<HostPort> all) =>
-            Task.WhenAll(all.Select(m => ProbeAsync(m, identity, timeout, identity.Time.GetDeadline(timeout), cancellationToken)));
+            Task.WhenAll(
+                all.Select(m => ProbeAsync(m, identity, timeout, identity.Time.GetDeadline(timeout), cancellationToken))
+            );
     }
 
     private static async Task<MonitorProbeResult> ProbeAsync(
-        HostPort monitor, EntityIdentity identity, TimeSpan timeout, DateTime deadline, CancellationToken cancellationToken)
+        HostPort monitor,
+        EntityIdentity identity,
+        TimeSpan timeout,
+        DateTime deadline,
+        CancellationToken cancellationToken
+    )
     {
         using GrpcChannel channel = GrpcChannelFactory.Create(monitor, identity, EntityType.Monitor, timeout);
         var client = new MonitorService.MonitorServiceClient(channel);
@@ -54,15 +72,26 @@ public static class QuorumProbe
         try
         {
             ProbeReply probe = await client
-                .ProbeAsync(new ProbeRequest(), deadline: deadline, cancellationToken: cancellationToken).ConfigureAwait(false);
+                .ProbeAsync(new ProbeRequest(), deadline: deadline, cancellationToken: cancellationToken)
+                .ConfigureAwait(false);
             result = result with { Name = probe.Name, IsReachable = true, HasLeader = probe.HasLeader };
             MonStatReply stat = await client
-                .MonStatAsync(new MonStatRequest(), deadline: deadline, cancellationToken: cancellationToken).ConfigureAwait(false);
-            return result with { KnownMonitors = [.. stat.Monitors.Where(static m => !m.Joining).Select(static m => (m.Address, m.Name))] };
+                .MonStatAsync(new MonStatRequest(), deadline: deadline, cancellationToken: cancellationToken)
+                .ConfigureAwait(false);
+            return result with
+            {
+                KnownMonitors =
+                [
+                    .. stat.Monitors.Where(static m => !m.Joining).Select(static m => (m.Address, m.Name)),
+                ],
+            };
         }
         catch (RpcException e)
         {
-            return result with { Problem = e.StatusCode == StatusCode.DeadlineExceeded ? "" : RpcFailureClassifier.GetReason(e) };
+            return result with
+            {
+                Problem = e.StatusCode == StatusCode.DeadlineExceeded ? "" : RpcFailureClassifier.GetReason(e),
+            };
         }
     }
 }
@@ -97,7 +126,8 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
         "if the monitors' addresses have changed, see \"Change the addresses of all hosts\" in operations.md";
 
     /// <summary>
-    /// Explains why there is no quorum, such as "no quorum: mon.a is running; no response from mon.b (10.0.0.2:3300, Connection refused)".
+    /// Explains why there is no quorum, such as "no quorum: mon.a is running; no response from mon.b (10.0.0.2:3300,
+    /// Connection refused)".
     /// </summary>
     /// <returns>The explanation, or null if a monitor knows, or may know, of a leader.</returns>
     public string? GetNoQuorumReason()
@@ -110,7 +140,10 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
             return null;
         }
 
-        if (reachable.Length == 0 && unreachable.FirstOrDefault(static m => m.Problem == RpcFailureClassifier.NotTrusted) is { } untrusted)
+        if (
+            reachable.Length == 0
+            && unreachable.FirstOrDefault(static m => m.Problem == RpcFailureClassifier.NotTrusted) is { } untrusted
+        )
         {
             return $"the monitor at {untrusted.Address} is running, but {RpcFailureClassifier.NotTrusted}; check that this host's clock is "
                 + "correct and that it has the cluster's ca.crt. If the CA has been rotated, rejoin with a token from 'cairn auth token'";
@@ -129,22 +162,27 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
                 + "start them, or update mon_host in the configuration file if they were replaced or moved";
         }
 
-        string reachableText = $"{string.Join(", ", reachable.AsEnumerable())} {(reachable.Length == 1 ? "is running" : "are running")}; ";
+        string reachableText =
+            $"{string.Join(", ", reachable.AsEnumerable())} {(reachable.Length == 1 ? "is running" : "are running")}; ";
         if (unreachable.Length == 0)
         {
             return $"no quorum: {reachableText}there is no leader because an election is in progress or the monitors cannot reach "
                 + "each other";
         }
 
-        string advice = missing <= 0 ? ""
+        string advice =
+            missing <= 0 ? ""
             : missing < unreachable.Length ? $"; start {(missing == 1 ? "one" : missing)} of them"
-            : missing == 1 ? "; start it" : "; start them";
+            : missing == 1 ? "; start it"
+            : "; start them";
         return $"no quorum: {reachableText}no response from {string.Join(", ", unreachable.Select(FormatUnreachableMonitor))}{advice}";
     }
 
     private static string FormatUnreachableMonitor(MonitorProbeResult unreachable)
     {
         string reason = unreachable.Problem.Length > 0 ? unreachable.Problem : "timed out";
-        return unreachable.Name.Length > 0 ? $"{unreachable} ({unreachable.Address}, {reason})" : $"{unreachable} ({reason})";
+        return unreachable.Name.Length > 0
+            ? $"{unreachable} ({unreachable.Address}, {reason})"
+            : $"{unreachable} ({reason})";
     }
 }

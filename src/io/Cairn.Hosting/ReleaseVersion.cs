@@ -9,12 +9,18 @@ public static class ReleaseVersion
     private const int CommitDigits = 7;
 
     /// <summary>The version and, if known at build time, the commit, such as "0.1.0+75f2b43".</summary>
-    public static string Text { get; } = AbbreviateCommitHash(
-        Assembly.GetEntryAssembly()?.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion ?? "");
+    public static string Text { get; } =
+        AbbreviateCommitHash(
+            Assembly
+                .GetEntryAssembly()
+                ?.GetCustomAttribute<AssemblyInformationalVersionAttribute>()
+                ?.InformationalVersion
+                ?? ""
+        );
 
     /// <summary>
-    /// The version with the runtime, such as "0.1.0+75f2b43 (.NET 10.0.16)". The executables embed .NET, so updating the host does not
-    /// update it.
+    /// The version with the runtime, such as "0.1.0+75f2b43 (.NET 10.0.16)". The executables embed .NET, so updating
+    /// the host does not update it.
     /// </summary>
     public static string WithRuntime => $"{Text} ({RuntimeInformation.FrameworkDescription})";
 

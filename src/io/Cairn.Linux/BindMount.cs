@@ -5,8 +5,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Linux;
 
 /// <summary>
-/// Creates bind mounts in one step. mount(8) makes one read-only with a second call, which leaves it writable if the process is killed in
-/// between, and which does not propagate to other mount namespaces.
+/// Creates bind mounts in one step. mount(8) makes one read-only with a second call, which leaves it writable if the
+/// process is killed in between, and which does not propagate to other mount namespaces.
 /// </summary>
 public static unsafe class BindMount
 {
@@ -22,11 +22,16 @@ public static unsafe class BindMount
     /// <exception cref="IOException">The kernel rejected the request.</exception>
     public static void Create(string source, string target, bool isReadOnly)
     {
-        nint Check(nint result) => result >= 0
-            ? result
-            : throw new IOException($"cannot mount {source} at {target}: {Marshal.GetLastPInvokeErrorMessage()}");
+        nint Check(nint result) =>
+            result >= 0
+                ? result
+                : throw new IOException($"cannot mount {source} at {target}: {Marshal.GetLastPInvokeErrorMessage()}");
         ulong* attributes = stackalloc ulong[] { isReadOnly ? 1UL : 0, 0, 0, 0 }; // struct mount_attr
-        fixed (byte* from = Encoding.UTF8.GetBytes(source + '\0'), to = Encoding.UTF8.GetBytes(target + '\0'), empty = "\0"u8)
+        fixed (
+            byte* from = Encoding.UTF8.GetBytes(source + '\0'),
+                to = Encoding.UTF8.GetBytes(target + '\0'),
+                empty = "\0"u8
+        )
         {
             nint tree = Check(Libc.syscall(OpenTree, CurrentDirectory, (nint)from, CloneAndCloseOnExec, 0, 0, 0));
             using SafeFileHandle owner = new(tree, ownsHandle: true);

@@ -3,19 +3,25 @@ namespace Cairn.Linux;
 /// <summary>The name under which this process was started, and restarting it in place.</summary>
 public static class CurrentProcess
 {
-    /// <summary>The file name in <c>argv[0]</c>. Unlike <see cref="Environment.ProcessPath"/>, it is the name of the link.</summary>
+    /// <summary>
+    /// The file name in <c>argv[0]</c>. Unlike <see cref="Environment.ProcessPath"/>, it is the name of the link.
+    /// </summary>
     public static string Name => Path.GetFileName(ReadArguments()[0]);
 
     /// <summary>
-    /// Restarts the executable with the same arguments, as a crash and a restart would, but without a supervisor. The process keeps its
-    /// ID, its service and its log. Returns only on failure.
+    /// Restarts the executable with the same arguments, as a crash and a restart would, but without a supervisor. The
+    /// process keeps its ID, its service and its log. Returns only on failure.
     /// </summary>
     public static void Reexecute()
     {
-        // The kernel names the process after the path, so going through the link keeps the daemon's name in ps and the journal.
+        // The kernel names the process after the path, so going through the link keeps the daemon's name in ps and the
+        // journal.
         string executable = Environment.ProcessPath!;
         var link = new FileInfo(Path.Combine(Path.GetDirectoryName(executable)!, Name));
-        _ = Libc.execv(link.LinkTarget == Path.GetFileName(executable) ? link.FullName : executable, [.. ReadArguments(), null]);
+        _ = Libc.execv(
+            link.LinkTarget == Path.GetFileName(executable) ? link.FullName : executable,
+            [.. ReadArguments(), null]
+        );
     }
 
     private static string[] ReadArguments() => File.ReadAllText("/proc/self/cmdline").Split('\0')[..^1];

@@ -37,12 +37,17 @@ public static class Epoll
 
     public static int CreateEventFd() => ThrowIfFailed(Libc.eventfd(0, CloseOnExec | NonBlocking));
 
-    public static void Register(int epoll, int descriptor, uint events, ulong data) => EpollCtl(epoll, Add, descriptor, events, data);
+    public static void Register(int epoll, int descriptor, uint events, ulong data) =>
+        EpollCtl(epoll, Add, descriptor, events, data);
 
-    /// <summary>Changes the events that a socket is monitored for. Events that are already pending are reported again.</summary>
-    public static void Update(int epoll, int descriptor, uint events, ulong data) => EpollCtl(epoll, Modify, descriptor, events, data);
+    /// <summary>
+    /// Changes the events that a socket is monitored for. Events that are already pending are reported again.
+    /// </summary>
+    public static void Update(int epoll, int descriptor, uint events, ulong data) =>
+        EpollCtl(epoll, Modify, descriptor, events, data);
 
-    public static unsafe void Unregister(int epoll, int descriptor) => ThrowIfFailed(Libc.epoll_ctl(epoll, Delete, descriptor, null));
+    public static unsafe void Unregister(int epoll, int descriptor) =>
+        ThrowIfFailed(Libc.epoll_ctl(epoll, Delete, descriptor, null));
 
     /// <returns>The number of events written to <paramref name="events"/>, or 0 if the call was interrupted.</returns>
     public static unsafe int Wait(int epoll, Span<byte> events, int timeoutMs)
@@ -50,14 +55,19 @@ public static class Epoll
         fixed (byte* start = events)
         {
             int count = Libc.epoll_wait(epoll, start, events.Length / EventBytes, timeoutMs);
-            return count >= 0 ? count : Marshal.GetLastPInvokeError() == Interrupted ? 0 : ThrowIfFailed(count);
+            return count >= 0 ? count
+                : Marshal.GetLastPInvokeError() == Interrupted ? 0
+                : ThrowIfFailed(count);
         }
     }
 
     public static (uint Events, ulong Data) GetEvent(ReadOnlySpan<byte> events, int index)
     {
         ReadOnlySpan<byte> record = events.Slice(index * EventBytes, EventBytes);
-        return (BinaryPrimitives.ReadUInt32LittleEndian(record), BinaryPrimitives.ReadUInt64LittleEndian(record[DataOffset..]));
+        return (
+            BinaryPrimitives.ReadUInt32LittleEndian(record),
+            BinaryPrimitives.ReadUInt64LittleEndian(record[DataOffset..])
+        );
     }
 
     public static unsafe void SignalEventFd(int eventFd)
@@ -112,7 +122,8 @@ public static class Epoll
     }
 
     /// <returns>
-    /// 0 on success, otherwise the error number, which is <see cref="InProgress"/> if the connection is still being established.
+    /// 0 on success, otherwise the error number, which is <see cref="InProgress"/> if the connection is still being
+    /// established.
     /// </returns>
     public static unsafe int Connect(int socket, ReadOnlySpan<byte> address)
     {
@@ -123,7 +134,8 @@ public static class Epoll
     }
 
     /// <summary>
-    /// Sets the number of bytes that must be available before a socket is reported as readable. At the end of the stream, fewer are enough.
+    /// Sets the number of bytes that must be available before a socket is reported as readable. At the end of the
+    /// stream, fewer are enough.
     /// </summary>
     /// <remarks>This is a hint. If the kernel rejects it, the socket is reported as readable earlier.</remarks>
     public static unsafe void SetReceiveLowWatermark(int socket, int bytes)
@@ -133,8 +145,8 @@ public static class Epoll
     }
 
     /// <summary>
-    /// Whether both directions of a socket are shut down. Queries the kernel directly, because the epoll event may not have been processed
-    /// yet.
+    /// Whether both directions of a socket are shut down. Queries the kernel directly, because the epoll event may not
+    /// have been processed yet.
     /// </summary>
     public static unsafe bool HasHungUp(SafeHandle socket)
     {
@@ -163,24 +175,33 @@ public static class Epoll
         const int Error = 4;
         int value = 0;
         int length = sizeof(int);
-        return Libc.getsockopt(socket, SocketLevel, Error, &value, &length) == 0 ? value : Marshal.GetLastPInvokeError();
+        return Libc.getsockopt(socket, SocketLevel, Error, &value, &length) == 0
+            ? value
+            : Marshal.GetLastPInvokeError();
     }
 
-    public static IOException ToIOException(int error) => new(Marshal.GetPInvokeErrorMessage(error), ToSocketException(error));
+    public static IOException ToIOException(int error) =>
+        new(Marshal.GetPInvokeErrorMessage(error), ToSocketException(error));
 
-    public static SocketException ToSocketException(int error) => new((int)(error switch
-    {
-        32 => SocketError.Shutdown,
-        101 => SocketError.NetworkUnreachable,
-        103 => SocketError.ConnectionAborted,
-        104 => SocketError.ConnectionReset,
-        110 => SocketError.TimedOut,
-        111 => SocketError.ConnectionRefused,
-        113 => SocketError.HostUnreachable,
-        _ => SocketError.SocketError,
-    }));
+    public static SocketException ToSocketException(int error) =>
+        new(
+            (int)(
+                error switch
+                {
+                    32 => SocketError.Shutdown,
+                    101 => SocketError.NetworkUnreachable,
+                    103 => SocketError.ConnectionAborted,
+                    104 => SocketError.ConnectionReset,
+                    110 => SocketError.TimedOut,
+                    111 => SocketError.ConnectionRefused,
+                    113 => SocketError.HostUnreachable,
+                    _ => SocketError.SocketError,
+                }
+            )
+        );
 
-    private static int ThrowIfFailed(int result) => result >= 0 ? result : throw ToIOException(Marshal.GetLastPInvokeError());
+    private static int ThrowIfFailed(int result) =>
+        result >= 0 ? result : throw ToIOException(Marshal.GetLastPInvokeError());
 
     private static unsafe void EpollCtl(int epoll, int operation, int descriptor, uint events, ulong data)
     {
@@ -192,7 +213,8 @@ public static class Epoll
     }
 
     /// <summary>
-    /// Ignores SIGPIPE. Unlike the other calls, <c>sendfile</c> has no flag to suppress the signal when the peer has disconnected.
+    /// Ignores SIGPIPE. Unlike the other calls, <c>sendfile</c> has no flag to suppress the signal when the peer has
+    /// disconnected.
     /// </summary>
     private static class SigpipeSuppressor
     {

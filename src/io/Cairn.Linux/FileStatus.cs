@@ -36,15 +36,25 @@ public struct FileStatus
     /// <summary>Whether the path is a socket. A symbolic link is not followed.</summary>
     public static bool IsSocket(string path)
     {
-        const int WorkingDirectory = -100, NoFollow = 0x100, WantType = 1, TypeMask = 0xF000, SocketType = 0xC000;
-        return Libc.statx(WorkingDirectory, path, NoFollow, WantType, out FileStatus status) == 0 && (status.Mode & TypeMask) == SocketType;
+        const int WorkingDirectory = -100,
+            NoFollow = 0x100,
+            WantType = 1,
+            TypeMask = 0xF000,
+            SocketType = 0xC000;
+        return Libc.statx(WorkingDirectory, path, NoFollow, WantType, out FileStatus status) == 0
+            && (status.Mode & TypeMask) == SocketType;
     }
 
     /// <summary>Returns the number of the block device that a path leads to, or null if it leads to none.</summary>
     public static (uint Major, uint Minor)? GetBlockDevice(string path)
     {
-        const int WorkingDirectory = -100, WantType = 1, TypeMask = 0xF000, BlockType = 0x6000;
-        return Libc.statx(WorkingDirectory, path, 0, WantType, out FileStatus status) == 0 && (status.Mode & TypeMask) == BlockType
+        const int WorkingDirectory = -100,
+            WantType = 1,
+            TypeMask = 0xF000,
+            BlockType = 0x6000;
+        return
+            Libc.statx(WorkingDirectory, path, 0, WantType, out FileStatus status) == 0
+            && (status.Mode & TypeMask) == BlockType
             ? (status.RdevMajor, status.RdevMinor)
             : null;
     }
@@ -52,7 +62,8 @@ public struct FileStatus
     /// <summary>Whether both paths lead to the same existing file. Symbolic links are followed.</summary>
     public static bool IsSameFile(string path, string otherPath)
     {
-        const int WorkingDirectory = -100, WantInode = 0x100;
+        const int WorkingDirectory = -100,
+            WantInode = 0x100;
         return Libc.statx(WorkingDirectory, path, 0, WantInode, out FileStatus a) == 0
             && Libc.statx(WorkingDirectory, otherPath, 0, WantInode, out FileStatus b) == 0
             && (a.Major, a.Minor, a.Inode) == (b.Major, b.Minor, b.Inode);

@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace Cairn.Linux;
 
 /// <summary>
-/// Resolves paths as the kernel, and therefore the shell, does. .NET removes "NAME/.." from the text before it opens a path, and so reaches
-/// a different file if NAME is a symbolic link.
+/// Resolves paths as the kernel, and therefore the shell, does. .NET removes "NAME/.." from the text before it opens a
+/// path, and so reaches a different file if NAME is a symbolic link.
 /// </summary>
 public static class KernelPath
 {
@@ -16,7 +16,9 @@ public static class KernelPath
     {
         string[] names = path.Split('/');
         int count = Array.LastIndexOf(names, "..") + 1;
-        return count == 0 ? path : Path.Join(GetRealPath(string.Join('/', names[..count])), string.Join('/', names[count..]));
+        return count == 0
+            ? path
+            : Path.Join(GetRealPath(string.Join('/', names[..count])), string.Join('/', names[count..]));
     }
 
     /// <summary>Follows symbolic links to a file, which need not exist.</summary>
@@ -44,6 +46,9 @@ public static class KernelPath
         throw new IOException($"{path}: too many levels of symbolic links");
     }
 
-    private static string GetRealPath(string directory) => Libc.realpath(directory, buffer: 0)
-        ?? throw new DirectoryNotFoundException($"cannot open the directory {directory}: {Marshal.GetLastPInvokeErrorMessage()}");
+    private static string GetRealPath(string directory) =>
+        Libc.realpath(directory, buffer: 0)
+        ?? throw new DirectoryNotFoundException(
+            $"cannot open the directory {directory}: {Marshal.GetLastPInvokeErrorMessage()}"
+        );
 }

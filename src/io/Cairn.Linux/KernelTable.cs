@@ -2,7 +2,10 @@ using System.Runtime.InteropServices;
 
 namespace Cairn.Linux;
 
-/// <summary>The addresses of the vector loops in Cairn.App/Kernels/kernels.c. An address is zero if the CPU cannot run that loop.</summary>
+/// <summary>
+/// The addresses of the vector loops in Cairn.App/Kernels/kernels.c. An address is zero if the CPU cannot run that
+/// loop.
+/// </summary>
 [StructLayout(LayoutKind.Sequential)]
 public readonly partial record struct KernelTable(nint Crc32C, nint CodingMatrix, nint Straw2)
 {

@@ -3,7 +3,9 @@ using System.Runtime.InteropServices;
 namespace Cairn.Linux;
 
 /// <summary>The functions of the C library that Cairn calls, under their C names. See their manual pages.</summary>
-/// <remarks>After an import with <c>SetLastError</c>, <see cref="Marshal.GetLastPInvokeError"/> returns <c>errno</c>.</remarks>
+/// <remarks>
+/// After an import with <c>SetLastError</c>, <see cref="Marshal.GetLastPInvokeError"/> returns <c>errno</c>.
+/// </remarks>
 public static unsafe partial class Libc
 {
     [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]

@@ -18,39 +18,58 @@ public static class Tool
         TryRunAsync(command, default, (code, errors) => code == notFound && errors.Length == 0, token);
 
     /// <param name="input">The standard input. Unlike arguments, it is hidden from other users.</param>
-    /// <param name="isExpected">Whether a failure with this exit code and error output is a result instead of an error.</param>
+    /// <param name="isExpected">
+    /// Whether a failure with this exit code and error output is a result instead of an error.
+    /// </param>
     /// <returns>The standard output, or null after an expected failure.</returns>
     /// <inheritdoc cref="RunAsync" path="/exception"/>
     internal static async Task<string?> TryRunAsync(
-        string[] command, ReadOnlyMemory<byte> input, Func<int, string, bool> isExpected, CancellationToken token)
+        string[] command,
+        ReadOnlyMemory<byte> input,
+        Func<int, string, bool> isExpected,
+        CancellationToken token
+    )
     {
         token.ThrowIfCancellationRequested();
         using Process process = Start(command);
 
-        // A process that waits for a stalled device dies only when the device responds, so nothing waits for its exit after the kill.
+        // A process that waits for a stalled device dies only when the device responds, so nothing waits for its exit
+        // after the kill.
         using CancellationTokenRegistration kill = token.Register(process.Kill);
-        Task<string[]> reading = Task.WhenAll(process.StandardOutput.ReadToEndAsync(token), process.StandardError.ReadToEndAsync(token));
+        Task<string[]> reading = Task.WhenAll(
+            process.StandardOutput.ReadToEndAsync(token),
+            process.StandardError.ReadToEndAsync(token)
+        );
 
         // The write fails if the tool has already exited, and its own error then explains why.
-        await process.StandardInput.BaseStream.WriteAsync(input, token).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await process
+            .StandardInput.BaseStream.WriteAsync(input, token)
+            .AsTask()
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         process.StandardInput.BaseStream.Close();
         string[] output = await reading.ConfigureAwait(false);
         await process.WaitForExitAsync(token).ConfigureAwait(false);
         token.ThrowIfCancellationRequested();
         return process.ExitCode == 0 ? output[0].Trim()
             : isExpected(process.ExitCode, output[1]) ? null
-            : throw new IOException($"{command[0]} failed with exit code {process.ExitCode}: {output[1].ReplaceLineEndings(" ").Trim()}");
+            : throw new IOException(
+                $"{command[0]} failed with exit code {process.ExitCode}: {output[1].ReplaceLineEndings(" ").Trim()}"
+            );
     }
 
     private static Process Start(string[] command)
     {
         try
         {
-            return Process.Start(new ProcessStartInfo(command[0], command[1..])
-            {
-                RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true,
-                Environment = { ["LC_ALL"] = "C" },
-            })!;
+            return Process.Start(
+                new ProcessStartInfo(command[0], command[1..])
+                {
+                    RedirectStandardInput = true,
+                    RedirectStandardOutput = true,
+                    RedirectStandardError = true,
+                    Environment = { ["LC_ALL"] = "C" },
+                }
+            )!;
         }
         catch (Win32Exception e)
         {

@@ -7,5 +7,6 @@ public static class TimeProviderExtensions
     public static long GetMonotonicMs(this TimeProvider time) => (long)time.GetElapsedTime(0).TotalMilliseconds;
 
     /// <summary>Returns the deadline of a gRPC call that starts now.</summary>
-    public static DateTime GetDeadline(this TimeProvider time, TimeSpan timeout) => time.GetUtcNow().UtcDateTime + timeout;
+    public static DateTime GetDeadline(this TimeProvider time, TimeSpan timeout) =>
+        time.GetUtcNow().UtcDateTime + timeout;
 }

@@ -1,6 +1,8 @@
 namespace Cairn.Messaging;
 
-/// <summary>A token source that is canceled after a timeout on a <see cref="TimeProvider"/>, or together with a linked token.</summary>
+/// <summary>
+/// A token source that is canceled after a timeout on a <see cref="TimeProvider"/>, or together with a linked token.
+/// </summary>
 public sealed class TimeoutSource : CancellationTokenSource
 {
     private readonly CancellationTokenRegistration _link;

@@ -10,10 +10,12 @@ namespace Cairn.Security;
 /// <summary>The identity stated in a certificate. The map uses it to determine whether it has been revoked.</summary>
 /// <param name="Name">The entity to which the certificate was issued.</param>
 /// <param name="Generation">
-/// The key generation. It is 0 if the certificate was issued before revocation was introduced or before the cluster existed.
+/// The key generation. It is 0 if the certificate was issued before revocation was introduced or before the cluster
+/// existed.
 /// </param>
 /// <param name="KeyId">
-/// Identifies the certificate and its renewals. It is 0 for an ephemeral certificate, which expires within days and cannot be revoked.
+/// Identifies the certificate and its renewals. It is 0 for an ephemeral certificate, which expires within days and
+/// cannot be revoked.
 /// </param>
 public readonly record struct Credential(EntityName Name, uint Generation = 0, ulong KeyId = 0)
 {
@@ -24,7 +26,9 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0, u
     private const string GenerationOid = "2.5.4.44";
     private const string CommonNameOid = "2.5.4.3";
 
-    /// <summary>The client that the holder claims to act for on a data-plane connection, or null. It is not in the certificate.</summary>
+    /// <summary>
+    /// The client that the holder claims to act for on a data-plane connection, or null. It is not in the certificate.
+    /// </summary>
     public EntityName? User { get; init; }
 
     /// <summary>Reads a certificate's subject without verifying its issuer.</summary>
@@ -38,8 +42,10 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0, u
                 return false;
             }
 
-            bool isEphemeral = credential.Generation == uint.MaxValue
-                && certificate.NotAfter.ToUniversalTime() - certificate.NotBefore.ToUniversalTime() <= EphemeralValidity;
+            bool isEphemeral =
+                credential.Generation == uint.MaxValue
+                && certificate.NotAfter.ToUniversalTime() - certificate.NotBefore.ToUniversalTime()
+                    <= EphemeralValidity;
             credential = credential with { KeyId = isEphemeral ? 0 : GetKeyId(certificate.PublicKey) };
             return true;
         }
@@ -65,7 +71,10 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0, u
             {
                 name = entity;
             }
-            else if (kind == GenerationOid && !uint.TryParse(part.GetSingleElementValue(), NumberStyles.None, null, out generation))
+            else if (
+                kind == GenerationOid
+                && !uint.TryParse(part.GetSingleElementValue(), NumberStyles.None, null, out generation)
+            )
             {
                 return false;
             }
@@ -77,7 +86,9 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0, u
 
     /// <summary>Returns a message with advice if the map has revoked this credential, and null otherwise.</summary>
     public string? GetRevocationReason(OsdMap? map) =>
-        map is { Revocations.IsEmpty: false } ? map.Revocations.GetRevocationMessage(Name.ToString(), Generation, KeyId, map.Epoch) : null;
+        map is { Revocations.IsEmpty: false }
+            ? map.Revocations.GetRevocationMessage(Name.ToString(), Generation, KeyId, map.Epoch)
+            : null;
 
     /// <summary>Builds a certificate's subject from this credential.</summary>
     internal X500DistinguishedName ToSubject()

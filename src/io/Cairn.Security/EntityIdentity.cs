@@ -7,18 +7,23 @@ using Cairn.Maps;
 namespace Cairn.Security;
 
 /// <summary>
-/// The identity of this process: its certificate, its private key, and the CAs it trusts. The name is fixed for the life of the
-/// process, and so are a daemon's key and generation. Everything else may change, so it is read again for each connection.
+/// The identity of this process: its certificate, its private key, and the CAs it trusts. The name is fixed for the
+/// life of the process, and so are a daemon's key and generation. Everything else may change, so it is read again for
+/// each connection.
 /// </summary>
 public sealed class EntityIdentity : IDisposable
 {
-    /// <summary>The file in a daemon's data directory that contains its renewed certificate and the CAs that it trusts.</summary>
+    /// <summary>
+    /// The file in a daemon's data directory that contains its renewed certificate and the CAs that it trusts.
+    /// </summary>
     public const string RenewedFileName = "renewed.crt";
 
     /// <summary>ECDSA P-256, because data-plane signatures are 64 bytes long.</summary>
     private const int KeyBits = 256;
 
-    /// <summary>Renewal starts three times as early as the health warning, which is meant to appear only if renewal fails.</summary>
+    /// <summary>
+    /// Renewal starts three times as early as the health warning, which is meant to appear only if renewal fails.
+    /// </summary>
     private static readonly TimeSpan RenewalWindow = TimeSpan.FromDays(90);
 
     private readonly Lock _gate = new();
@@ -28,7 +33,12 @@ public sealed class EntityIdentity : IDisposable
     private volatile OsdMap? _map;
 
     private EntityIdentity(
-        Credential credential, X509Certificate2 certificate, TrustedCas trustedCas, IdentityFiles? files, TimeProvider time)
+        Credential credential,
+        X509Certificate2 certificate,
+        TrustedCas trustedCas,
+        IdentityFiles? files,
+        TimeProvider time
+    )
     {
         Time = time;
         _certificateState = new CertificateState(credential, certificate);
@@ -55,13 +65,17 @@ public sealed class EntityIdentity : IDisposable
     /// <summary>The trusted CAs.</summary>
     public TrustedCas TrustedCas => _trustedCas;
 
-    /// <summary>The reason why the latest change could not be saved, in which case it lasts only until this process exits.</summary>
+    /// <summary>
+    /// The reason why the latest change could not be saved, in which case it lasts only until this process exits.
+    /// </summary>
     public string? SaveError { get; private set; }
 
     /// <summary>The time at which the certificate expires. No peer accepts this entity after that.</summary>
     public long ExpiresUnixMs => new DateTimeOffset(Certificate.NotAfter).ToUnixTimeMilliseconds();
 
-    /// <summary>The time at which the local copy of the CA certificate expires. No peer is accepted after that.</summary>
+    /// <summary>
+    /// The time at which the local copy of the CA certificate expires. No peer is accepted after that.
+    /// </summary>
     public long CaExpiresUnixMs => new DateTimeOffset(_trustedCas.Current.NotAfter).ToUnixTimeMilliseconds();
 
     /// <summary>Whether the certificate has expired and must be renewed before any peer accepts it.</summary>
@@ -71,20 +85,30 @@ public sealed class EntityIdentity : IDisposable
     public bool IsIssuedByCurrentCa => Certificate.Issuer == _trustedCas.Current.Subject;
 
     /// <summary>The version of the trusted CAs, or 0 until the certificate is from their issuing CA.</summary>
-    public uint AdoptedCaVersion => _trustedCas is var trusted && Certificate.Issuer == trusted.Current.Subject ? trusted.Version : 0;
+    public uint AdoptedCaVersion =>
+        _trustedCas is var trusted && Certificate.Issuer == trusted.Current.Subject ? trusted.Version : 0;
 
     /// <summary>Whether the certificate expires soon or was issued by a CA that is being retired.</summary>
     public bool IsRenewalDue =>
-        !IsEphemeral && (Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime + RenewalWindow || !IsIssuedByCurrentCa);
+        !IsEphemeral
+        && (Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime + RenewalWindow || !IsIssuedByCurrentCa);
 
     private bool IsEphemeral => Credential.Generation == uint.MaxValue;
 
-    /// <summary>Loads ca.crt, NAME.crt and NAME.key. An expired certificate is accepted, since the monitors renew it.</summary>
+    /// <summary>
+    /// Loads ca.crt, NAME.crt and NAME.key. An expired certificate is accepted, since the monitors renew it.
+    /// </summary>
     /// <param name="dataDirectory">
-    /// The directory in which a daemon stores its renewed certificate. Null for a client, which stores it next to its key.
+    /// The directory in which a daemon stores its renewed certificate. Null for a client, which stores it next to its
+    /// key.
     /// </param>
     /// <exception cref="IdentityException">A file is missing or unreadable, or the files do not match.</exception>
-    public static EntityIdentity Load(string tlsDirectory, EntityName name, string? dataDirectory = null, TimeProvider? time = null)
+    public static EntityIdentity Load(
+        string tlsDirectory,
+        EntityName name,
+        string? dataDirectory = null,
+        TimeProvider? time = null
+    )
     {
         time ??= TimeProvider.System;
         IdentityFiles files = new(tlsDirectory, name, dataDirectory);
@@ -97,7 +121,11 @@ public sealed class EntityIdentity : IDisposable
     /// <param name="certificate">The certificate, with its private key.</param>
     /// <exception cref="IdentityException">The certificates do not match, or were not issued to the entity.</exception>
     public static EntityIdentity Create(
-        EntityName name, X509Certificate2 certificate, X509Certificate2 authority, TimeProvider? time = null)
+        EntityName name,
+        X509Certificate2 certificate,
+        X509Certificate2 authority,
+        TimeProvider? time = null
+    )
     {
         time ??= TimeProvider.System;
         TrustedCas trustedCas = new(0, [new X509Certificate2(authority)]);
@@ -106,10 +134,16 @@ public sealed class EntityIdentity : IDisposable
     }
 
     /// <summary>
-    /// Verifies that one of the trusted CAs issued the certificate and that it is currently valid, and reads its credential.
+    /// Verifies that one of the trusted CAs issued the certificate and that it is currently valid, and reads its
+    /// credential.
     /// </summary>
     public static bool TryVerify(
-        TrustedCas trustedCas, X509Certificate2 certificate, out Credential holder, out string error, TimeProvider? time = null)
+        TrustedCas trustedCas,
+        X509Certificate2 certificate,
+        out Credential holder,
+        out string error,
+        TimeProvider? time = null
+    )
     {
         holder = default;
         if (!trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: false, out error))
@@ -131,7 +165,9 @@ public sealed class EntityIdentity : IDisposable
         : !trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: false, out _) ? ErrorCode.CertificateExpired
         : ErrorCode.CertificateInvalid;
 
-    /// <summary>Verifies that the cluster CA issued the certificate and that it is currently valid, and reads its credential.</summary>
+    /// <summary>
+    /// Verifies that the cluster CA issued the certificate and that it is currently valid, and reads its credential.
+    /// </summary>
     public bool TryVerify(X509Certificate2 certificate, out Credential holder, out string error) =>
         TryVerify(_trustedCas, certificate, out holder, out error, Time);
 
@@ -145,7 +181,9 @@ public sealed class EntityIdentity : IDisposable
         }
     }
 
-    /// <summary>Switches to a renewed certificate, and to the given CAs if they are newer than the current ones.</summary>
+    /// <summary>
+    /// Switches to a renewed certificate, and to the given CAs if they are newer than the current ones.
+    /// </summary>
     /// <param name="renewed">A certificate for this entity's key, or null to update only the trusted CAs.</param>
     /// <exception cref="IdentityException">The certificate is invalid or belongs to a different identity.</exception>
     public void Update(X509Certificate2? renewed, TrustedCas trustedCas)
@@ -155,19 +193,25 @@ public sealed class EntityIdentity : IDisposable
             trustedCas = _trustedCas.Merge(trustedCas);
             if (renewed is not null)
             {
-                if (!TryVerify(trustedCas, renewed, out Credential holder, out string error, Time)
-                    || holder != Credential || !PemFile.HaveSameKey(renewed, Certificate))
+                if (
+                    !TryVerify(trustedCas, renewed, out Credential holder, out string error, Time)
+                    || holder != Credential
+                    || !PemFile.HaveSameKey(renewed, Certificate)
+                )
                 {
                     throw new IdentityException(
                         ErrorCode.CertificateInvalid,
-                        $"cannot use the renewed certificate: {(error.Length > 0 ? error : "it belongs to a different identity")}");
+                        $"cannot use the renewed certificate: {(error.Length > 0 ? error : "it belongs to a different identity")}"
+                    );
                 }
 
                 // A rotation was aborted while the renewal was in flight. The next step would lock this entity out.
                 if (renewed.Issuer != trustedCas.Current.Subject)
                 {
                     throw new IdentityException(
-                        ErrorCode.CertificateInvalid, "cannot use the renewed certificate: the cluster has switched to another CA");
+                        ErrorCode.CertificateInvalid,
+                        "cannot use the renewed certificate: the cluster has switched to another CA"
+                    );
                 }
 
                 using ECDsa key = Certificate.GetECDsaPrivateKey()!;
@@ -182,7 +226,9 @@ public sealed class EntityIdentity : IDisposable
         Changed?.Invoke();
     }
 
-    /// <summary>Rereads a client's files, and switches to the key and certificate in them if they are new and valid.</summary>
+    /// <summary>
+    /// Rereads a client's files, and switches to the key and certificate in them if they are new and valid.
+    /// </summary>
     /// <returns>Whether the key changed. Existing connections still use the old one.</returns>
     public bool TryReload()
     {
@@ -204,7 +250,11 @@ public sealed class EntityIdentity : IDisposable
                     return false;
                 }
 
-                (_certificateState, _trustedCas, certificate) = (new CertificateState(credential, certificate), trustedCas, null);
+                (_certificateState, _trustedCas, certificate) = (
+                    new CertificateState(credential, certificate),
+                    trustedCas,
+                    null
+                );
             }
         }
         catch (IdentityException)
@@ -221,36 +271,50 @@ public sealed class EntityIdentity : IDisposable
     }
 
     /// <summary>
-    /// Returns the reason if the current map revokes a daemon's certificate, and null otherwise. Clients learn of a revocation from the
-    /// replies to their requests instead, because a rejected connection would only make them retry.
+    /// Returns the reason if the current map revokes a daemon's certificate, and null otherwise. Clients learn of a
+    /// revocation from the replies to their requests instead, because a rejected connection would only make them retry.
     /// </summary>
-    public string? GetRefusalReason(Credential peer) => peer.Name.Type == EntityType.Client ? null : peer.GetRevocationReason(_map);
+    public string? GetRefusalReason(Credential peer) =>
+        peer.Name.Type == EntityType.Client ? null : peer.GetRevocationReason(_map);
 
     /// <summary>
-    /// Creates a TLS validation callback that accepts peers of this cluster for which <paramref name="accept"/> returns true. The entity
-    /// name is verified, not the host name.
+    /// Creates a TLS validation callback that accepts peers of this cluster for which <paramref name="accept"/> returns
+    /// true. The entity name is verified, not the host name.
     /// </summary>
-    public RemoteCertificateValidationCallback CreatePeerValidator(Func<Credential, bool> accept) => (_, certificate, _, _) =>
-        certificate is X509Certificate2 peer && TryVerify(peer, out Credential holder, out _) && accept(holder);
+    public RemoteCertificateValidationCallback CreatePeerValidator(Func<Credential, bool> accept) =>
+        (_, certificate, _, _) =>
+            certificate is X509Certificate2 peer && TryVerify(peer, out Credential holder, out _) && accept(holder);
 
     public void Dispose() => Certificate.Dispose();
 
     /// <param name="certificate">
-    /// The certificate, which the identity takes ownership of. It need not be issued by a CA that is trusted on this host.
+    /// The certificate, which the identity takes ownership of. It need not be issued by a CA that is trusted on this
+    /// host.
     /// </param>
-    internal static EntityIdentity CreateEphemeral(EntityName name, X509Certificate2 certificate, TrustedCas trusted, TimeProvider time) =>
-        new(new Credential(name, uint.MaxValue), certificate, trusted, null, time);
+    internal static EntityIdentity CreateEphemeral(
+        EntityName name,
+        X509Certificate2 certificate,
+        TrustedCas trusted,
+        TimeProvider time
+    ) => new(new Credential(name, uint.MaxValue), certificate, trusted, null, time);
 
     /// <summary>Signs with the entity's key: ECDSA P-256 over SHA-256, 64 bytes.</summary>
     public byte[] Sign(ReadOnlySpan<byte> data)
     {
         using ECDsa key = Certificate.GetECDsaPrivateKey()
-            ?? throw new IdentityException(ErrorCode.CertificateInvalid, $"the certificate for {Name} has no ECDSA key");
+            ?? throw new IdentityException(
+                ErrorCode.CertificateInvalid,
+                $"the certificate for {Name} has no ECDSA key"
+            );
         return key.SignData(data, HashAlgorithmName.SHA256);
     }
 
     /// <summary>Verifies the result of <see cref="Sign"/>.</summary>
-    public static bool VerifySignature(X509Certificate2 certificate, ReadOnlySpan<byte> data, ReadOnlySpan<byte> signature)
+    public static bool VerifySignature(
+        X509Certificate2 certificate,
+        ReadOnlySpan<byte> data,
+        ReadOnlySpan<byte> signature
+    )
     {
         using ECDsa? key = certificate.GetECDsaPublicKey();
         return key is not null && key.VerifyData(data, signature, HashAlgorithmName.SHA256);
@@ -261,7 +325,12 @@ public sealed class EntityIdentity : IDisposable
 
     /// <param name="source">The name of the certificate, for error messages.</param>
     private static Credential Validate(
-        EntityName name, X509Certificate2 certificate, TrustedCas trustedCas, string source, TimeProvider time)
+        EntityName name,
+        X509Certificate2 certificate,
+        TrustedCas trustedCas,
+        string source,
+        TimeProvider time
+    )
     {
         using (ECDsa? key = certificate.GetECDsaPrivateKey())
         {
@@ -270,31 +339,49 @@ public sealed class EntityIdentity : IDisposable
                 throw new IdentityException(
                     ErrorCode.CertificateInvalid,
                     $"{source}: the key is {(key is null ? "not an" : $"a {key.KeySize}-bit")} ECDSA key; "
-                    + $"a {KeyBits}-bit ECDSA key is required, as created by 'cairn auth issue'");
+                        + $"a {KeyBits}-bit ECDSA key is required, as created by 'cairn auth issue'"
+                );
             }
         }
 
         DateTime now = time.GetUtcNow().LocalDateTime;
-        bool isUsable = TryVerify(trustedCas, certificate, out Credential holder, out string error, time)
-            || (certificate.NotAfter <= now && now < trustedCas.Current.NotAfter
-                && trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _) && Credential.TryRead(certificate, out holder));
-        string advice = isUsable || trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _) ? ""
-            : $". If the CA has been rotated, run 'cairn auth issue {name} --keep-old' on the host that has the CA key, "
-                + "or rejoin with a token from 'cairn auth token'";
-        return !isUsable ? throw new IdentityException(GetVerificationErrorCode(trustedCas, certificate), $"{source}: {error}{advice}")
-            : holder.Name != name ? throw new IdentityException(
-                ErrorCode.CertificateInvalid, $"{source} was issued to {holder.Name}, not to {name}")
+        bool isUsable =
+            TryVerify(trustedCas, certificate, out Credential holder, out string error, time)
+            || (
+                certificate.NotAfter <= now
+                && now < trustedCas.Current.NotAfter
+                && trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _)
+                && Credential.TryRead(certificate, out holder)
+            );
+        string advice =
+            isUsable || trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _)
+                ? ""
+                : $". If the CA has been rotated, run 'cairn auth issue {name} --keep-old' on the host that has the CA key, "
+                    + "or rejoin with a token from 'cairn auth token'";
+        return !isUsable
+                ? throw new IdentityException(
+                    GetVerificationErrorCode(trustedCas, certificate),
+                    $"{source}: {error}{advice}"
+                )
+            : holder.Name != name
+                ? throw new IdentityException(
+                    ErrorCode.CertificateInvalid,
+                    $"{source} was issued to {holder.Name}, not to {name}"
+                )
             : holder;
     }
 
-    // The certificate was necessarily issued in the past. If it is not yet valid, the local clock is behind or the issuer's was ahead.
+    // The certificate was necessarily issued in the past. If it is not yet valid, the local clock is behind or the
+    // issuer's was ahead.
     private static string FormatValidityError(X509Certificate2 certificate, TrustedCas trustedCas, TimeProvider time)
     {
-        X509Certificate2 authority = trustedCas.All.FirstOrDefault(a => a.Subject == certificate.Issuer) ?? trustedCas.Current;
+        X509Certificate2 authority = trustedCas.All.FirstOrDefault(a => a.Subject == certificate.Issuer)
+            ?? trustedCas.Current;
         DateTime now = time.GetUtcNow().UtcDateTime;
         DateTime from = new[] { certificate.NotBefore, authority.NotBefore }.Max().ToUniversalTime();
         DateTime to = new[] { certificate.NotAfter, authority.NotAfter }.Min().ToUniversalTime();
-        string times = $"the certificate is valid from {Timestamp.Format(from)} to {Timestamp.Format(to)}, "
+        string times =
+            $"the certificate is valid from {Timestamp.Format(from)} to {Timestamp.Format(to)}, "
             + $"but this host's clock shows {Timestamp.Format(now)}";
         return now < from
             ? $"{times}; the clock is probably wrong (check it with 'timedatectl')"
@@ -317,6 +404,7 @@ public sealed class EntityIdentity : IDisposable
 
     private sealed record CertificateState(Credential Credential, X509Certificate2 Certificate)
     {
-        public SslStreamCertificateContext TlsContext { get; } = SslStreamCertificateContext.Create(Certificate, null, offline: true);
+        public SslStreamCertificateContext TlsContext { get; } =
+            SslStreamCertificateContext.Create(Certificate, null, offline: true);
     }
 }

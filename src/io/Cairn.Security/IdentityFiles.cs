@@ -4,21 +4,24 @@ using Cairn.Common;
 namespace Cairn.Security;
 
 /// <summary>
-/// The files that store an identity. Renewal never changes the key, so only certificates are written. A client overwrites the old ones. A
-/// daemon has no permission to do that and stores them in one file in its data directory.
+/// The files that store an identity. Renewal never changes the key, so only certificates are written. A client
+/// overwrites the old ones. A daemon has no permission to do that and stores them in one file in its data directory.
 /// </summary>
 /// <param name="dataDirectory">The daemon's data directory, or null for a client.</param>
 internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string? dataDirectory)
 {
     public string CertificatePath { get; } = Path.Combine(tlsDirectory, $"{name}.crt");
 
-    private string? RenewedPath => dataDirectory is null ? null : Path.Combine(dataDirectory, EntityIdentity.RenewedFileName);
+    private string? RenewedPath =>
+        dataDirectory is null ? null : Path.Combine(dataDirectory, EntityIdentity.RenewedFileName);
 
     /// <exception cref="IdentityException">A file is missing or unreadable.</exception>
     public (X509Certificate2 Certificate, TrustedCas TrustedCas) Read()
     {
         string keyPath = Path.Combine(tlsDirectory, $"{name}.key");
-        X509Certificate2 issued = PemFile.Read(CertificatePath, path => X509Certificate2.CreateFromPemFile(path, keyPath));
+        X509Certificate2 issued = PemFile.Read(CertificatePath, path =>
+            X509Certificate2.CreateFromPemFile(path, keyPath)
+        );
         TrustedCas trustedCas = TrustedCas.Read(tlsDirectory);
         if (!File.Exists(RenewedPath))
         {
@@ -35,7 +38,8 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
         issued.Dispose();
         return (
             PemFile.Read(RenewedPath, path => X509Certificate2.CreateFromPemFile(path, keyPath)),
-            trustedCas.Merge(saved with { All = [.. saved.All.Skip(1)] }));
+            trustedCas.Merge(saved with { All = [.. saved.All.Skip(1)] })
+        );
     }
 
     /// <exception cref="IOException">The files cannot be written.</exception>
@@ -53,7 +57,11 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
         PemFile.WriteTrustedCas(tlsDirectory, trustedCas);
         // Another process may have renewed it further, or the client may have been given another key.
         using X509Certificate2 existing = PemFile.Read(CertificatePath, X509CertificateLoader.LoadCertificateFromFile);
-        if (PemFile.HaveSameKey(existing, certificate) && !existing.Equals(certificate) && existing.NotBefore <= certificate.NotBefore)
+        if (
+            PemFile.HaveSameKey(existing, certificate)
+            && !existing.Equals(certificate)
+            && existing.NotBefore <= certificate.NotBefore
+        )
         {
             PemFile.Replace(CertificatePath, pem, isSecret: false);
         }

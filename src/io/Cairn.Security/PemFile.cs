@@ -17,7 +17,11 @@ public static class PemFile
     {
         Directory.CreateDirectory(tlsDirectory);
         Replace(Path.Combine(tlsDirectory, $"{entity}.key"), key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
-        Replace(Path.Combine(tlsDirectory, $"{entity}.crt"), certificate.ExportCertificatePem() + "\n", isSecret: false);
+        Replace(
+            Path.Combine(tlsDirectory, $"{entity}.crt"),
+            certificate.ExportCertificatePem() + "\n",
+            isSecret: false
+        );
     }
 
     /// <summary>Writes ca.crt to the directory, unless the existing file is at least as up to date.</summary>
@@ -33,9 +37,12 @@ public static class PemFile
     }
 
     /// <summary>
-    /// Replaces a file atomically, so that either the old or the complete new contents are visible, even after a power failure.
+    /// Replaces a file atomically, so that either the old or the complete new contents are visible, even after a power
+    /// failure.
     /// </summary>
-    /// <param name="isSecret">Whether to restrict read access to the owner, or to those who could read the file being replaced.</param>
+    /// <param name="isSecret">
+    /// Whether to restrict read access to the owner, or to those who could read the file being replaced.
+    /// </param>
     public static void Replace(string path, string text, bool isSecret)
     {
         string temporaryPath = $"{path}.{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
@@ -60,7 +67,15 @@ public static class PemFile
     /// <inheritdoc cref="Replace" path="/param"/>
     public static void Write(string path, FileMode mode, string text, bool isSecret)
     {
-        using FileStream file = new(path, new FileStreamOptions { Mode = mode, Access = FileAccess.Write, UnixCreateMode = OwnerOnly });
+        using FileStream file = new(
+            path,
+            new FileStreamOptions
+            {
+                Mode = mode,
+                Access = FileAccess.Write,
+                UnixCreateMode = OwnerOnly,
+            }
+        );
         if (!isSecret)
         {
             // This overrides the umask, because daemons have to read what root writes.
@@ -78,11 +93,17 @@ public static class PemFile
         {
             return load(path);
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
+        catch (Exception e)
+            when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
         {
-            throw new IdentityException(ErrorCode.CertificateInvalid, $"cannot load identity file {path}: {e.Message}", e);
+            throw new IdentityException(
+                ErrorCode.CertificateInvalid,
+                $"cannot load identity file {path}: {e.Message}",
+                e
+            );
         }
     }
 
-    internal static bool HaveSameKey(X509Certificate2 a, X509Certificate2 b) => a.GetPublicKey().AsSpan().SequenceEqual(b.GetPublicKey());
+    internal static bool HaveSameKey(X509Certificate2 a, X509Certificate2 b) =>
+        a.GetPublicKey().AsSpan().SequenceEqual(b.GetPublicKey());
 }

@@ -5,8 +5,8 @@ using Google.Protobuf;
 namespace Cairn.Security;
 
 /// <summary>
-/// The key that unseals a cluster's secrets after its monitors have been lost. It is an RSA key, so that monitors and OSDs can seal secrets
-/// with the public half, while the private half stays outside the cluster.
+/// The key that unseals a cluster's secrets after its monitors have been lost. It is an RSA key, so that monitors and
+/// OSDs can seal secrets with the public half, while the private half stays outside the cluster.
 /// </summary>
 public sealed class RecoveryKey : IDisposable
 {
@@ -33,21 +33,29 @@ public sealed class RecoveryKey : IDisposable
 
     /// <param name="source">The origin of the text, for the error message.</param>
     /// <inheritdoc cref="Read" path="/exception"/>
-    public static RecoveryKey Parse(string pem, string source) => TryImport(rsa =>
-    {
-        rsa.ImportFromPem(pem);
-        _ = rsa.ExportPkcs8PrivateKey(); // Fails for the public half, which anybody can get.
-    }) ?? throw new IdentityException(ErrorCode.WrongKey, $"{source} is not a recovery key (a private RSA-{Bits} key in plain PEM)");
+    public static RecoveryKey Parse(string pem, string source) =>
+        TryImport(rsa =>
+        {
+            rsa.ImportFromPem(pem);
+            _ = rsa.ExportPkcs8PrivateKey(); // Fails for the public half, which anybody can get.
+        })
+        ?? throw new IdentityException(
+            ErrorCode.WrongKey,
+            $"{source} is not a recovery key (a private RSA-{Bits} key in plain PEM)"
+        );
 
     /// <returns>A key that can only seal, or null if the bytes are not the public half of a recovery key.</returns>
-    public static RecoveryKey? FromPublicKey(ByteString key) => TryImport(rsa => rsa.ImportSubjectPublicKeyInfo(key.Span, out _));
+    public static RecoveryKey? FromPublicKey(ByteString key) =>
+        TryImport(rsa => rsa.ImportSubjectPublicKeyInfo(key.Span, out _));
 
     /// <summary>Identifies a key by the start of the SHA-256 of its public half.</summary>
-    public static string GetFingerprint(ByteString publicKey) => Convert.ToHexStringLower(SHA256.HashData(publicKey.Span), 0, 8);
+    public static string GetFingerprint(ByteString publicKey) =>
+        Convert.ToHexStringLower(SHA256.HashData(publicKey.Span), 0, 8);
 
     public string ToPem() => _rsa.ExportPkcs8PrivateKeyPem() + "\n";
 
-    public ByteString Seal(Secret secret) => ByteString.CopyFrom(_rsa.Encrypt(secret.ToByteArray(), RSAEncryptionPadding.OaepSHA256));
+    public ByteString Seal(Secret secret) =>
+        ByteString.CopyFrom(_rsa.Encrypt(secret.ToByteArray(), RSAEncryptionPadding.OaepSHA256));
 
     /// <returns>Null if the secret was not sealed for this key.</returns>
     public Secret? TryUnseal(ByteString sealedSecret)

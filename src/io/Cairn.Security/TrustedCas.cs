@@ -35,18 +35,24 @@ public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> Al
     public static TrustedCas From(uint version, IEnumerable<ByteString> encoded) =>
         CreateNonEmpty(version, [.. encoded.Select(static c => X509CertificateLoader.LoadCertificate(c.Span))]);
 
-    /// <summary>Encodes the certificates in the form that <see cref="From(uint, IEnumerable{ByteString})"/> accepts.</summary>
+    /// <summary>
+    /// Encodes the certificates in the form that <see cref="From(uint, IEnumerable{ByteString})"/> accepts.
+    /// </summary>
     public IEnumerable<ByteString> Encode() => All.Select(static c => ByteString.CopyFrom(c.RawData));
 
     /// <summary>
-    /// Returns the newer of two lists. If both have a certificate for the same CA, the one that expires later is used, because renewing a
-    /// CA certificate does not create a new version.
+    /// Returns the newer of two lists. If both have a certificate for the same CA, the one that expires later is used,
+    /// because renewing a CA certificate does not create a new version.
     /// </summary>
     public TrustedCas Merge(TrustedCas other)
     {
         TrustedCas newer = other.Version > Version ? other : this;
         X509Certificate2[] longest =
-            [.. newer.All.Select(c => All.Concat(other.All).Where(t => PemFile.HaveSameKey(t, c)).MaxBy(static t => t.NotAfter)!)];
+        [
+            .. newer.All.Select(c =>
+                All.Concat(other.All).Where(t => PemFile.HaveSameKey(t, c)).MaxBy(static t => t.NotAfter)!
+            ),
+        ];
         return newer.Version == Version && longest.SequenceEqual(All) ? this : new TrustedCas(newer.Version, longest);
     }
 
@@ -87,7 +93,8 @@ public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> Al
         return CreateNonEmpty(version, [.. all]);
     }
 
-    public string ToPem() => string.Concat(All.Select(static c => c.ExportCertificatePem() + "\n"))
+    public string ToPem() =>
+        string.Concat(All.Select(static c => c.ExportCertificatePem() + "\n"))
         + (Version == 0 ? "" : string.Create(CultureInfo.InvariantCulture, $"{VersionLine}{Version}\n"));
 
     private static TrustedCas CreateNonEmpty(uint version, X509Certificate2[] all) =>

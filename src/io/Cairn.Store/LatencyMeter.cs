@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace Cairn.Store;
 
 /// <summary>
-/// Samples disk latency for periodic polling. Recording a sample is a single lock-free store into a ring buffer, so concurrent samples may
-/// be lost.
+/// Samples disk latency for periodic polling. Recording a sample is a single lock-free store into a ring buffer, so
+/// concurrent samples may be lost.
 /// </summary>
 public sealed class LatencyMeter
 {
@@ -19,11 +19,14 @@ public sealed class LatencyMeter
     public void Record(long startedAt)
     {
         uint at = _recorded;
-        _samplesUs[at % MaxSamples] = (uint)Math.Clamp(Stopwatch.GetElapsedTime(startedAt).TotalMicroseconds, 1, uint.MaxValue);
+        _samplesUs[at % MaxSamples] = (uint)
+            Math.Clamp(Stopwatch.GetElapsedTime(startedAt).TotalMicroseconds, 1, uint.MaxValue);
         Volatile.Write(ref _recorded, at + 1);
     }
 
-    /// <summary>Returns the median of the samples recorded since the last call, in microseconds, or 0 if there were none.</summary>
+    /// <summary>
+    /// Returns the median of the samples recorded since the last call, in microseconds, or 0 if there were none.
+    /// </summary>
     public long GetMedianUsAndReset()
     {
         uint recorded = Volatile.Read(ref _recorded);

@@ -15,8 +15,9 @@ using Cairn.Store.Transactions;
 namespace Cairn.Store;
 
 /// <summary>
-/// The object store of one disk. Recent writes are in a WAL, and data is in log-structured segments. The index is kept in memory and on
-/// disk, and is checkpointed in the background. See the project's README for the design and the on-disk format.
+/// The object store of one disk. Recent writes are in a WAL, and data is in log-structured segments. The index is kept
+/// in memory and on disk, and is checkpointed in the background. See the project's README for the design and the
+/// on-disk format.
 /// </summary>
 public sealed class ObjectStore : IObjectStore
 {
@@ -83,7 +84,8 @@ public sealed class ObjectStore : IObjectStore
     }
 
     /// <summary>
-    /// Sets a new limit for the data cache. Memory above the limit is released to the operating system before this method returns.
+    /// Sets a new limit for the data cache. Memory above the limit is released to the operating system before this
+    /// method returns.
     /// </summary>
     public void SetCacheLimit(long maxBytes)
     {
@@ -92,7 +94,7 @@ public sealed class ObjectStore : IObjectStore
             _engine.Cache.MaxBytes = maxBytes;
         }
 
-        for (bool more = true; more;)
+        for (bool more = true; more; )
         {
             lock (_engine.StoreLock)
             {
@@ -102,9 +104,12 @@ public sealed class ObjectStore : IObjectStore
     }
 
     /// <summary>
-    /// Creates an empty store (mkfs), either in a file in the directory or on the entire block device specified in the options.
+    /// Creates an empty store (mkfs), either in a file in the directory or on the entire block device specified in the
+    /// options.
     /// </summary>
-    /// <exception cref="StoreFormatException">The directory already contains a store, or the device is not empty.</exception>
+    /// <exception cref="StoreFormatException">
+    /// The directory already contains a store, or the device is not empty.
+    /// </exception>
     public static void Create(string directory, StoreIdentity identity, StoreOptions options)
     {
         using IBlockStorage storage = BlockStorageFactory.Create(directory, identity, options);
@@ -122,21 +127,36 @@ public sealed class ObjectStore : IObjectStore
         BlockStorageFactory.CompleteCreation(directory);
     }
 
-    /// <summary>Opens a store and runs crash recovery. Afterwards it contains every acknowledged transaction in full.</summary>
+    /// <summary>
+    /// Opens a store and runs crash recovery. Afterwards it contains every acknowledged transaction in full.
+    /// </summary>
     /// <exception cref="StoreFormatException">There is no store, or it has an unsupported format version.</exception>
     /// <exception cref="StoreInUseException">Another process has the store open.</exception>
     /// <exception cref="StoreFailedException">The store is corrupt and cannot be recovered from the WAL.</exception>
-    public static Task<ObjectStore> OpenAsync(string directory, StoreOptions options, CancellationToken cancellationToken) =>
-        Task.Run(() => Open(BlockStorageFactory.Open(directory), options), cancellationToken);
+    public static Task<ObjectStore> OpenAsync(
+        string directory,
+        StoreOptions options,
+        CancellationToken cancellationToken
+    ) => Task.Run(() => Open(BlockStorageFactory.Open(directory), options), cancellationToken);
 
-    public void Submit(PgId pg, StoreTransaction transaction, ICommitSink sink, ulong token, bool shouldCache = false, bool more = false) =>
-        _submitter.Submit(pg, transaction, sink, token, shouldCache, more);
+    public void Submit(
+        PgId pg,
+        StoreTransaction transaction,
+        ICommitSink sink,
+        ulong token,
+        bool shouldCache = false,
+        bool more = false
+    ) => _submitter.Submit(pg, transaction, sink, token, shouldCache, more);
 
-    public Task? Prefetch(PgId pg, StoreTransaction transaction) => _engine.IndexReader.Prefetch(
-        (_engine.Catalog, pg, transaction), static s => TransactionPrefetcher.Prefetch(s.Catalog, s.pg, s.transaction));
+    public Task? Prefetch(PgId pg, StoreTransaction transaction) =>
+        _engine.IndexReader.Prefetch((_engine.Catalog, pg, transaction), static s =>
+            TransactionPrefetcher.Prefetch(s.Catalog, s.pg, s.transaction)
+        );
 
-    public Task? Prefetch(PgId pg, ObjectId id, IReadOnlyList<ObjectOp> steps) => _engine.IndexReader.Prefetch(
-        (_engine.Catalog, pg, id, steps), static s => TransactionPrefetcher.Prefetch(s.Catalog, s.pg, s.id, s.steps));
+    public Task? Prefetch(PgId pg, ObjectId id, IReadOnlyList<ObjectOp> steps) =>
+        _engine.IndexReader.Prefetch((_engine.Catalog, pg, id, steps), static s =>
+            TransactionPrefetcher.Prefetch(s.Catalog, s.pg, s.id, s.steps)
+        );
 
     public void Kick() => _commits.Kick();
 
@@ -162,14 +182,29 @@ public sealed class ObjectStore : IObjectStore
         return cancellationToken.CanBeCanceled ? new ValueTask(durable.AsTask().WaitAsync(cancellationToken)) : durable;
     }
 
-    public ValueTask<StoreBuffer?> ReadAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken) =>
-        View.ReadAsync(pg, id, offset, length, CacheMode.Random, cancellationToken);
+    public ValueTask<StoreBuffer?> ReadAsync(
+        PgId pg,
+        ObjectId id,
+        ulong offset,
+        int length,
+        CancellationToken cancellationToken
+    ) => View.ReadAsync(pg, id, offset, length, CacheMode.Random, cancellationToken);
 
-    public ValueTask<StoreBuffer?> ReadForSendAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken) =>
-        View.ReadAsync(pg, id, offset, length, CacheMode.RandomForSend, cancellationToken);
+    public ValueTask<StoreBuffer?> ReadForSendAsync(
+        PgId pg,
+        ObjectId id,
+        ulong offset,
+        int length,
+        CancellationToken cancellationToken
+    ) => View.ReadAsync(pg, id, offset, length, CacheMode.RandomForSend, cancellationToken);
 
-    public ValueTask<StoreBuffer?> ReadUncachedAsync(PgId pg, ObjectId id, ulong offset, int length, CancellationToken cancellationToken) =>
-        View.ReadAsync(pg, id, offset, length, CacheMode.Bypass, cancellationToken);
+    public ValueTask<StoreBuffer?> ReadUncachedAsync(
+        PgId pg,
+        ObjectId id,
+        ulong offset,
+        int length,
+        CancellationToken cancellationToken
+    ) => View.ReadAsync(pg, id, offset, length, CacheMode.Bypass, cancellationToken);
 
     /// <summary>Completes when all previously submitted transactions are in a durable checkpoint.</summary>
     public Task CheckpointAsync() => _maintenance.CheckpointAsync();
@@ -196,18 +231,22 @@ public sealed class ObjectStore : IObjectStore
     public IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max) =>
         View.ListOmap(pg, id, range, max);
 
-    public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) => View.ListObjects(pg, after, max);
+    public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) =>
+        View.ListObjects(pg, after, max);
 
     public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped) =>
         View.ListByNamespace(pg, after, max, isSkipped);
 
     public byte[]? GetMeta(PgId pg, string key) => View.GetMeta(pg, key);
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> ListMeta(PgId pg, string from, string to) => View.ListMeta(pg, from, to);
+    public IReadOnlyList<KeyValuePair<string, byte[]>> ListMeta(PgId pg, string from, string to) =>
+        View.ListMeta(pg, from, to);
 
     public IReadOnlyList<KeyValuePair<Eversion, byte[]>> ListLog(PgId pg) => View.ListLog(pg);
 
-    /// <summary>Makes all transactions durable, writes a checkpoint to speed up the next startup, and closes the store.</summary>
+    /// <summary>
+    /// Makes all transactions durable, writes a checkpoint to speed up the next startup, and closes the store.
+    /// </summary>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)
@@ -251,16 +290,23 @@ public sealed class ObjectStore : IObjectStore
             throw new ArgumentException($"a store of {capacity} bytes is too small; the minimum is 16 MiB");
         }
 
-        int segmentBytes = options.SegmentBytes > 0 ? options.SegmentBytes : ClampToPowerOfTwo(capacity / 256, 1 << 20, 32 << 20);
-        int walFileBytes = options.WalFileBytes > 0
-            ? options.WalFileBytes
-            : Math.Min(ClampToPowerOfTwo(capacity / 128, 1 << 20, 16 << 20), segmentBytes);
-        if (!BitOperations.IsPow2(segmentBytes) || segmentBytes < MinSegmentBytes
-            || walFileBytes % IBlockFile.BlockSize != 0 || walFileBytes < MinWalFileBytes)
+        int segmentBytes =
+            options.SegmentBytes > 0 ? options.SegmentBytes : ClampToPowerOfTwo(capacity / 256, 1 << 20, 32 << 20);
+        int walFileBytes =
+            options.WalFileBytes > 0
+                ? options.WalFileBytes
+                : Math.Min(ClampToPowerOfTwo(capacity / 128, 1 << 20, 16 << 20), segmentBytes);
+        if (
+            !BitOperations.IsPow2(segmentBytes)
+            || segmentBytes < MinSegmentBytes
+            || walFileBytes % IBlockFile.BlockSize != 0
+            || walFileBytes < MinWalFileBytes
+        )
         {
             throw new ArgumentException(
                 $"the segment size must be a power of two of at least {MinSegmentBytes} bytes, "
-                + $"and the WAL file size must be a multiple of the block size and at least {MinWalFileBytes} bytes");
+                    + $"and the WAL file size must be a multiple of the block size and at least {MinWalFileBytes} bytes"
+            );
         }
 
         ulong salt = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
@@ -282,7 +328,8 @@ public sealed class ObjectStore : IObjectStore
         {
             if (storage is SplitStorage pair)
             {
-                // A store of an unsupported format must stay unchanged, so the version is checked before the first write.
+                // A store of an unsupported format must stay unchanged, so the version is checked before the first
+                // write.
                 StoreLoader.ReadSuperblock(pair);
                 pair.RotatePairingToken();
             }
@@ -310,7 +357,9 @@ public sealed class ObjectStore : IObjectStore
     /// <summary>Completes when a shutdown has only commits left to finish.</summary>
     internal Task MaintenanceCompletion => _maintenance.Completion;
 
-    /// <summary>Closes the store without a checkpoint. This is like a crash, except that the threads are stopped.</summary>
+    /// <summary>
+    /// Closes the store without a checkpoint. This is like a crash, except that the threads are stopped.
+    /// </summary>
     internal async ValueTask CloseWithoutCheckpointAsync()
     {
         _disposed = 1;

@@ -3,7 +3,9 @@ using Cairn.Monitor.State.Health;
 
 namespace Cairn.Architecture.Tests.Documents;
 
-/// <summary>Tests that an administrator who is paged for a health code finds it in docs/health.md, with what to do.</summary>
+/// <summary>
+/// Tests that an administrator who is paged for a health code finds it in docs/health.md, with what to do.
+/// </summary>
 public sealed partial class HealthPageTests
 {
     private const string HealthDirectory = "src/core/Cairn.Monitor.State/Health/";
@@ -13,7 +15,9 @@ public sealed partial class HealthPageTests
     [Fact]
     public void Each_health_code_has_a_section_and_each_section_a_code() =>
         Assert.Equal(
-            GetCodesInSource(), MarkdownPage.Headings.Where(static h => CodeHeadingPattern().IsMatch(h)).Order(StringComparer.Ordinal));
+            GetCodesInSource(),
+            MarkdownPage.Headings.Where(static h => CodeHeadingPattern().IsMatch(h)).Order(StringComparer.Ordinal)
+        );
 
     [Fact]
     public void The_list_of_health_codes_matches_the_codes_that_are_raised() =>
@@ -25,7 +29,11 @@ public sealed partial class HealthPageTests
         string alerts = File.ReadAllText(Path.Combine(ProjectFile.Root, "docs/prometheus/alerts.yml"));
         Assert.Equal(
             HealthCodes.All.Keys,
-            AlertPattern().Matches(alerts).SelectMany(static m => m.Groups[1].Value.Split('|')).Order(StringComparer.Ordinal));
+            AlertPattern()
+                .Matches(alerts)
+                .SelectMany(static m => m.Groups[1].Value.Split('|'))
+                .Order(StringComparer.Ordinal)
+        );
     }
 
     [Fact]
@@ -43,12 +51,16 @@ public sealed partial class HealthPageTests
     }
 
     private static string[] GetCodesInSource() =>
-    [
-        .. SourceTree.Files
-            .Where(static f => f.StartsWith(HealthDirectory, StringComparison.Ordinal) && f != $"{HealthDirectory}HealthCodes.cs")
-            .SelectMany(static f => CodePattern().Matches(File.ReadAllText(Path.Combine(ProjectFile.Root, f))))
-            .Select(static m => m.Groups[1].Value).Distinct().Order(StringComparer.Ordinal),
-    ];
+        [
+            .. SourceTree
+                .Files.Where(static f =>
+                    f.StartsWith(HealthDirectory, StringComparison.Ordinal) && f != $"{HealthDirectory}HealthCodes.cs"
+                )
+                .SelectMany(static f => CodePattern().Matches(File.ReadAllText(Path.Combine(ProjectFile.Root, f))))
+                .Select(static m => m.Groups[1].Value)
+                .Distinct()
+                .Order(StringComparer.Ordinal),
+        ];
 
     [GeneratedRegex(@"""([A-Z]+(?:_[A-Z]+)+)""")]
     private static partial Regex CodePattern();

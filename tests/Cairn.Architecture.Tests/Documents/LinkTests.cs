@@ -14,15 +14,22 @@ public sealed class LinkTests
             string[] parts = link.Split('#');
             string file = parts[0];
             string? heading = parts.Length > 1 ? parts[1] : null;
-            string target = file.Length == 0
-                ? path
-                : Path.GetRelativePath(ProjectFile.Root, Path.Combine(ProjectFile.Root, Path.GetDirectoryName(path)!, file));
+            string target =
+                file.Length == 0
+                    ? path
+                    : Path.GetRelativePath(
+                        ProjectFile.Root,
+                        Path.Combine(ProjectFile.Root, Path.GetDirectoryName(path)!, file)
+                    );
             Assert.True(
-                File.Exists(Path.Combine(ProjectFile.Root, target)) || Directory.Exists(Path.Combine(ProjectFile.Root, target)),
-                $"{path} links to {link}, which does not exist");
+                File.Exists(Path.Combine(ProjectFile.Root, target))
+                    || Directory.Exists(Path.Combine(ProjectFile.Root, target)),
+                $"{path} links to {link}, which does not exist"
+            );
             Assert.True(
                 heading is null || MarkdownPage.Get(target).Anchors.Contains(heading),
-                $"{path} links to {link}, but that heading does not exist");
+                $"{path} links to {link}, but that heading does not exist"
+            );
         });
     }
 
@@ -33,10 +40,17 @@ public sealed class LinkTests
         Queue<string> open = new(reached);
         while (open.TryDequeue(out string? path))
         {
-            foreach (string link in MarkdownPage.Get(path).Links.Select(static l => l.Split('#')[0])
-                .Where(static l => l.EndsWith(".md", StringComparison.Ordinal)))
+            foreach (
+                string link in MarkdownPage
+                    .Get(path)
+                    .Links.Select(static l => l.Split('#')[0])
+                    .Where(static l => l.EndsWith(".md", StringComparison.Ordinal))
+            )
             {
-                string target = Path.GetRelativePath(ProjectFile.Root, Path.Combine(ProjectFile.Root, Path.GetDirectoryName(path)!, link));
+                string target = Path.GetRelativePath(
+                    ProjectFile.Root,
+                    Path.Combine(ProjectFile.Root, Path.GetDirectoryName(path)!, link)
+                );
                 if (reached.Add(target))
                 {
                     open.Enqueue(target);
@@ -45,6 +59,10 @@ public sealed class LinkTests
         }
 
         Assert.Empty(
-            MarkdownPage.All.Select(static p => p.Path).Where(static p => p.StartsWith("docs/", StringComparison.Ordinal)).Except(reached));
+            MarkdownPage
+                .All.Select(static p => p.Path)
+                .Where(static p => p.StartsWith("docs/", StringComparison.Ordinal))
+                .Except(reached)
+        );
     }
 }

@@ -8,18 +8,22 @@ internal sealed partial record MarkdownPage(string Path, string Text)
 {
     public static IReadOnlyList<MarkdownPage> All { get; } =
     [
-        .. SourceTree.Files.Where(static f => f.EndsWith(".md", StringComparison.Ordinal))
+        .. SourceTree
+            .Files.Where(static f => f.EndsWith(".md", StringComparison.Ordinal))
             .Select(static f => new MarkdownPage(f, File.ReadAllText(System.IO.Path.Combine(ProjectFile.Root, f)))),
     ];
 
     public static MarkdownPage Get(string path) => All.Single(p => p.Path == path);
 
     /// <summary>
-    /// The targets of links within the repository: a path relative to this page's directory, optionally followed by <c>#heading</c>.
+    /// The targets of links within the repository: a path relative to this page's directory, optionally followed by
+    /// <c>#heading</c>.
     /// </summary>
     public IEnumerable<string> Links =>
-        LinkPattern().Matches(GetProse()).Select(static m => m.Groups[1].Value).Where(
-            static l => !l.Contains("://", StringComparison.Ordinal));
+        LinkPattern()
+            .Matches(GetProse())
+            .Select(static m => m.Groups[1].Value)
+            .Where(static l => !l.Contains("://", StringComparison.Ordinal));
 
     /// <summary>The anchors of the headings, as GitHub generates them.</summary>
     public IEnumerable<string> Anchors =>

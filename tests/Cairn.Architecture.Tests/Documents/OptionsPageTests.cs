@@ -42,13 +42,25 @@ public sealed class OptionsPageTests
         StringBuilder page = new(Preamble);
         foreach ((string title, Func<string, bool> has) in Groups)
         {
-            page.Append("\n## ").Append(title).Append("\n\n| Option | Default | Allowed values | Description |\n|---|---|---|---|\n");
+            page.Append("\n## ")
+                .Append(title)
+                .Append("\n\n| Option | Default | Allowed values | Description |\n|---|---|---|---|\n");
             foreach (ConfigOption option in KnownOptions.All.Where(o => has(o.Name)))
             {
-                string allowed = option.Choices.Count > 0 ? string.Join(", ", option.Choices) : OptionValueParser.FormatRange(option);
+                string allowed =
+                    option.Choices.Count > 0
+                        ? string.Join(", ", option.Choices)
+                        : OptionValueParser.FormatRange(option);
                 string value = option.Default is { Length: > 0 } text ? $"`{text}`" : "";
-                page.Append("| `").Append(option.Name).Append("` | ").Append(value).Append(" | ").Append(allowed).Append(" | ")
-                    .Append(option.Doc.Replace("|", "\\|", StringComparison.Ordinal)).Append(" |\n");
+                page.Append("| `")
+                    .Append(option.Name)
+                    .Append("` | ")
+                    .Append(value)
+                    .Append(" | ")
+                    .Append(allowed)
+                    .Append(" | ")
+                    .Append(option.Doc.Replace("|", "\\|", StringComparison.Ordinal))
+                    .Append(" |\n");
             }
         }
 
@@ -68,9 +80,11 @@ public sealed class OptionsPageTests
         || name is "balancer_mode" or "balancer_interval" or "target_max_misplaced_ratio" or "upmap_max_deviation";
 
     private static bool IsOsdOption(string name) =>
-        name.StartsWith("osd_", StringComparison.Ordinal) && !IsMonitorOption(name) || name is "crush_location" or "cluster_network";
+        name.StartsWith("osd_", StringComparison.Ordinal) && !IsMonitorOption(name)
+        || name is "crush_location" or "cluster_network";
 
     private static bool IsClientOption(string name) =>
-        name.StartsWith("rados_", StringComparison.Ordinal) || name.StartsWith("objecter_", StringComparison.Ordinal)
-            || name == "client_mount_timeout";
+        name.StartsWith("rados_", StringComparison.Ordinal)
+        || name.StartsWith("objecter_", StringComparison.Ordinal)
+        || name == "client_mount_timeout";
 }

@@ -8,13 +8,16 @@ internal sealed partial record SourceFile(string Path, string[] Lines)
 {
     public static IReadOnlyList<SourceFile> All { get; } =
     [
-        .. SourceTree.Files.Where(static f => f.EndsWith(".cs", StringComparison.Ordinal))
+        .. SourceTree
+            .Files.Where(static f => f.EndsWith(".cs", StringComparison.Ordinal))
             .Select(static f => new SourceFile(f, File.ReadAllLines(System.IO.Path.Combine(ProjectFile.Root, f)))),
     ];
 
     public string Name => System.IO.Path.GetFileName(Path);
 
-    /// <summary>The directory starting at the project, such as "Cairn.Pg/Peering" for "src/core/Cairn.Pg/Peering/GetInfo.cs".</summary>
+    /// <summary>
+    /// The directory starting at the project, such as "Cairn.Pg/Peering" for "src/core/Cairn.Pg/Peering/GetInfo.cs".
+    /// </summary>
     public string ProjectDirectory
     {
         get

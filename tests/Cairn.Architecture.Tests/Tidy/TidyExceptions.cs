@@ -1,7 +1,8 @@
 namespace Cairn.Architecture.Tests.Tidy;
 
 /// <summary>
-/// The known exceptions to the tidy rules. Entries can only be removed, never added, and a test fails when one no longer applies.
+/// The known exceptions to the tidy rules. Entries can only be removed, never added, and a test fails when one no
+/// longer applies.
 /// </summary>
 internal static class TidyExceptions
 {

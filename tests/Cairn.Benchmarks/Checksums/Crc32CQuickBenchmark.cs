@@ -6,7 +6,8 @@ using Cairn.Common.Checksums;
 namespace Cairn.Benchmarks.Checksums;
 
 /// <summary>
-/// Measures CRC-32C of 4 KiB and 64 KiB in cache with each implementation that this CPU supports, relative to the serial instruction.
+/// Measures CRC-32C of 4 KiB and 64 KiB in cache with each implementation that this CPU supports, relative to the
+/// serial instruction.
 /// </summary>
 internal static class Crc32CQuickBenchmark
 {
@@ -17,28 +18,38 @@ internal static class Crc32CQuickBenchmark
         foreach (int bytes in new[] { 4096, 65536 })
         {
             byte[] data = new byte[bytes];
-            double serial = MeasureBest(data, static (uint state, ref ReadOnlySpan<byte> d) => Crc32C.UpdateSerial(state, d));
+            double serial = MeasureBest(data, static (uint state, ref ReadOnlySpan<byte> d) =>
+                Crc32C.UpdateSerial(state, d)
+            );
             output.WriteLine($"{bytes} bytes: serial {bytes / serial / 1e9:f1} GB/s");
-            Compare("default", static (uint state, ref ReadOnlySpan<byte> d) => Crc32C.Append(state, d), isSupported: true);
+            Compare(
+                "default",
+                static (uint state, ref ReadOnlySpan<byte> d) => Crc32C.Append(state, d),
+                isSupported: true
+            );
             Compare("folding 512 bits", FoldingCrc32C.Update512, Pclmulqdq.V512.IsSupported);
             Compare("folding 256 bits", FoldingCrc32C.Update256, Pclmulqdq.V256.IsSupported);
             Compare("interleaving 3", InterleavedCrc32C.Update, InterleavedCrc32C.IsSupported);
 
             void Compare(string name, Update update, bool isSupported) =>
-                output.WriteLine(isSupported && MeasureBest(data, update) is var best
-                    ? $"  {name,-18} {bytes / best / 1e9,5:f1} GB/s, {serial / best:f1}x"
-                    : $"  {name,-18} not supported by this CPU");
+                output.WriteLine(
+                    isSupported && MeasureBest(data, update) is var best
+                        ? $"  {name, -18} {bytes / best / 1e9, 5:f1} GB/s, {serial / best:f1}x"
+                        : $"  {name, -18} not supported by this CPU"
+                );
         }
     }
 
-    /// <summary>Returns the seconds per call in the best of many short runs, which is least affected by other load.</summary>
+    /// <summary>
+    /// Returns the seconds per call in the best of many short runs, which is least affected by other load.
+    /// </summary>
     private static double MeasureBest(byte[] data, Update update)
     {
         const int Calls = 256;
         double best = double.MaxValue;
         uint state = 0;
         // Run for a fixed time, not a fixed count, because tiered compilation optimizes hot code only after a delay.
-        for (long began = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(began).TotalSeconds < 1.5;)
+        for (long began = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(began).TotalSeconds < 1.5; )
         {
             long start = Stopwatch.GetTimestamp();
             for (int call = 0; call < Calls; call++)

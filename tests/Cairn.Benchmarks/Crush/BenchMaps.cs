@@ -7,7 +7,9 @@ using Cairn.Maps;
 
 namespace Cairn.Benchmarks.Crush;
 
-/// <summary>Builds clusters of identical racks, hosts and OSDs, like the maps that the Ceph figures were measured on.</summary>
+/// <summary>
+/// Builds clusters of identical racks, hosts and OSDs, like the maps that the Ceph figures were measured on.
+/// </summary>
 public static class BenchMaps
 {
     public const int Replicated = 0;
@@ -32,21 +34,57 @@ public static class BenchMaps
                 var items = ImmutableArray.CreateBuilder<CrushItem>();
                 for (int i = 0; i < osds; i++)
                 {
-                    devices.Add(device, new CrushDevice(device, string.Create(CultureInfo.InvariantCulture, $"osd.{device}")));
+                    devices.Add(
+                        device,
+                        new CrushDevice(device, string.Create(CultureInfo.InvariantCulture, $"osd.{device}"))
+                    );
                     items.Add(new CrushItem(device++, 0x10000));
                 }
 
-                buckets.Add(bucket, new CrushBucket { Id = bucket, Name = $"host{rack}-{host}", Type = 1, Items = items.ToImmutable() });
+                buckets.Add(
+                    bucket,
+                    new CrushBucket
+                    {
+                        Id = bucket,
+                        Name = $"host{rack}-{host}",
+                        Type = 1,
+                        Items = items.ToImmutable(),
+                    }
+                );
                 hostItems.Add(new CrushItem(bucket--, hostWeight));
             }
 
-            buckets.Add(rackId, new CrushBucket { Id = rackId, Name = $"rack{rack}", Type = 3, Items = hostItems.ToImmutable() });
+            buckets.Add(
+                rackId,
+                new CrushBucket
+                {
+                    Id = rackId,
+                    Name = $"rack{rack}",
+                    Type = 3,
+                    Items = hostItems.ToImmutable(),
+                }
+            );
             rackItems.Add(new CrushItem(rackId, rackWeight));
         }
 
-        buckets.Add(-1, new CrushBucket { Id = -1, Name = "default", Type = 11, Items = rackItems.ToImmutable() });
+        buckets.Add(
+            -1,
+            new CrushBucket
+            {
+                Id = -1,
+                Name = "default",
+                Type = 11,
+                Items = rackItems.ToImmutable(),
+            }
+        );
         var editor = new CrushEditor(
-            new CrushMap { Types = CrushMap.DefaultTypes, Buckets = buckets.ToImmutable(), Devices = devices.ToImmutable() });
+            new CrushMap
+            {
+                Types = CrushMap.DefaultTypes,
+                Buckets = buckets.ToImmutable(),
+                Devices = devices.ToImmutable(),
+            }
+        );
         editor.Rules.CreateReplicated("replicated", "default", "host");
         editor.Rules.CreateErasure("erasure", "default", "host");
         return editor.ToMap();
@@ -59,12 +97,19 @@ public static class BenchMaps
         var states = new OsdState?[count];
         for (int i = 0; i < count; i++)
         {
-            string host = string.Create(CultureInfo.InvariantCulture, $"10.{i / osds / 250 % 250}.{i / osds % 250}.{i % 250}");
+            string host = string.Create(
+                CultureInfo.InvariantCulture,
+                $"10.{i / osds / 250 % 250}.{i / osds % 250}.{i % 250}"
+            );
             states[i] = new OsdState
             {
                 // Random in a real cluster. These are equally incompressible, but the same in each run.
                 Uuid = new Guid(
-                    (int)CrushHash.Hash((uint)i, 1), (short)i, 7, [.. BitConverter.GetBytes(0x9e3779b97f4a7c15UL * (ulong)(i + 1))]),
+                    (int)CrushHash.Hash((uint)i, 1),
+                    (short)i,
+                    7,
+                    [.. BitConverter.GetBytes(0x9e3779b97f4a7c15UL * (ulong)(i + 1))]
+                ),
                 Up = true,
                 New = false,
                 Weight = OsdState.FullWeight,
@@ -87,7 +132,18 @@ public static class BenchMaps
             Crush = Build(racks, hosts, osds),
             Osds = ImmutableArray.Create(states),
             Pools = ImmutableSortedDictionary<long, Pool>.Empty.Add(
-                1, new Pool { Id = 1, Name = "data", Size = 3, MinSize = 2, PgNum = pgNum, PgpNum = pgNum, CrushRule = Replicated }),
+                1,
+                new Pool
+                {
+                    Id = 1,
+                    Name = "data",
+                    Size = 3,
+                    MinSize = 2,
+                    PgNum = pgNum,
+                    PgpNum = pgNum,
+                    CrushRule = Replicated,
+                }
+            ),
             MaxPoolId = 1,
         };
     }

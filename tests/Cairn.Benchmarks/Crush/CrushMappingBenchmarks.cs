@@ -5,9 +5,12 @@ using Cairn.Crush.Mapping;
 
 namespace Cairn.Benchmarks.Crush;
 
-/// <summary>Maps one input to 3 OSDs on different hosts, on one core. Reports nanoseconds and bytes per mapping.</summary>
+/// <summary>
+/// Maps one input to 3 OSDs on different hosts, on one core. Reports nanoseconds and bytes per mapping.
+/// </summary>
 /// <remarks>
-/// Ceph's libcrush on the same kind of map: 672,000 mappings/s (1,488 ns) with 100 OSDs, 163,000/s (6,135 ns) with 10,000.
+/// Ceph's libcrush on the same kind of map: 672,000 mappings/s (1,488 ns) with 100 OSDs, 163,000/s (6,135 ns) with
+/// 10,000.
 /// </remarks>
 [MemoryDiagnoser]
 public class CrushMappingBenchmarks

@@ -3,7 +3,8 @@ using System.Diagnostics;
 namespace Cairn.Benchmarks.Crush;
 
 /// <summary>
-/// A quick benchmark that takes seconds rather than minutes. It reports the best of many short runs, which is least affected by other load.
+/// A quick benchmark that takes seconds rather than minutes. It reports the best of many short runs, which is least
+/// affected by other load.
 /// </summary>
 internal static class CrushQuickBenchmark
 {
@@ -18,7 +19,9 @@ internal static class CrushQuickBenchmark
                 benchmark.Setup();
                 double many = MeasureBest(() => benchmark.Many());
                 double one = MeasureBest(() => benchmark.OneByOne());
-                output.WriteLine($"  {map,-16} {mode,-7} batch {4096 / many,12:N0}   individually {4096 / one,12:N0}");
+                output.WriteLine(
+                    $"  {map, -16} {mode, -7} batch {4096 / many, 12:N0}   individually {4096 / one, 12:N0}"
+                );
             }
         }
 
@@ -26,7 +29,9 @@ internal static class CrushQuickBenchmark
         pool.Setup();
         output.WriteLine("500,000 PGs of size 3 on 10,000 OSDs, one core, best run of 3 s (goal: under 1 s)");
         output.WriteLine($"  entire pool {MeasureBest(() => pool.MapEntirePool()) * 1000:N0} ms");
-        output.WriteLine($"  after one OSD is marked out {MeasureBest(() => pool.AfterOneOsdIsMarkedOut()) * 1000:N0} ms");
+        output.WriteLine(
+            $"  after one OSD is marked out {MeasureBest(() => pool.AfterOneOsdIsMarkedOut()) * 1000:N0} ms"
+        );
         output.WriteLine($"  after one OSD is down {MeasureBest(() => pool.AfterOneOsdIsDown()) * 1000:N0} ms");
     }
 
@@ -34,7 +39,7 @@ internal static class CrushQuickBenchmark
     {
         double best = double.MaxValue;
         // Run for a fixed time, not a fixed count, because tiered compilation optimizes hot code only after a delay.
-        for (long began = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(began).TotalSeconds < 3;)
+        for (long began = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(began).TotalSeconds < 3; )
         {
             long start = Stopwatch.GetTimestamp();
             work();

@@ -17,6 +17,7 @@ internal static class MapSizeReport
         };
         output.WriteLine($"OSDMap of 10,000 OSDs: {map.Encode().Length:N0} bytes (goal: under 1,572,864)");
         output.WriteLine(
-            $"incremental of one OSD going down: {OsdMapIncremental.FromDiff(map, next).Encode().Length} bytes (goal: under 200)");
+            $"incremental of one OSD going down: {OsdMapIncremental.FromDiff(map, next).Encode().Length} bytes (goal: under 200)"
+        );
     }
 }

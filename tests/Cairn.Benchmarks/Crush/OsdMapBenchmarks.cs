@@ -4,8 +4,8 @@ using Cairn.Maps;
 namespace Cairn.Benchmarks.Crush;
 
 /// <summary>
-/// Measures an epoch in which one of 10,000 OSDs goes down: the monitor creates the incremental, and every OSD and client applies it and
-/// checks its CRC.
+/// Measures an epoch in which one of 10,000 OSDs goes down: the monitor creates the incremental, and every OSD and
+/// client applies it and checks its CRC.
 /// </summary>
 [MemoryDiagnoser]
 public class OsdMapBenchmarks
@@ -18,7 +18,11 @@ public class OsdMapBenchmarks
     [GlobalSetup]
     public void Setup()
     {
-        _next = _map with { Epoch = _map.Epoch.Next, Osds = _map.Osds.SetItem(4321, _map.Osds[4321]! with { Up = false }) };
+        _next = _map with
+        {
+            Epoch = _map.Epoch.Next,
+            Osds = _map.Osds.SetItem(4321, _map.Osds[4321]! with { Up = false }),
+        };
         _incremental = OsdMapIncremental.FromDiff(_map, _next);
         _full = _map.Encode();
     }

@@ -4,8 +4,8 @@ using Cairn.Maps;
 namespace Cairn.Benchmarks.Crush;
 
 /// <summary>
-/// Measures the cost of a new epoch with 10,000 OSDs and a pool of 500,000 PGs of size 3, on one core. Reports the time for the entire
-/// pool.
+/// Measures the cost of a new epoch with 10,000 OSDs and a pool of 500,000 PGs of size 3, on one core. Reports the time
+/// for the entire pool.
 /// </summary>
 /// <remarks>Goal: under 1 s from scratch. Ceph's <c>osdmaptool</c> maps 131,000 PGs/s on such a map (3.8 s).</remarks>
 [MemoryDiagnoser]

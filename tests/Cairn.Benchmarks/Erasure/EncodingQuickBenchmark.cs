@@ -4,16 +4,23 @@ using Cairn.Erasure;
 namespace Cairn.Benchmarks.Erasure;
 
 /// <summary>
-/// Measures how many bytes of data one core encodes per second, with shards that fit in its caches and shards that do not.
+/// Measures how many bytes of data one core encodes per second, with shards that fit in its caches and shards that do
+/// not.
 /// </summary>
 internal static class EncodingQuickBenchmark
 {
     public static void Print(TextWriter output)
     {
-        foreach ((int k, int m, int bytes) in (ReadOnlySpan<(int, int, int)>)[(4, 2, 16 << 10), (4, 2, 1 << 20), (8, 3, 512 << 10)])
+        foreach (
+            (int k, int m, int bytes) in (ReadOnlySpan<(int, int, int)>)
+                [(4, 2, 16 << 10), (4, 2, 1 << 20), (8, 3, 512 << 10)]
+        )
         {
             CodingMatrix encoder = new ReedSolomon(k, m).Encoder;
-            ReadOnlyMemory<byte>[] data = [.. Enumerable.Range(0, k).Select(i => new Random(i).GetItems<byte>([1, 7, 200], bytes))];
+            ReadOnlyMemory<byte>[] data =
+            [
+                .. Enumerable.Range(0, k).Select(i => new Random(i).GetItems<byte>([1, 7, 200], bytes)),
+            ];
             Memory<byte>[] parity = [.. Enumerable.Range(0, m).Select(_ => new byte[bytes])];
             (Stopwatch clock, long encoded) = (Stopwatch.StartNew(), 0);
             for (; clock.ElapsedMilliseconds < 3000; encoded += k * bytes)
@@ -21,7 +28,9 @@ internal static class EncodingQuickBenchmark
                 encoder.Apply(data, parity);
             }
 
-            output.WriteLine($"{k}+{m}, shards of {bytes >> 10} KiB: {encoded / clock.Elapsed.TotalSeconds / 1e9:0.0} GB/s");
+            output.WriteLine(
+                $"{k}+{m}, shards of {bytes >> 10} KiB: {encoded / clock.Elapsed.TotalSeconds / 1e9:0.0} GB/s"
+            );
         }
     }
 }

@@ -16,7 +16,8 @@ using Google.Protobuf;
 namespace Cairn.Benchmarks.Monitors;
 
 /// <summary>
-/// A leader monitor without Raft and gRPC: the real state machine and the real policies, each called as often as <c>cairn-mon</c> calls it.
+/// A leader monitor without Raft and gRPC: the real state machine and the real policies, each called as often as
+/// <c>cairn-mon</c> calls it.
 /// </summary>
 internal sealed class BenchLeader
 {
@@ -55,29 +56,40 @@ internal sealed class BenchLeader
     public void Propose(Command command)
     {
         command.Id = WireGuid.Write(Guid.NewGuid());
-        Propose(new Change { Command = command, Sender = new Sender { Entity = "client.admin" } });
+        Propose(
+            new Change
+            {
+                Command = command,
+                Sender = new Sender { Entity = "client.admin" },
+            }
+        );
     }
 
     /// <summary>Processes reports in their wire encoding.</summary>
     public void Receive(IReadOnlyList<(byte[] Osd, byte[][] Pgs)> reports) => Costs.Measure("reports", () =>
-    {
-        foreach ((byte[] osd, byte[][] pgs) in reports)
         {
-            _stats.Record(Map, OsdStat.Parser.ParseFrom(osd), Array.ConvertAll(pgs, PgStat.Parser.ParseFrom), NowMs);
-        }
+            foreach ((byte[] osd, byte[][] pgs) in reports)
+            {
+                _stats.Record(
+                    Map,
+                    OsdStat.Parser.ParseFrom(osd),
+                    Array.ConvertAll(pgs, PgStat.Parser.ParseFrom),
+                    NowMs
+                );
+            }
 
-        return true;
-    });
+            return true;
+        });
 
     public void Receive(IReadOnlyList<FailureReport> failures) => Costs.Measure("failures", () =>
-    {
-        foreach (FailureReport failure in failures)
         {
-            _failures.Add(Map, failure, NowMs);
-        }
+            foreach (FailureReport failure in failures)
+            {
+                _failures.Add(Map, failure, NowMs);
+            }
 
-        return true;
-    });
+            return true;
+        });
 
     /// <summary>Advances time by a tenth of a second, in which one entry is committed.</summary>
     public void Step()
@@ -87,8 +99,9 @@ internal sealed class BenchLeader
         RunPeriodically(5000, "health", EvaluateHealth);
         RunPeriodically(15_000, "metrics", Scrape);
         RunPeriodically(60_000, "balancer", Balance);
-        RunPeriodically(
-            60_000, "autoscaler", () => PgAutoscaler.CreatePlans(Map, GetPgs(), _stats.GetFullestOsd(Map), new AutoscaleOptions()));
+        RunPeriodically(60_000, "autoscaler", () =>
+            PgAutoscaler.CreatePlans(Map, GetPgs(), _stats.GetFullestOsd(Map), new AutoscaleOptions())
+        );
         Costs.Measure("log", Commit);
     }
 
@@ -116,19 +129,23 @@ internal sealed class BenchLeader
             Propose(new Change { OsdMarkOut = gone });
         }
 
-        return OsdFeatureLevelDetector.FindChanges(_state, Map, _stats).IsEmpty && PgpNumPolicy.Evaluate(Map, GetPgs).IsEmpty;
+        return OsdFeatureLevelDetector.FindChanges(_state, Map, _stats).IsEmpty
+            && PgpNumPolicy.Evaluate(Map, GetPgs).IsEmpty;
     }
 
     private int Scrape()
     {
         HealthInput input = BuildHealthInput();
-        return PrometheusText.Format([ClusterMetrics.Collect(input, HealthEvaluator.Evaluate(input), "a", NowMs)!]).Length;
+        return PrometheusText
+            .Format([ClusterMetrics.Collect(input, HealthEvaluator.Evaluate(input), "a", NowMs)!])
+            .Length;
     }
 
     /// <summary>Computes a plan without executing it, because the simulated OSDs move no data.</summary>
     private BalancerPlan Balance() => BalancerPolicy.CreatePlan(Map, GetPgs(), new BalancerOptions());
 
-    private HealthInput BuildHealthInput() => new(_state, Map, GetPgs(), _stats, ["a"], ["a"], DefaultPoolSize: 3, LeaderForMs: NowMs);
+    private HealthInput BuildHealthInput() =>
+        new(_state, Map, GetPgs(), _stats, ["a"], ["a"], DefaultPoolSize: 3, LeaderForMs: NowMs);
 
     private PgView[] GetPgs()
     {
@@ -138,8 +155,13 @@ internal sealed class BenchLeader
 
     private bool Commit()
     {
-        LogEntry entry = new() { StampUnixMs = NowMs, ClockMs = NowMs, FeatureLevel = FeatureLevel.Latest,
-            Limits = new Limits { PgsPerOsdMax = 250 } };
+        LogEntry entry = new()
+        {
+            StampUnixMs = NowMs,
+            ClockMs = NowMs,
+            FeatureLevel = FeatureLevel.Latest,
+            Limits = new Limits { PgsPerOsdMax = 250 },
+        };
         while (entry.Changes.Count < ChangesPerEntryMax && _waiting.TryDequeue(out Change? change))
         {
             entry.Changes.Add(change);

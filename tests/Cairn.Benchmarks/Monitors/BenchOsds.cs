@@ -11,8 +11,8 @@ using Google.Protobuf.Collections;
 namespace Cairn.Benchmarks.Monitors;
 
 /// <summary>
-/// Simulates OSDs as the leader monitor sees them. They boot, request up_thru when one of their primary PGs changes, report those PGs every
-/// five seconds, and report unresponsive peers. They store and move no data.
+/// Simulates OSDs as the leader monitor sees them. They boot, request up_thru when one of their primary PGs changes,
+/// report those PGs every five seconds, and report unresponsive peers. They store and move no data.
 /// </summary>
 internal sealed class BenchOsds(BenchLeader leader, int count)
 {
@@ -28,19 +28,41 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
     private ClusterMapping? _mapping;
     private ulong _steps;
 
-    public void Create(int osd) => leader.Propose(new Command { OsdCreate = new OsdCreate { Id = osd, Uuid = GetUuid(osd) } });
+    public void Create(int osd) =>
+        leader.Propose(
+            new Command
+            {
+                OsdCreate = new OsdCreate { Id = osd, Uuid = GetUuid(osd) },
+            }
+        );
 
     public void Stop(int osd) => _isRunning[osd] = false;
 
     public void Remove(int osd)
     {
         Stop(osd);
-        leader.Propose(new Change { OsdMarkDown = new OsdMarkDown { Osd = osd, UpFrom = GetUpFrom(osd), Cause = DownCause.ProcessGone } });
-        leader.Propose(new Command { OsdRemove = new OsdRemove { Osd = osd, Confirm = true } });
+        leader.Propose(
+            new Change
+            {
+                OsdMarkDown = new OsdMarkDown
+                {
+                    Osd = osd,
+                    UpFrom = GetUpFrom(osd),
+                    Cause = DownCause.ProcessGone,
+                },
+            }
+        );
+        leader.Propose(
+            new Command
+            {
+                OsdRemove = new OsdRemove { Osd = osd, Confirm = true },
+            }
+        );
     }
 
     /// <summary>
-    /// Makes every eighth PG run without its last OSD until that is backfilled, which is roughly the effect of adding one rack to 25.
+    /// Makes every eighth PG run without its last OSD until that is backfilled, which is roughly the effect of adding
+    /// one rack to 25.
     /// </summary>
     public void BeginBackfill()
     {
@@ -89,11 +111,19 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
 
         int[] due =
         [
-            .. Enumerable.Range(0, count)
-                .Where(osd => ((ulong)osd + _steps) % StepsPerReport == 0 && _isRunning[osd] && _mapping?.Map.IsUp(new OsdId(osd)) == true),
+            .. Enumerable
+                .Range(0, count)
+                .Where(osd =>
+                    ((ulong)osd + _steps) % StepsPerReport == 0
+                    && _isRunning[osd]
+                    && _mapping?.Map.IsUp(new OsdId(osd)) == true
+                ),
         ];
-        leader.Receive(
-            [.. due.Select(osd => (CreateStat(osd).ToByteArray(), _primaryPgs[osd].Select(pg => CreateStat(pg).ToByteArray()).ToArray()))]);
+        leader.Receive([
+            .. due.Select(osd =>
+                (CreateStat(osd).ToByteArray(), _primaryPgs[osd].Select(pg => CreateStat(pg).ToByteArray()).ToArray())
+            ),
+        ]);
         leader.Receive([.. due.SelectMany(CreateFailureReports)]);
     }
 
@@ -102,10 +132,14 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
     private void RequestPgTemps(int osd, IEnumerable<PgId> pgs, int members)
     {
         PgTempRequest request = new() { Osd = osd, UpFrom = GetUpFrom(osd) };
-        request.Entries.AddRange(pgs.Select(pg => new PgTempRequest.Types.Entry
-        {
-            Pool = pg.Pool, Seed = pg.Seed, Acting = { _mapping![pg.Pool].GetUpSet(pg.Seed)[..members].ToArray() },
-        }));
+        request.Entries.AddRange(
+            pgs.Select(pg => new PgTempRequest.Types.Entry
+            {
+                Pool = pg.Pool,
+                Seed = pg.Seed,
+                Acting = { _mapping![pg.Pool].GetUpSet(pg.Seed)[..members].ToArray() },
+            })
+        );
         leader.Propose(new Change { PgTemp = request });
     }
 
@@ -113,10 +147,17 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
 
     private uint GetUpFrom(int osd) => _mapping!.Map.Osds[osd]!.UpFrom.Value;
 
-    private IEnumerable<FailureReport> CreateFailureReports(int osd) => GetPeers(osd)
-        .Where(peer => !_isRunning[peer] && _mapping!.Map.IsUp(new OsdId(peer)))
-        .Select(peer => new FailureReport(
-            new OsdId(osd), new Epoch(GetUpFrom(osd)), new OsdId(peer), new Epoch(GetUpFrom(peer)), FailureKind.NoResponse, 5000));
+    private IEnumerable<FailureReport> CreateFailureReports(int osd) =>
+        GetPeers(osd)
+            .Where(peer => !_isRunning[peer] && _mapping!.Map.IsUp(new OsdId(peer)))
+            .Select(peer => new FailureReport(
+                new OsdId(osd),
+                new Epoch(GetUpFrom(osd)),
+                new OsdId(peer),
+                new Epoch(GetUpFrom(peer)),
+                FailureKind.NoResponse,
+                5000
+            ));
 
     private void FollowMap()
     {
@@ -143,37 +184,57 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
 
         foreach (int osd in peering)
         {
-            leader.Propose(new Change { OsdAlive = new OsdAlive { Osd = osd, UpFrom = GetUpFrom(osd), UpThru = leader.Map.Epoch.Value } });
+            leader.Propose(
+                new Change
+                {
+                    OsdAlive = new OsdAlive
+                    {
+                        Osd = osd,
+                        UpFrom = GetUpFrom(osd),
+                        UpThru = leader.Map.Epoch.Value,
+                    },
+                }
+            );
         }
     }
 
-    private OsdStat CreateStat(int osd) => new()
-    {
-        Osd = osd,
-        UpFrom = GetUpFrom(osd),
-        CapacityBytes = 4UL << 40,
-        UsedBytes = 1UL << 40,
-        AvailableBytes = 3UL << 40,
-        SustainedCommitLatencyUs = 5000 + (ulong)(osd % 100),
-        SustainedReadLatencyUs = 3000 + (ulong)(osd % 100),
-        HeartbeatPeers = { GetPeers(osd) },
-        FeatureLevel = FeatureLevel.Latest,
-        Version = "0.1.0",
-        Host = $"host{osd / PerHost}",
-        Disk = $"/dev/sd{(char)('a' + (osd % PerHost))}",
-    };
+    private OsdStat CreateStat(int osd) =>
+        new()
+        {
+            Osd = osd,
+            UpFrom = GetUpFrom(osd),
+            CapacityBytes = 4UL << 40,
+            UsedBytes = 1UL << 40,
+            AvailableBytes = 3UL << 40,
+            SustainedCommitLatencyUs = 5000 + (ulong)(osd % 100),
+            SustainedReadLatencyUs = 3000 + (ulong)(osd % 100),
+            HeartbeatPeers = { GetPeers(osd) },
+            FeatureLevel = FeatureLevel.Latest,
+            Version = "0.1.0",
+            Host = $"host{osd / PerHost}",
+            Disk = $"/dev/sd{(char)('a' + (osd % PerHost))}",
+        };
 
-    /// <returns>The same object each time, because garbage from the simulated OSDs would be charged to the leader.</returns>
+    /// <returns>
+    /// The same object each time, because garbage from the simulated OSDs would be charged to the leader.
+    /// </returns>
     private PgStat CreateStat(PgId pg)
     {
         const ulong Objects = 2500;
         ReadOnlySpan<int> up = _mapping![pg.Pool].GetUpSet(pg.Seed);
-        ReadOnlySpan<int> acting = _mapping.Map.PgTemp.TryGetValue(pg, out ImmutableArray<OsdId> temp) ? up[..temp.Length] : up;
+        ReadOnlySpan<int> acting = _mapping.Map.PgTemp.TryGetValue(pg, out ImmutableArray<OsdId> temp)
+            ? up[..temp.Length]
+            : up;
         Fill(_stat.Up, up);
         Fill(_stat.Acting, acting);
         Fill(_stat.CompleteReplicas, acting);
         (_stat.Pool, _stat.Seed, _stat.UpPrimary, _stat.ActingPrimary) = (pg.Pool, pg.Seed, up[0], up[0]);
-        _stat.State = acting.Length switch { 3 => "active+clean", 2 => "active+undersized+degraded", _ => "undersized+degraded+peered" };
+        _stat.State = acting.Length switch
+        {
+            3 => "active+clean",
+            2 => "active+undersized+degraded",
+            _ => "undersized+degraded+peered",
+        };
         (_stat.ReportedEpoch, _stat.ReportedSequence) = (_mapping.Map.Epoch.Value, _steps);
         (_stat.Objects, _stat.Bytes, _stat.ObjectCopies) = (Objects, Objects << 22, 3 * Objects);
         _stat.ObjectsDegraded = (ulong)(3 - acting.Length) * Objects;

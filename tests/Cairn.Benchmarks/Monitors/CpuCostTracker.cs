@@ -1,6 +1,8 @@
 namespace Cairn.Benchmarks.Monitors;
 
-/// <summary>Tracks the leader's CPU time by task. It measures the entire process, so that it includes garbage collection.</summary>
+/// <summary>
+/// Tracks the leader's CPU time by task. It measures the entire process, so that it includes garbage collection.
+/// </summary>
 internal sealed class CpuCostTracker
 {
     private readonly Dictionary<string, TimeSpan> _tasks = [];
@@ -21,7 +23,12 @@ internal sealed class CpuCostTracker
     public string SummarizeAndReset()
     {
         string most = string.Join(
-            ", ", _tasks.OrderByDescending(static d => d.Value).Take(4).Select(static d => $"{d.Key} {d.Value.TotalSeconds:0.0} s"));
+            ", ",
+            _tasks
+                .OrderByDescending(static d => d.Value)
+                .Take(4)
+                .Select(static d => $"{d.Key} {d.Value.TotalSeconds:0.0} s")
+        );
         _tasks.Clear();
         Total = TimeSpan.Zero;
         return most;

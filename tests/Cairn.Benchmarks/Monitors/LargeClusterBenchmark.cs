@@ -4,7 +4,8 @@ using Cairn.Maps.Commands;
 namespace Cairn.Benchmarks.Monitors;
 
 /// <summary>
-/// Measures the cost of a large cluster's life cycle to its leader monitor. Time is simulated; CPU time and memory are real.
+/// Measures the cost of a large cluster's life cycle to its leader monitor. Time is simulated; CPU time and memory are
+/// real.
 /// </summary>
 internal sealed class LargeClusterBenchmark
 {
@@ -27,7 +28,7 @@ internal sealed class LargeClusterBenchmark
     {
         // In a small cluster a fifth of the OSDs stands in for the rack.
         int rack = Math.Min(BenchOsds.PerRack, _count / 5);
-        _output.WriteLine($"{"",-20} seconds epochs bytes/epoch      max  full map cores   MiB  top tasks");
+        _output.WriteLine($"{"", -20} seconds epochs bytes/epoch      max  full map cores   MiB  top tasks");
         RunPhase("create OSDs", 5, _count, _osds.Create, up: 0);
         RunPhase("first boot", 25, _count, _osds.Boot, up: _count);
         CreatePools();
@@ -43,24 +44,39 @@ internal sealed class LargeClusterBenchmark
         _osds.BeginBackfill();
         RunPhase("backfill starts", 10, 0, _osds.Boot, up: _count - rack);
         RunPhase("backfill continues", 10, 40, _ => _osds.EndBackfill(), up: _count - rack);
-        _output.WriteLine($"{_count} OSDs, {_leader.Map.Pools.Values.Sum(static p => p.PgNum)} PGs; MiB is the peak of the process so far");
+        _output.WriteLine(
+            $"{_count} OSDs, {_leader.Map.Pools.Values.Sum(static p => p.PgNum)} PGs; MiB is the peak of the process so far"
+        );
         _output.WriteLine($"{GC.GetTotalMemory(forceFullCollection: true) >> 20} MiB are in use at the end");
         _output.WriteLine(_passed ? "under 1 core and 1 GiB" : "FAILED: see the marked lines");
         return _passed;
     }
 
-    /// <summary>Creates five pools with a total of 100 PG replicas per OSD, within the limit of 65,536 PGs per pool.</summary>
+    /// <summary>
+    /// Creates five pools with a total of 100 PG replicas per OSD, within the limit of 65,536 PGs per pool.
+    /// </summary>
     private void CreatePools()
     {
         for (int i = 0; i < 5; i++)
         {
             uint pgs = (uint)Math.Min(65_536, _count * 100 / 3 / 5);
-            _leader.Propose(new Command { PoolCreate = new PoolCreate { Name = $"pool{i}", Size = 3, PgNum = pgs } });
+            _leader.Propose(
+                new Command
+                {
+                    PoolCreate = new PoolCreate
+                    {
+                        Name = $"pool{i}",
+                        Size = 3,
+                        PgNum = pgs,
+                    },
+                }
+            );
         }
     }
 
     /// <summary>
-    /// Runs a phase in which the first OSDs perform an action one after another, within the first two fifths of the time.
+    /// Runs a phase in which the first OSDs perform an action one after another, within the first two fifths of the
+    /// time.
     /// </summary>
     private void RunPhase(string name, int seconds, int osds, Action<int> act, int up, bool isHealthy = false)
     {
@@ -80,15 +96,17 @@ internal sealed class LargeClusterBenchmark
         int[] bytes = [.. _leader.IncrementalBytes.Skip(epochsBefore)];
         double cores = _leader.Costs.Total.TotalSeconds / seconds;
         long memory = Process.GetCurrentProcess().PeakWorkingSet64;
-        string? problem = _leader.Map.Osds.Count(static o => o is { Up: true }) is var are && are != up
-            ? $"{are} OSDs are up, expected {up}"
+        string? problem =
+            _leader.Map.Osds.Count(static o => o is { Up: true }) is var are && are != up
+                ? $"{are} OSDs are up, expected {up}"
             : isHealthy && _leader.EvaluateHealth().Checks is [var check, ..] ? check.Summary
             : cores >= CoresMax || memory >= MemoryMax ? "over budget"
             : null;
         _passed &= problem is null;
         _output.WriteLine(
-            $"{name,-20} {seconds,7} {bytes.Length,6} {bytes.DefaultIfEmpty().Average(),11:0} {bytes.DefaultIfEmpty().Max(),8} "
-            + $"{_leader.Map.Encode().Length,9} {cores,5:0.00} {memory >> 20,5}  {_leader.Costs.SummarizeAndReset()}"
-            + (problem is null ? "" : $" <- {problem}"));
+            $"{name, -20} {seconds, 7} {bytes.Length, 6} {bytes.DefaultIfEmpty().Average(), 11:0} {bytes.DefaultIfEmpty().Max(), 8} "
+                + $"{_leader.Map.Encode().Length, 9} {cores, 5:0.00} {memory >> 20, 5}  {_leader.Costs.SummarizeAndReset()}"
+                + (problem is null ? "" : $" <- {problem}")
+        );
     }
 }

@@ -4,7 +4,9 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Benchmarks.Pg;
 
-/// <summary>A minimal store, so that only the PG is measured. It tracks the version of each object and nothing else.</summary>
+/// <summary>
+/// A minimal store, so that only the PG is measured. It tracks the version of each object and nothing else.
+/// </summary>
 internal sealed class FlatCatalog : IObjectCatalog
 {
     private readonly Dictionary<ObjectId, ObjectStat> _stats = [];
@@ -47,7 +49,8 @@ internal sealed class FlatCatalog : IObjectCatalog
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) => [];
 
-    public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped) => [];
+    public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped) =>
+        [];
 
     public byte[]? GetMeta(PgId pg, string key) => null;
 

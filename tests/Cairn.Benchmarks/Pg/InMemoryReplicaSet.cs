@@ -11,7 +11,9 @@ using Cairn.Pg.Intervals;
 
 namespace Cairn.Benchmarks.Pg;
 
-/// <summary>A primary and two replicas of one PG, connected without a network. Every effect is executed immediately.</summary>
+/// <summary>
+/// A primary and two replicas of one PG, connected without a network. Every effect is executed immediately.
+/// </summary>
 internal sealed class InMemoryReplicaSet
 {
     private static readonly ImmutableArray<OsdId> Members = [new(0), new(1), new(2)];
@@ -25,7 +27,17 @@ internal sealed class InMemoryReplicaSet
 
     public InMemoryReplicaSet()
     {
-        var pool = new Pool { Id = 1, Name = "p", Size = 3, MinSize = 2, PgNum = 1, PgpNum = 1, CrushRule = 0, CreatedIn = new Epoch(1) };
+        var pool = new Pool
+        {
+            Id = 1,
+            Name = "p",
+            Size = 3,
+            MinSize = 2,
+            PgNum = 1,
+            PgpNum = 1,
+            CrushRule = 0,
+            CreatedIn = new Epoch(1),
+        };
         Map = new OsdMap
         {
             Fsid = Guid.Empty,
@@ -33,7 +45,13 @@ internal sealed class InMemoryReplicaSet
             Epoch = new Epoch(1),
             Osds =
             [
-                .. Members.Select(static _ => new OsdState { Uuid = Guid.Empty, Up = true, UpFrom = new Epoch(1), UpThru = new Epoch(1) }),
+                .. Members.Select(static _ => new OsdState
+                {
+                    Uuid = Guid.Empty,
+                    Up = true,
+                    UpFrom = new Epoch(1),
+                    UpThru = new Epoch(1),
+                }),
             ],
             Pools = ImmutableSortedDictionary<long, Pool>.Empty.Add(1, pool),
         };
@@ -61,9 +79,20 @@ internal sealed class InMemoryReplicaSet
     private PlacementGroup Create(OsdId osd)
     {
         var environment = new PgEnvironment(
-            osd, _catalogs[osd.Value], (_, _) => new PgMapping(Members, Members[0], Members, Members[0]), new PgOptions());
+            osd,
+            _catalogs[osd.Value],
+            (_, _) => new PgMapping(Members, Members[0], Members, Members[0]),
+            new PgOptions()
+        );
         PlacementGroup group = PlacementGroup.Create(
-            Id, Map, new PgHistory { EpochCreated = Map.Epoch }, PastIntervals.None, environment, _now, _effects);
+            Id,
+            Map,
+            new PgHistory { EpochCreated = Map.Epoch },
+            PastIntervals.None,
+            environment,
+            _now,
+            _effects
+        );
         ExecuteEffects(osd.Value);
         return group;
     }

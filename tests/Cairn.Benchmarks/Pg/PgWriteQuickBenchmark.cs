@@ -5,7 +5,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Benchmarks.Pg;
 
 /// <summary>
-/// Measures the PG core's cost of a 4 KiB write at size 3: the primary and two replicas, without network, store or encoding.
+/// Measures the PG core's cost of a 4 KiB write at size 3: the primary and two replicas, without network, store or
+/// encoding.
 /// </summary>
 internal static class PgWriteQuickBenchmark
 {
@@ -15,7 +16,10 @@ internal static class PgWriteQuickBenchmark
     public static void Print(TextWriter output)
     {
         var pgs = new InMemoryReplicaSet();
-        var ids = Enumerable.Range(0, Objects).Select(i => new ObjectId(1, "", $"benchmark_data_object{i:000000}")).ToArray();
+        var ids = Enumerable
+            .Range(0, Objects)
+            .Select(i => new ObjectId(1, "", $"benchmark_data_object{i:000000}"))
+            .ToArray();
         byte[] data = new byte[4096];
         ulong sequence = 0;
         void Write()
@@ -41,6 +45,7 @@ internal static class PgWriteQuickBenchmark
         allocated = GC.GetAllocatedBytesForCurrentThread() - allocated;
         output.WriteLine(
             $"{pgs.Replies - replies} of {Writes} writes acknowledged; {cpu.TotalMicroseconds / Writes:F2} us CPU and {allocated / Writes} "
-            + "bytes allocated per write, for the primary and 2 replicas together");
+                + "bytes allocated per write, for the primary and 2 replicas together"
+        );
     }
 }

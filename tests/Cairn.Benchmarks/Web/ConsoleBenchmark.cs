@@ -8,7 +8,9 @@ using Microsoft.Playwright;
 
 namespace Cairn.Benchmarks.Web;
 
-/// <summary>Measures the console of a dev cluster with four OSDs, to which it adds 1,000 simulated ones and 10,000 volumes.</summary>
+/// <summary>
+/// Measures the console of a dev cluster with four OSDs, to which it adds 1,000 simulated ones and 10,000 volumes.
+/// </summary>
 internal sealed class ConsoleBenchmark(string executable, string conf, TextWriter output)
 {
     private const int Tabs = 20;
@@ -19,24 +21,41 @@ internal sealed class ConsoleBenchmark(string executable, string conf, TextWrite
 
     private static readonly string[] Pages =
     [
-        "", "hosts", "hosts/rack1", "pools", "volumes", "volumes/vms%2Fv1", "backups", "s3", "pgs", "operations", "clients", "options",
+        "",
+        "hosts",
+        "hosts/rack1",
+        "pools",
+        "volumes",
+        "volumes/vms%2Fv1",
+        "backups",
+        "s3",
+        "pgs",
+        "operations",
+        "clients",
+        "options",
         "log",
     ];
 
     public async Task<bool> RunAsync()
     {
         using IPlaywright playwright = await Playwright.CreateAsync();
-        await using IBrowser browser = await playwright.Chromium.LaunchAsync(new() { ExecutablePath = "/usr/bin/chromium" });
+        await using IBrowser browser = await playwright.Chromium.LaunchAsync(
+            new() { ExecutablePath = "/usr/bin/chromium" }
+        );
         IPage page = await (await browser.NewContextAsync()).NewPageAsync();
-        string link = (await CairnAsync("web login")).Trim(), url = link.Split('#')[0];
+        string link = (await CairnAsync("web login")).Trim(),
+            url = link.Split('#')[0];
         await page.GotoAsync(link);
         bool passed = await MeasureFailureAsync(page);
         await page.GotoAsync("about:blank");
-        await using (CairnClient client = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(conf, "client.admin")))
+        await using (
+            CairnClient client = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(conf, "client.admin"))
+        )
         {
             VolumePool pool = await VolumePool.OpenAsync(client, "vms");
-            await Parallel.ForAsync(
-                0, 10_000, new ParallelOptions { MaxDegreeOfParallelism = 128 }, async (i, _) => await pool.CreateAsync($"v{i}", 1L << 30));
+            await Parallel.ForAsync(0, 10_000, new ParallelOptions { MaxDegreeOfParallelism = 128 }, async (i, _) =>
+                await pool.CreateAsync($"v{i}", 1L << 30)
+            );
         }
 
         // The real OSDs would report the simulated ones, which answer no heartbeats.
@@ -57,10 +76,14 @@ internal sealed class ConsoleBenchmark(string executable, string conf, TextWrite
 
     private static async Task<string> RunAsync(string program, params string[] arguments)
     {
-        using Process process = Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true })!;
+        using Process process = Process.Start(
+            new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true }
+        )!;
         string text = await process.StandardOutput.ReadToEndAsync();
         await process.WaitForExitAsync();
-        return process.ExitCode == 0 ? text : throw new InvalidOperationException($"{string.Join(' ', arguments)} failed");
+        return process.ExitCode == 0
+            ? text
+            : throw new InvalidOperationException($"{string.Join(' ', arguments)} failed");
     }
 
     private Task<string> CairnAsync(string command) => RunAsync(executable, [.. command.Split(' '), "--conf", conf]);
@@ -89,35 +112,53 @@ internal sealed class ConsoleBenchmark(string executable, string conf, TextWrite
                 await page.GotoAsync("about:blank");
                 await Task.Delay(TimeSpan.FromSeconds(2));
                 await page.GotoAsync($"{url}#/{path}", new() { WaitUntil = WaitUntilState.Commit });
-                times.Add(await page.EvaluateAsync<double>($$"""
-                    new Promise(function check(done) {
-                      const isReady = document.querySelector('{{(path == "" ? ".crush" : "main h1")}}')
-                          && !document.querySelector('[aria-busy]')
-                      requestAnimationFrame(() => isReady ? setTimeout(() => done(performance.now())) : check(done))
-                    })
-                    """));
+                times.Add(
+                    await page.EvaluateAsync<double>(
+                        $$"""
+                        new Promise(function check(done) {
+                          const isReady = document.querySelector('{{(path == "" ? ".crush" : "main h1")}}')
+                              && !document.querySelector('[aria-busy]')
+                          requestAnimationFrame(() => isReady ? setTimeout(() => done(performance.now())) : check(done))
+                        })
+                        """
+                    )
+                );
             }
 
             times.Sort();
             slowest = Math.Max(slowest, times[1]);
-            output.WriteLine($"/{path,-20} ready in {times[1],5:0} ms (median of 3; slowest {times[2]:0} ms)");
-            await (Environment.GetEnvironmentVariable("CAIRN_SCREENSHOTS") is not { } directory ? Task.CompletedTask
-                : page.ScreenshotAsync(new() { Path = $"{directory}/large-{path.Replace('/', '-')}.png", FullPage = true }));
+            output.WriteLine($"/{path, -20} ready in {times[1], 5:0} ms (median of 3; slowest {times[2]:0} ms)");
+            await (
+                Environment.GetEnvironmentVariable("CAIRN_SCREENSHOTS") is not { } directory
+                    ? Task.CompletedTask
+                    : page.ScreenshotAsync(
+                        new() { Path = $"{directory}/large-{path.Replace('/', '-')}.png", FullPage = true }
+                    )
+            );
         }
 
         output.WriteLine($"slowest page: {slowest:0} ms (goal: 1000)");
         return slowest < 1000 * Tolerance;
     }
 
-    /// <summary>The monitor's CPU time includes the OSDs' reports, so the bytes that it sends to the console are the measure.</summary>
+    /// <summary>
+    /// The monitor's CPU time includes the OSDs' reports, so the bytes that it sends to the console are the measure.
+    /// </summary>
     private async Task<bool> MeasureTabsAsync(IPage page, string url)
     {
-        Dictionary<string, int> pids = JsonNode.Parse(await CairnAsync("dev status -fjson"))!["daemons"]!.AsArray()
+        Dictionary<string, int> pids = JsonNode.Parse(await CairnAsync("dev status -fjson"))!["daemons"]!
+            .AsArray()
             .ToDictionary(static d => (string)d!["name"]!, static d => (int)d!["pid"]!);
-        async Task<(long Bytes, TimeSpan Cpu)> ReadAsync() => (
-            Regex.Matches(await RunAsync("ss", "-tinpOH", "dport = :23300"), $@"pid={pids["web"]},.*bytes_received:(\d+)")
-                .Sum(static m => long.Parse(m.Groups[1].Value)),
-            Process.GetProcessById(pids["mon.a"]).TotalProcessorTime);
+        async Task<(long Bytes, TimeSpan Cpu)> ReadAsync() =>
+            (
+                Regex
+                    .Matches(
+                        await RunAsync("ss", "-tinpOH", "dport = :23300"),
+                        $@"pid={pids["web"]},.*bytes_received:(\d+)"
+                    )
+                    .Sum(static m => long.Parse(m.Groups[1].Value)),
+                Process.GetProcessById(pids["mon.a"]).TotalProcessorTime
+            );
         async Task<double> MeasureAsync(int tabs)
         {
             await Task.Delay(Window / 12);
@@ -126,7 +167,8 @@ internal sealed class ConsoleBenchmark(string executable, string conf, TextWrite
             (long bytesAfter, TimeSpan cpuAfter) = await ReadAsync();
             double rate = (bytesAfter - bytes) / Window.TotalSeconds;
             output.WriteLine(
-                $"{tabs,2} tab(s): the monitor sends {rate / 1024:0} KiB/s, and uses {(cpuAfter - cpu) / Window:P0} of a core");
+                $"{tabs, 2} tab(s): the monitor sends {rate / 1024:0} KiB/s, and uses {(cpuAfter - cpu) / Window:P0} of a core"
+            );
             return rate;
         }
 
@@ -141,7 +183,9 @@ internal sealed class ConsoleBenchmark(string executable, string conf, TextWrite
 
         double ratio = await MeasureAsync(Tabs) / one;
         output.WriteLine($"{Tabs} tabs cost {ratio:0.00} times as much as one (goal: 1)");
-        output.WriteLine($"cairn-web has used at most {Process.GetProcessById(pids["web"]).PeakWorkingSet64 >> 20} MiB");
+        output.WriteLine(
+            $"cairn-web has used at most {Process.GetProcessById(pids["web"]).PeakWorkingSet64 >> 20} MiB"
+        );
         await Task.WhenAll(others.Select(static other => other.CloseAsync()));
         return ratio < Tolerance;
     }

@@ -12,60 +12,111 @@ using Grpc.Core;
 namespace Cairn.Benchmarks.Web;
 
 /// <summary>
-/// OSDs under the root "simulated" that boot and report to a real monitor, and store nothing. They use the monitor's certificate, with
-/// which calls can be forwarded for any daemon.
+/// OSDs under the root "simulated" that boot and report to a real monitor, and store nothing. They use the monitor's
+/// certificate, with which calls can be forwarded for any daemon.
 /// </summary>
 internal sealed class SimulatedOsds(CairnConfig config, int first, int count)
 {
     private static readonly ParallelOptions InFlight = new() { MaxDegreeOfParallelism = 50 };
 
-    private readonly MonitorService.MonitorServiceClient _monitor = new(GrpcChannelFactory.Create(
-        config.MonitorHosts[0], EntityIdentity.Load(config.TlsDirectory, EntityName.Parse("mon.a")), EntityType.Monitor));
+    private readonly MonitorService.MonitorServiceClient _monitor = new(
+        GrpcChannelFactory.Create(
+            config.MonitorHosts[0],
+            EntityIdentity.Load(config.TlsDirectory, EntityName.Parse("mon.a")),
+            EntityType.Monitor
+        )
+    );
 
     public Task BootAsync() => Parallel.ForAsync(first, first + count, InFlight, async (osd, _) =>
-    {
-        ByteString uuid = ByteString.CopyFrom(Guid.NewGuid().ToByteArray());
-        await _monitor.SubmitCommandAsync(new Command { Id = uuid, OsdCreate = new() { Id = osd, Uuid = uuid } });
-        (string address, int index) = ($"127.255.0.1:{10_000 + osd}", osd - first);
-        OsdBootRequest boot = new()
         {
-            Osd = osd, Uuid = uuid, DataAddress = address, HeartbeatAddress = address, AdminAddress = address, Incarnation = 1,
-            CrushWeight = 4, DeviceClass = "hdd", UpdateCrush = true, FeatureLevel = FeatureLevel.Latest,
-        };
-        boot.Location.Add(new CrushLocation { Type = "host", Name = $"node{index / 20}" });
-        boot.Location.Add(new CrushLocation { Type = "rack", Name = $"rack{index / 200}" });
-        boot.Location.Add(new CrushLocation { Type = "root", Name = "simulated" });
-        await _monitor.OsdBootAsync(boot, For(osd));
-    });
+            ByteString uuid = ByteString.CopyFrom(Guid.NewGuid().ToByteArray());
+            await _monitor.SubmitCommandAsync(
+                new Command
+                {
+                    Id = uuid,
+                    OsdCreate = new() { Id = osd, Uuid = uuid },
+                }
+            );
+            (string address, int index) = ($"127.255.0.1:{10_000 + osd}", osd - first);
+            OsdBootRequest boot = new()
+            {
+                Osd = osd,
+                Uuid = uuid,
+                DataAddress = address,
+                HeartbeatAddress = address,
+                AdminAddress = address,
+                Incarnation = 1,
+                CrushWeight = 4,
+                DeviceClass = "hdd",
+                UpdateCrush = true,
+                FeatureLevel = FeatureLevel.Latest,
+            };
+            boot.Location.Add(new CrushLocation { Type = "host", Name = $"node{index / 20}" });
+            boot.Location.Add(new CrushLocation { Type = "rack", Name = $"rack{index / 200}" });
+            boot.Location.Add(new CrushLocation { Type = "root", Name = "simulated" });
+            await _monitor.OsdBootAsync(boot, For(osd));
+        });
 
     /// <summary>Reports every PG as clean, and then each OSD every five seconds.</summary>
     public async Task ReportAsync(string pool, CancellationToken stop)
     {
         OsdMap map = OsdMap.Decode((await _monitor.GetMapsAsync(new GetMapsRequest())).Full.Span);
-        ILookup<int, PgStat> pgs = map.EnumeratePgs().Where(pg => pg.Pool == map.FindPool(pool)!.Id).Select(pg =>
-        {
-            int[] up = [.. map.MapPg(pg).Up.Select(static osd => osd.Value)];
-            long now = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
-            return new PgStat
+        ILookup<int, PgStat> pgs = map.EnumeratePgs()
+            .Where(pg => pg.Pool == map.FindPool(pool)!.Id)
+            .Select(pg =>
             {
-                Pool = pg.Pool, Seed = pg.Seed, State = "active+clean", Up = { up }, Acting = { up }, CompleteReplicas = { up },
-                UpPrimary = up[0], ActingPrimary = up[0], ReportedEpoch = map.Epoch.Value, ReportedSequence = 1, Objects = 10_000,
-                Bytes = 10_000UL << 22, ObjectCopies = 30_000, LastActiveUnixMs = now, LastScrubUnixMs = now, LastDeepScrubUnixMs = now,
-            };
-        }).ToLookup(static pg => pg.UpPrimary);
-        using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(100));
-        for (int tick = 0; await timer.WaitForNextTickAsync(CancellationToken.None) && !stop.IsCancellationRequested; tick++)
-        {
-            await Task.WhenAll(Enumerable.Range(first, count).Where(osd => osd % 50 == tick % 50).Select(osd =>
-            {
-                ulong used = (ulong)(1500 + (osd * 7919 % 1000)) << 30;
-                OsdStat stat = new()
+                int[] up = [.. map.MapPg(pg).Up.Select(static osd => osd.Value)];
+                long now = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+                return new PgStat
                 {
-                    Osd = osd, UpFrom = map.Osds[osd]!.UpFrom.Value, CapacityBytes = 4UL << 40, UsedBytes = used,
-                    AvailableBytes = (4UL << 40) - used, FeatureLevel = FeatureLevel.Latest, CommitLatencyUs = (ulong)(4000 + tick),
+                    Pool = pg.Pool,
+                    Seed = pg.Seed,
+                    State = "active+clean",
+                    Up = { up },
+                    Acting = { up },
+                    CompleteReplicas = { up },
+                    UpPrimary = up[0],
+                    ActingPrimary = up[0],
+                    ReportedEpoch = map.Epoch.Value,
+                    ReportedSequence = 1,
+                    Objects = 10_000,
+                    Bytes = 10_000UL << 22,
+                    ObjectCopies = 30_000,
+                    LastActiveUnixMs = now,
+                    LastScrubUnixMs = now,
+                    LastDeepScrubUnixMs = now,
                 };
-                return _monitor.ReportStatsAsync(new() { Osd = stat, Pgs = { tick < 50 ? pgs[osd] : [] } }, For(osd)).ResponseAsync;
-            }));
+            })
+            .ToLookup(static pg => pg.UpPrimary);
+        using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(100));
+        for (
+            int tick = 0;
+            await timer.WaitForNextTickAsync(CancellationToken.None) && !stop.IsCancellationRequested;
+            tick++
+        )
+        {
+            await Task.WhenAll(
+                Enumerable
+                    .Range(first, count)
+                    .Where(osd => osd % 50 == tick % 50)
+                    .Select(osd =>
+                    {
+                        ulong used = (ulong)(1500 + (osd * 7919 % 1000)) << 30;
+                        OsdStat stat = new()
+                        {
+                            Osd = osd,
+                            UpFrom = map.Osds[osd]!.UpFrom.Value,
+                            CapacityBytes = 4UL << 40,
+                            UsedBytes = used,
+                            AvailableBytes = (4UL << 40) - used,
+                            FeatureLevel = FeatureLevel.Latest,
+                            CommitLatencyUs = (ulong)(4000 + tick),
+                        };
+                        return _monitor
+                            .ReportStatsAsync(new() { Osd = stat, Pgs = { tick < 50 ? pgs[osd] : [] } }, For(osd))
+                            .ResponseAsync;
+                    })
+            );
         }
     }
 

@@ -38,10 +38,22 @@ public sealed class BenchCommandsTests
     {
         await using CliFixture world = new();
         string[] once = ["-p", "data", "--duration", "0s", "--format", "json"];
-        Assert.Equal(0, (await world.RunAsync(["bench", "write", "--size", "4KiB", "--objects", "20", "--keep", .. once])).Code);
-        Assert.Contains("\"ops\":20,", (await world.RunAsync(["bench", "read", .. once]).WaitAsync(WaitTimeout)).Output);
-        Assert.Contains("\"ops\":30,", (
-            await world.RunAsync(["bench", "mixed", "--size", "4KiB", "--objects", "30", .. once]).WaitAsync(WaitTimeout)).Output);
+        Assert.Equal(
+            0,
+            (await world.RunAsync(["bench", "write", "--size", "4KiB", "--objects", "20", "--keep", .. once])).Code
+        );
+        Assert.Contains(
+            "\"ops\":20,",
+            (await world.RunAsync(["bench", "read", .. once]).WaitAsync(WaitTimeout)).Output
+        );
+        Assert.Contains(
+            "\"ops\":30,",
+            (
+                await world
+                    .RunAsync(["bench", "mixed", "--size", "4KiB", "--objects", "30", .. once])
+                    .WaitAsync(WaitTimeout)
+            ).Output
+        );
     }
 
     [Fact]
@@ -51,13 +63,28 @@ public sealed class BenchCommandsTests
         int writes = 0;
         foreach (FakeOsd osd in world.Cluster.Osds)
         {
-            osd.ChooseAction = op => op.Steps is [WriteFullOp] && Interlocked.Increment(ref writes) > 20
-                ? FakeOsdAction.AckWithoutApplying
-                : FakeOsdAction.Reply;
+            osd.ChooseAction = op =>
+                op.Steps is [WriteFullOp] && Interlocked.Increment(ref writes) > 20
+                    ? FakeOsdAction.AckWithoutApplying
+                    : FakeOsdAction.Reply;
         }
 
         string[] overwrite =
-            ["bench", "write", "-p", "data", "--size", "4KiB", "--objects", "20", "--pattern", "overwrite", "--duration", "0s", "--verify"];
+        [
+            "bench",
+            "write",
+            "-p",
+            "data",
+            "--size",
+            "4KiB",
+            "--objects",
+            "20",
+            "--pattern",
+            "overwrite",
+            "--duration",
+            "0s",
+            "--verify",
+        ];
         Assert.Equal(ExitCode.Failed, (await world.RunAsync(overwrite)).Code);
     }
 
@@ -65,8 +92,23 @@ public sealed class BenchCommandsTests
     public async Task An_object_count_below_one_is_rejected()
     {
         await using CliFixture world = new();
-        Assert.Equal(ExitCode.Usage, (
-            await world.RunAsync("bench", "write", "-p", "data", "--objects", "-5", "--pattern", "random", "--duration", "10ms")).Code);
+        Assert.Equal(
+            ExitCode.Usage,
+            (
+                await world.RunAsync(
+                    "bench",
+                    "write",
+                    "-p",
+                    "data",
+                    "--objects",
+                    "-5",
+                    "--pattern",
+                    "random",
+                    "--duration",
+                    "10ms"
+                )
+            ).Code
+        );
     }
 
     [Fact]
@@ -135,14 +177,32 @@ public sealed class BenchCommandsTests
     public async Task A_warm_up_that_would_leave_nothing_to_measure_is_rejected()
     {
         await using CliFixture world = new();
-        string[] write = ["bench", "write", "-p", "data", "--size", "4KiB", "--objects", "20", "--duration", "0s", "--warm-up", "100ms"];
+        string[] write =
+        [
+            "bench",
+            "write",
+            "-p",
+            "data",
+            "--size",
+            "4KiB",
+            "--objects",
+            "20",
+            "--duration",
+            "0s",
+            "--warm-up",
+            "100ms",
+        ];
         Assert.Contains("--warm-up", (await world.RunAsync(write)).Error);
     }
+
     [Fact]
     public async Task An_in_flight_size_above_the_memory_limit_is_rejected()
     {
         await using CliFixture world = new();
         ErrorAssert.Printed(
-            ErrorCode.LimitExceeded, (await world.RunAsync("bench", "write", "-p", "data", "--in-flight", "4096")).Error, "4.0 GiB");
+            ErrorCode.LimitExceeded,
+            (await world.RunAsync("bench", "write", "-p", "data", "--in-flight", "4096")).Error,
+            "4.0 GiB"
+        );
     }
 }

@@ -64,5 +64,8 @@ public sealed class BenchPayloadTests
     [Fact]
     public void Check_rejects_a_short_read() =>
         Assert.Contains(
-            "100 bytes instead of 4096", new BenchPayload(1, 4096).FindMismatch(new byte[100], 0, 0, 4096)!, StringComparison.Ordinal);
+            "100 bytes instead of 4096",
+            new BenchPayload(1, 4096).FindMismatch(new byte[100], 0, 0, 4096)!,
+            StringComparison.Ordinal
+        );
 }

@@ -10,7 +10,10 @@ public sealed class BenchPlanTests
     public void The_sequential_pattern_visits_each_object_and_wraps_around()
     {
         BenchPlan plan = new(CreateOptions(objects: 2, BenchPattern.Sequential), Seed);
-        Assert.Equal([(0, 0), (0, 4096), (1, 0), (1, 4096), (0, 0)], Enumerable.Range(0, 5).Select(o => GetPosition(plan, o)));
+        Assert.Equal(
+            [(0, 0), (0, 4096), (1, 0), (1, 4096), (0, 0)],
+            Enumerable.Range(0, 5).Select(o => GetPosition(plan, o))
+        );
     }
 
     [Fact]
@@ -28,7 +31,8 @@ public sealed class BenchPlanTests
     }
 
     /// <summary>
-    /// N random draws from N chunks hit a fraction 1 - 1/e of them. All of them would indicate a permutation, and fewer a cycle.
+    /// N random draws from N chunks hit a fraction 1 - 1/e of them. All of them would indicate a permutation, and fewer
+    /// a cycle.
     /// </summary>
     [Theory]
     [InlineData(1_000)]
@@ -40,7 +44,11 @@ public sealed class BenchPlanTests
         BenchPlan plan = new(CreateOptions(objects, BenchPattern.Random), Seed);
         foreach (int begin in (int[])[0, 10_000_000])
         {
-            int different = Enumerable.Range(begin, (int)plan.ChunkCount).Select(o => plan.GetChunkNumber(o)).Distinct().Count();
+            int different = Enumerable
+                .Range(begin, (int)plan.ChunkCount)
+                .Select(o => plan.GetChunkNumber(o))
+                .Distinct()
+                .Count();
             Assert.InRange((double)different / plan.ChunkCount, 0.61, 0.65);
         }
     }
@@ -49,7 +57,8 @@ public sealed class BenchPlanTests
     public void Different_seeds_produce_different_orders()
     {
         BenchOptions options = CreateOptions(1_000, BenchPattern.Random);
-        BenchPlan one = new(options, 1), other = new(options, 2);
+        BenchPlan one = new(options, 1),
+            other = new(options, 2);
         Assert.InRange(Enumerable.Range(0, 1_000).Count(o => one.GetChunkNumber(o) == other.GetChunkNumber(o)), 0, 10);
     }
 
@@ -67,13 +76,24 @@ public sealed class BenchPlanTests
     public void A_mixed_run_has_approximately_the_requested_share_of_reads(int percent)
     {
         BenchPlan plan = new(CreateOptions(objects: 2, BenchPattern.Random), Seed);
-        Assert.InRange(Enumerable.Range(0, 10_000).Count(o => plan.IsRead(o, percent)), (percent * 100) - 300, (percent * 100) + 300);
+        Assert.InRange(
+            Enumerable.Range(0, 10_000).Count(o => plan.IsRead(o, percent)),
+            (percent * 100) - 300,
+            (percent * 100) + 300
+        );
     }
 
-    private static BenchOptions CreateOptions(long objects, BenchPattern pattern) => new()
-    {
-        Name = "b", Size = 8192, OpSize = 4096, InFlight = 1, Duration = TimeSpan.FromSeconds(1), Objects = objects, Pattern = pattern,
-    };
+    private static BenchOptions CreateOptions(long objects, BenchPattern pattern) =>
+        new()
+        {
+            Name = "b",
+            Size = 8192,
+            OpSize = 4096,
+            InFlight = 1,
+            Duration = TimeSpan.FromSeconds(1),
+            Objects = objects,
+            Pattern = pattern,
+        };
 
     private static (int Object, int Offset) GetPosition(BenchPlan plan, long operation)
     {

@@ -6,15 +6,20 @@ using Cairn.Crush.Binary;
 namespace Cairn.Cli.Tests.Crush;
 
 /// <summary>
-/// Compares with golden output from <c>crushtool --test</c> of Ceph 16.2.15. The first line of each file in <c>Golden</c> gives the map and
-/// the options. The map was compiled with <c>crushtool -c</c> first.
+/// Compares with golden output from <c>crushtool --test</c> of Ceph 16.2.15. The first line of each file in
+/// <c>Golden</c> gives the map and the options. The map was compiled with <c>crushtool -c</c> first.
 /// </summary>
 public sealed class CrushtoolTests
 {
     private static readonly string Golden = Path.Combine(AppContext.BaseDirectory, "Crush", "Golden");
 
     public static TheoryData<string> Runs =>
-        [.. Directory.GetFiles(Golden, "*.txt").Select(f => Path.GetFileNameWithoutExtension(f)).Order(StringComparer.Ordinal)];
+        [
+            .. Directory
+                .GetFiles(Golden, "*.txt")
+                .Select(f => Path.GetFileNameWithoutExtension(f))
+                .Order(StringComparer.Ordinal),
+        ];
 
     [Theory]
     [MemberData(nameof(Runs))]
@@ -31,9 +36,17 @@ public sealed class CrushtoolTests
         (string map, string[] options, string expected) = Read(run);
         using TestDirectory directory = new();
         string compiled = Path.Combine(directory.Path, "compiled");
-        Assert.Equal(ExitCode.Success, await CommandLine.RunAsync(
-            ["crush", "compile", map, "--binary", "-o", compiled], TextWriter.Null, TextWriter.Null));
-        Assert.True(CrushBinary.IsBinary(await File.ReadAllBytesAsync(compiled, TestContext.Current.CancellationToken)));
+        Assert.Equal(
+            ExitCode.Success,
+            await CommandLine.RunAsync(
+                ["crush", "compile", map, "--binary", "-o", compiled],
+                TextWriter.Null,
+                TextWriter.Null
+            )
+        );
+        Assert.True(
+            CrushBinary.IsBinary(await File.ReadAllBytesAsync(compiled, TestContext.Current.CancellationToken))
+        );
         Assert.Equal(expected, await TestAsync(compiled, options));
     }
 
@@ -43,28 +56,39 @@ public sealed class CrushtoolTests
         using TestDirectory directory = new();
         string before = Path.Combine(directory.Path, "before");
         string after = Path.Combine(directory.Path, "after");
-        Assert.Equal(ExitCode.Success, await CommandLine.RunAsync(
-            ["crush", "build", "--num-osds", "8", "host", "straw2", "1", "root", "straw2", "0", "-o", before],
-            TextWriter.Null,
-            TextWriter.Null));
-        Assert.Equal(ExitCode.Success, await CommandLine.RunAsync(
-            ["crush", "build", "--num-osds", "16", "host", "straw2", "1", "root", "straw2", "0", "-o", after],
-            TextWriter.Null,
-            TextWriter.Null));
+        Assert.Equal(
+            ExitCode.Success,
+            await CommandLine.RunAsync(
+                ["crush", "build", "--num-osds", "8", "host", "straw2", "1", "root", "straw2", "0", "-o", before],
+                TextWriter.Null,
+                TextWriter.Null
+            )
+        );
+        Assert.Equal(
+            ExitCode.Success,
+            await CommandLine.RunAsync(
+                ["crush", "build", "--num-osds", "16", "host", "straw2", "1", "root", "straw2", "0", "-o", after],
+                TextWriter.Null,
+                TextWriter.Null
+            )
+        );
         using StringWriter output = new();
         using StringWriter error = new();
         string[] line = ["crush", "compare", before, after, "--num-rep", "1", "--bytes", "1TiB", "--rate", "100MiB"];
         Assert.Equal(ExitCode.Success, await CommandLine.RunAsync(line, output, error));
         string[] lines = output.ToString().Split(Environment.NewLine);
         Assert.StartsWith("ideal           50.0000%", lines[0], StringComparison.Ordinal);
-        double share = double.Parse(
-            lines[1].Split(' ', StringSplitOptions.RemoveEmptyEntries)[1].TrimEnd('%'),
-            System.Globalization.CultureInfo.InvariantCulture) / 100;
+        double share =
+            double.Parse(
+                lines[1].Split(' ', StringSplitOptions.RemoveEmptyEntries)[1].TrimEnd('%'),
+                System.Globalization.CultureInfo.InvariantCulture
+            ) / 100;
         Assert.InRange(share, 0.49, 0.51);
         Assert.Equal(
             FormattableString.Invariant($"{share * 1024:N0}"),
             lines[4].Split(' ', StringSplitOptions.RemoveEmptyEntries)[1].Split('.')[0],
-            StringComparer.Ordinal);
+            StringComparer.Ordinal
+        );
         Assert.StartsWith("time            01:2", lines[5], StringComparison.Ordinal);
 
         using StringWriter json = new();
@@ -79,18 +103,27 @@ public sealed class CrushtoolTests
     {
         using TestDirectory directory = new();
         string map = Path.Combine(directory.Path, "map");
-        Assert.Equal(ExitCode.Success, await CommandLine.RunAsync(
-            ["crush", "build", "--num-osds", "1", "host", "straw2", "0", "-o", map], TextWriter.Null, TextWriter.Null));
+        Assert.Equal(
+            ExitCode.Success,
+            await CommandLine.RunAsync(
+                ["crush", "build", "--num-osds", "1", "host", "straw2", "0", "-o", map],
+                TextWriter.Null,
+                TextWriter.Null
+            )
+        );
         using StringWriter plain = new();
         using StringWriter json = new();
         await CommandLine.RunAsync(["crush", "tree", map], plain, TextWriter.Null);
         await CommandLine.RunAsync(["crush", "tree", map, "--format", "json"], json, TextWriter.Null);
         Assert.Equal(
-            ["-1", "-", "1.00000", "host", "host"], plain.ToString().Split('\n')[1].Split(' ', StringSplitOptions.RemoveEmptyEntries));
+            ["-1", "-", "1.00000", "host", "host"],
+            plain.ToString().Split('\n')[1].Split(' ', StringSplitOptions.RemoveEmptyEntries)
+        );
         Assert.Equal(
             """[{"id":-1,"name":"host","type":"host","depth":0,"weight":1,"class":null},"""
-            + """{"id":0,"name":"osd.0","type":"osd","depth":1,"weight":1,"class":null}]""",
-            json.ToString().Trim());
+                + """{"id":0,"name":"osd.0","type":"osd","depth":1,"weight":1,"class":null}]""",
+            json.ToString().Trim()
+        );
     }
 
     private static (string Map, string[] Options, string Expected) Read(string run)

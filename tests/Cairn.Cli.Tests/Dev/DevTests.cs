@@ -16,14 +16,21 @@ public sealed class DevTests
     {
         using TestDirectory directory = new();
         DevCluster cluster = Cluster(directory);
-        DevConfigWriter.Write(cluster, DevConfigWriter.PickRandomLoopbackAddress(), [new("mon_osd_down_out_interval", "10s")]);
+        DevConfigWriter.Write(
+            cluster,
+            DevConfigWriter.PickRandomLoopbackAddress(),
+            [new("mon_osd_down_out_interval", "10s")]
+        );
 
         CairnConfig monitor = KnownOptions.LoadConfig(cluster.ConfPath, "mon.a");
         Assert.Equal(cluster.Fsid, monitor.Fsid);
         Assert.Equal(["a", "b", "c"], monitor.InitialMembers.Select(m => m.Name));
         Assert.Equal(monitor.InitialMembers.Select(m => m.Address), monitor.MonitorHosts);
         Assert.Equal(TimeSpan.FromSeconds(10), monitor.GetDuration("mon_osd_down_out_interval"));
-        Assert.Equal("root=default host=host1", KnownOptions.LoadConfig(cluster.ConfPath, "osd.1").GetText("crush_location"));
+        Assert.Equal(
+            "root=default host=host1",
+            KnownOptions.LoadConfig(cluster.ConfPath, "osd.1").GetText("crush_location")
+        );
     }
 
     [Fact]
@@ -33,7 +40,10 @@ public sealed class DevTests
         DevCluster cluster = Cluster(directory);
         DevConfigWriter.Write(cluster, DevConfigWriter.PickRandomLoopbackAddress(), []);
         File.AppendAllText(cluster.ConfPath, DevConfigWriter.FormatOsdSection(new DevDaemon { Name = "osd.2" }));
-        Assert.Equal("root=default host=host2", KnownOptions.LoadConfig(cluster.ConfPath, "osd.2").GetText("crush_location"));
+        Assert.Equal(
+            "root=default host=host2",
+            KnownOptions.LoadConfig(cluster.ConfPath, "osd.2").GetText("crush_location")
+        );
     }
 
     [Fact]
@@ -41,7 +51,11 @@ public sealed class DevTests
     {
         using TestDirectory directory = new();
         DevCluster cluster = Cluster(directory);
-        DevConfigWriter.Write(cluster, DevConfigWriter.PickRandomLoopbackAddress(), [new("rados_mon_op_timeout", "100ms")]);
+        DevConfigWriter.Write(
+            cluster,
+            DevConfigWriter.PickRandomLoopbackAddress(),
+            [new("rados_mon_op_timeout", "100ms")]
+        );
         string before = await File.ReadAllTextAsync(cluster.ConfPath);
         string tls = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin").TlsDirectory;
         using (ClusterCa ca = ClusterCa.Create(tls, cluster.Fsid, TimeProvider.System))
@@ -49,8 +63,9 @@ public sealed class DevTests
             ca.Issue(tls, EntityName.Client("admin"), TimeProvider.System);
         }
 
-        AdminException e = await Assert.ThrowsAsync<AdminException>(
-            () => new DevLauncher(null, TimeProvider.System).AddOsdAsync(cluster, CancellationToken.None));
+        AdminException e = await Assert.ThrowsAsync<AdminException>(() =>
+            new DevLauncher(null, TimeProvider.System).AddOsdAsync(cluster, CancellationToken.None)
+        );
         ErrorAssert.Is(ErrorCode.MonitorUnreachable, e);
         // Otherwise a retry would add the section twice, which is invalid.
         Assert.Equal(before, await File.ReadAllTextAsync(cluster.ConfPath));
@@ -60,7 +75,15 @@ public sealed class DevTests
     public void A_saved_cluster_can_be_loaded_again()
     {
         using TestDirectory directory = new();
-        DevCluster cluster = Cluster(directory).WithDaemons([new DevDaemon { Name = "osd.1", Pid = 17, StartTicks = 4 }]);
+        DevCluster cluster = Cluster(directory)
+            .WithDaemons([
+                new DevDaemon
+                {
+                    Name = "osd.1",
+                    Pid = 17,
+                    StartTicks = 4,
+                },
+            ]);
         cluster.Save();
         DevCluster? loaded = DevCluster.TryLoad(directory.Path);
         Assert.Equal(cluster.Fsid, loaded!.Fsid);
@@ -72,8 +95,22 @@ public sealed class DevTests
     {
         using Process self = Process.GetCurrentProcess();
         ulong start = ProcessStat.Read(self.Id)!.Value.StartTicks;
-        Assert.True(new DevDaemon { Name = "osd.0", Pid = self.Id, StartTicks = start }.IsAlive);
-        Assert.False(new DevDaemon { Name = "osd.0", Pid = self.Id, StartTicks = start - 1 }.IsAlive);
+        Assert.True(
+            new DevDaemon
+            {
+                Name = "osd.0",
+                Pid = self.Id,
+                StartTicks = start,
+            }.IsAlive
+        );
+        Assert.False(
+            new DevDaemon
+            {
+                Name = "osd.0",
+                Pid = self.Id,
+                StartTicks = start - 1,
+            }.IsAlive
+        );
     }
 
     [Fact]
@@ -81,7 +118,11 @@ public sealed class DevTests
     {
         // Its parent, the sleeping shell, never reaps it.
         using Process parent = Process.Start(
-            new ProcessStartInfo("/bin/sh", ["-c", "sh -c 'echo $$' & exec sleep 600"]) { RedirectStandardOutput = true })!;
+            new ProcessStartInfo("/bin/sh", ["-c", "sh -c 'echo $$' & exec sleep 600"])
+            {
+                RedirectStandardOutput = true,
+            }
+        )!;
         try
         {
             int child = int.Parse(parent.StandardOutput.ReadLine()!, System.Globalization.CultureInfo.InvariantCulture);
@@ -121,7 +162,10 @@ public sealed class DevTests
         using TestDirectory directory = new();
         DevCluster cluster = Cluster(directory);
         DevConfigWriter.Write(cluster, System.Net.IPAddress.Parse("127.1.2.3"), []);
-        Assert.Equal(("127.1.2.3:23306", "127.1.2.3:23307"), DevConfigWriter.AddMonitor(cluster, new DevDaemon { Name = "mon.d" }));
+        Assert.Equal(
+            ("127.1.2.3:23306", "127.1.2.3:23307"),
+            DevConfigWriter.AddMonitor(cluster, new DevDaemon { Name = "mon.d" })
+        );
 
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "osd.0");
         HostPort[] addresses = [.. config.InitialMembers.SelectMany(static m => new[] { m.Address, m.RaftAddress })];
@@ -129,10 +173,14 @@ public sealed class DevTests
         Assert.Contains("osd_addr = 127.1.2.3:0\nosd_admin_addr = 127.1.2.3:0\n", File.ReadAllText(cluster.ConfPath));
     }
 
-    private static DevCluster Cluster(TestDirectory directory) => new()
-    {
-        RootDirectory = directory.Path,
-        Fsid = Guid.NewGuid(),
-        Daemons = [.. new[] { "mon.a", "mon.b", "mon.c", "osd.0", "osd.1" }.Select(n => new DevDaemon { Name = n })],
-    };
+    private static DevCluster Cluster(TestDirectory directory) =>
+        new()
+        {
+            RootDirectory = directory.Path,
+            Fsid = Guid.NewGuid(),
+            Daemons =
+            [
+                .. new[] { "mon.a", "mon.b", "mon.c", "osd.0", "osd.1" }.Select(n => new DevDaemon { Name = n }),
+            ],
+        };
 }

@@ -10,7 +10,9 @@ using Cairn.Linux;
 
 namespace Cairn.Cli.Tests.Kernels;
 
-/// <summary>Compares the C loops of the native executable with the C# code, which other tests compare with reference data.</summary>
+/// <summary>
+/// Compares the C loops of the native executable with the C# code, which other tests compare with reference data.
+/// </summary>
 /// <remarks>The kernels are installed for the entire process, so no other test may run at the same time.</remarks>
 [Collection(nameof(NativeKernelsTests))]
 [CollectionDefinition(nameof(NativeKernelsTests), DisableParallelization = true)]
@@ -41,7 +43,8 @@ public sealed class NativeKernelsTests : IDisposable
     }
 
     [Fact]
-    public async Task A_CPU_without_AVX2_gets_no_kernel() => Assert.Equal(default, Select(await Library.Value, "gfni vpclmulqdq"));
+    public async Task A_CPU_without_AVX2_gets_no_kernel() =>
+        Assert.Equal(default, Select(await Library.Value, "gfni vpclmulqdq"));
 
     private static async Task<nint> CompileAsync()
     {
@@ -49,7 +52,10 @@ public sealed class NativeKernelsTests : IDisposable
         using TestDirectory directory = new();
         string source = Path.Combine(Repository.Root, "tests/Cairn.Cli.Tests/Kernels/any-cpu.c");
         string library = Path.Combine(directory.Path, "kernels.so");
-        await Tool.RunAsync(["cc", "-O2", "-Wall", "-Werror", "-march=native", "-shared", "-fPIC", "-o", library, source], default);
+        await Tool.RunAsync(
+            ["cc", "-O2", "-Wall", "-Werror", "-march=native", "-shared", "-fPIC", "-o", library, source],
+            default
+        );
         return NativeLibrary.Load(library);
     }
 
@@ -66,7 +72,12 @@ public sealed class NativeKernelsTests : IDisposable
     {
         byte[] data = new byte[5000];
         new Random(1).NextBytes(data);
-        return [.. Enumerable.Range(0, data.Length).Select(start => Crc32C.Append((uint)start * 0x9E3779B9, data.AsSpan(start)))];
+        return
+        [
+            .. Enumerable
+                .Range(0, data.Length)
+                .Select(start => Crc32C.Append((uint)start * 0x9E3779B9, data.AsSpan(start))),
+        ];
     }
 
     private static byte[] ComputeParity()
@@ -79,7 +90,10 @@ public sealed class NativeKernelsTests : IDisposable
             {
                 byte[] shards = new byte[code.Shards * length];
                 random.NextBytes(shards);
-                Memory<byte>[] buffers = [.. Enumerable.Range(0, code.Shards).Select(shard => shards.AsMemory(shard * length, length))];
+                Memory<byte>[] buffers =
+                [
+                    .. Enumerable.Range(0, code.Shards).Select(shard => shards.AsMemory(shard * length, length)),
+                ];
                 code.Encoder.Apply([.. buffers[..code.DataShards]], buffers.AsSpan(code.DataShards));
                 results.AddRange(shards);
             }
@@ -91,7 +105,9 @@ public sealed class NativeKernelsTests : IDisposable
     private static int[] ComputePlacements()
     {
         const int Replicas = 3;
-        CrushMap map = CrushText.Read(File.ReadAllText(Path.Combine(Repository.Root, "tests/Cairn.Cli.Tests/Kernels/uneven.crush")));
+        CrushMap map = CrushText.Read(
+            File.ReadAllText(Path.Combine(Repository.Root, "tests/Cairn.Cli.Tests/Kernels/uneven.crush"))
+        );
         uint[] inputs = [.. Enumerable.Range(0, 20_000).Select(static x => (uint)x * 0x9E3779B9)];
         uint[] reweights = [.. Enumerable.Repeat(0x10000u, map.Devices.Count)];
         int[] results = new int[inputs.Length * Replicas];

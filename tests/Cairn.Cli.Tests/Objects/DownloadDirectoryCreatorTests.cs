@@ -26,8 +26,9 @@ public sealed class DownloadDirectoryCreatorTests
         using TestDirectory root = new();
         using TestDirectory elsewhere = new();
         Directory.CreateSymbolicLink(Path.Combine(root.Path, "link"), elsewhere.Path);
-        Assert.Throws<AdminException>(
-            () => new DownloadDirectoryCreator(root.Path).EnsureDirectory(Path.Combine(root.Path, "link", "below")));
+        Assert.Throws<AdminException>(() =>
+            new DownloadDirectoryCreator(root.Path).EnsureDirectory(Path.Combine(root.Path, "link", "below"))
+        );
         Assert.Empty(Directory.EnumerateFileSystemEntries(elsewhere.Path));
     }
 }

@@ -21,7 +21,10 @@ public sealed class FileModeInfoTests
     public void The_setuid_bit_is_not_restored() =>
         Assert.Equal(
             Executable,
-            FileModeInfo.FromXattrs(FileModeInfo.ForRegularFile(Executable | UnixFileMode.SetUser).ToXattrs())!.Value.Permissions);
+            FileModeInfo
+                .FromXattrs(FileModeInfo.ForRegularFile(Executable | UnixFileMode.SetUser).ToXattrs())!
+                .Value.Permissions
+        );
 
     [Theory]
     [InlineData("")]
@@ -29,5 +32,9 @@ public sealed class FileModeInfoTests
     [InlineData("108")]
     [InlineData("7777777777777777")]
     public void An_invalid_mode_is_treated_as_unknown(string text) =>
-        Assert.Null(FileModeInfo.FromXattrs(new Dictionary<string, byte[]> { [FileModeInfo.Xattr] = Encoding.ASCII.GetBytes(text) }));
+        Assert.Null(
+            FileModeInfo.FromXattrs(
+                new Dictionary<string, byte[]> { [FileModeInfo.Xattr] = Encoding.ASCII.GetBytes(text) }
+            )
+        );
 }

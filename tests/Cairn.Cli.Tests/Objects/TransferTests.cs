@@ -46,7 +46,11 @@ public sealed class TransferTests : IAsyncDisposable
     public async Task A_pool_is_not_reported_as_missing_if_the_monitors_lost_map_history()
     {
         _world.Monitor.HistoryLoss = "";
-        ErrorAssert.Printed(ErrorCode.PoolNotFound, (await _world.RunAsync("stat", "o", "-p", "later")).Error, "'later'");
+        ErrorAssert.Printed(
+            ErrorCode.PoolNotFound,
+            (await _world.RunAsync("stat", "o", "-p", "later")).Error,
+            "'later'"
+        );
         _world.Monitor.HistoryLoss = "the monitors' map history was lost";
         string error = (await _world.RunAsync("stat", "o", "-p", "later")).Error;
         ErrorAssert.Printed(ErrorCode.HistoryDiverged, error, _world.Monitor.HistoryLoss);
@@ -61,8 +65,12 @@ public sealed class TransferTests : IAsyncDisposable
         string tree = Directory.CreateDirectory(Path.Combine(TempPath, "tree")).FullName;
         Directory.CreateSymbolicLink(Path.Combine(tree, "link"), outside);
         Directory.CreateSymbolicLink(Path.Combine(tree, "self"), ".");
-        string closed = Directory.CreateDirectory(
-            Path.Combine(tree, "closed"), UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute).FullName;
+        string closed = Directory
+            .CreateDirectory(
+                Path.Combine(tree, "closed"),
+                UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute
+            )
+            .FullName;
         await File.WriteAllTextAsync(Path.Combine(closed, "file"), "mine");
 
         Assert.Equal("", await RunAsync("put", "-r", tree));
@@ -77,15 +85,21 @@ public sealed class TransferTests : IAsyncDisposable
     [Fact]
     public async Task Directories_get_their_default_permissions_only_after_the_download_is_complete()
     {
-        ObjectOperation withoutItsPiece = new ObjectOperation().WriteFull(new byte[4 << 20]).SetXattr(
-            "striper.layout", "1 4194305 4194304 00000000000000ab"u8.ToArray());
+        ObjectOperation withoutItsPiece = new ObjectOperation()
+            .WriteFull(new byte[4 << 20])
+            .SetXattr("striper.layout", "1 4194305 4194304 00000000000000ab"u8.ToArray());
         await _world.Cluster.Pool.OperateAsync("a/b/file", withoutItsPiece);
         string downloaded = Path.Combine(TempPath, "back");
         UnixFileMode GetMode(string directory) => File.GetUnixFileMode(Path.Combine(downloaded, directory));
         Assert.NotEqual("", await RunAsync("get", "-r", downloaded));
-        Assert.All(["a", "a/b"], directory => Assert.Equal("0700", Convert.ToString((int)GetMode(directory) & 0x1FF, 8).PadLeft(4, '0')));
+        Assert.All(["a", "a/b"], directory =>
+            Assert.Equal("0700", Convert.ToString((int)GetMode(directory) & 0x1FF, 8).PadLeft(4, '0'))
+        );
 
-        await _world.Cluster.Pool.OperateAsync("a/b/file", new ObjectOperation().RemoveXattr("striper.layout").Remove());
+        await _world.Cluster.Pool.OperateAsync(
+            "a/b/file",
+            new ObjectOperation().RemoveXattr("striper.layout").Remove()
+        );
         await _world.Cluster.Pool.WriteFullAsync("a/b/file", "text"u8.ToArray());
         Assert.Equal("", await RunAsync("get", "-r", downloaded));
         Assert.All(["a", "a/b"], directory => Assert.Equal(File.GetUnixFileMode(downloaded), GetMode(directory)));
@@ -133,7 +147,9 @@ public sealed class TransferTests : IAsyncDisposable
             await _world.Cluster.Pool.WriteFullAsync($"{i:d1000}", new byte[1]);
         }
 
-        using Process shell = _world.Start("{ { \"$0\" ls -p data --conf \"$1\"; echo $? >&2; } | head -c 1 >/dev/null; } 2>&1");
+        using Process shell = _world.Start(
+            "{ { \"$0\" ls -p data --conf \"$1\"; echo $? >&2; } | head -c 1 >/dev/null; } 2>&1"
+        );
         string output = await shell.StandardOutput.ReadToEndAsync().WaitAsync(WaitTimeout);
 
         Assert.Equal("141\n", ErrorOutput.RemoveWaitNotices(output));
@@ -155,7 +171,11 @@ public sealed class TransferTests : IAsyncDisposable
     {
         await _world.Cluster.Pool.WriteFullAsync("a", new byte[] { 1 });
         await _world.Cluster.Pool.WriteFullAsync("b", new byte[] { 1 });
-        Assert.Contains("'missing'", await RunAsync("rm", "missing", "a", "b", "--in-flight", "1"), StringComparison.Ordinal);
+        Assert.Contains(
+            "'missing'",
+            await RunAsync("rm", "missing", "a", "b", "--in-flight", "1"),
+            StringComparison.Ordinal
+        );
         await Assert.ThrowsAsync<ObjectNotFoundException>(() => _world.Cluster.Pool.StatAsync("a"));
         await Assert.ThrowsAsync<ObjectNotFoundException>(() => _world.Cluster.Pool.StatAsync("b"));
     }
@@ -164,7 +184,11 @@ public sealed class TransferTests : IAsyncDisposable
     public async Task Uploading_a_tree_that_contains_a_pipe_fails_instead_of_blocking()
     {
         string pipe = CreatePipe("pipe");
-        ErrorAssert.Printed(ErrorCode.WrongFileType, await RunAsync("put", "-r", TempPath).WaitAsync(WaitTimeout), pipe);
+        ErrorAssert.Printed(
+            ErrorCode.WrongFileType,
+            await RunAsync("put", "-r", TempPath).WaitAsync(WaitTimeout),
+            pipe
+        );
         Assert.Equal(0, _world.Cluster.Objects.Count);
     }
 
@@ -200,7 +224,9 @@ public sealed class TransferTests : IAsyncDisposable
     public async Task A_download_to_a_closed_standard_output_fails(string redirection)
     {
         await _world.Cluster.Pool.WriteFullAsync("o", new byte[8]);
-        using Process shell = _world.Start($"\"$0\" get -p data --conf \"$1\" o - 2>&1 {redirection} | grep -q 'output: it is closed'");
+        using Process shell = _world.Start(
+            $"\"$0\" get -p data --conf \"$1\" o - 2>&1 {redirection} | grep -q 'output: it is closed'"
+        );
         await shell.WaitForExitAsync().WaitAsync(WaitTimeout);
         Assert.Equal(0, shell.ExitCode);
     }
@@ -213,7 +239,8 @@ public sealed class TransferTests : IAsyncDisposable
         {
             osd.ChooseAction = op =>
             {
-                // The first write is the intent record. The command waits for input only after it has sent a stripe unit.
+                // The first write is the intent record. The command waits for input only after it has sent a stripe
+                // unit.
                 if (op.Steps[0] is Cairn.Objects.Operations.WriteFullOp)
                 {
                     written.TrySetResult();
@@ -245,7 +272,9 @@ public sealed class TransferTests : IAsyncDisposable
                 if (op.Steps is [.., RemoveOp])
                 {
                     _world.Cluster.Objects.Apply(
-                        new OsdOp(new RequestId(1, op.Id.Sequence), op.Pg, op.Object, op.MapEpoch, op.Steps), _world.Cluster.Map);
+                        new OsdOp(new RequestId(1, op.Id.Sequence), op.Pg, op.Object, op.MapEpoch, op.Steps),
+                        _world.Cluster.Map
+                    );
                 }
 
                 return FakeOsdAction.Reply;
@@ -269,7 +298,9 @@ public sealed class TransferTests : IAsyncDisposable
                 if (op.Object?.Name == "gone")
                 {
                     _world.Cluster.Objects.Apply(
-                        new OsdOp(new RequestId(1, op.Id.Sequence), op.Pg, op.Object, op.MapEpoch, [new RemoveOp()]), _world.Cluster.Map);
+                        new OsdOp(new RequestId(1, op.Id.Sequence), op.Pg, op.Object, op.MapEpoch, [new RemoveOp()]),
+                        _world.Cluster.Map
+                    );
                 }
 
                 return FakeOsdAction.Reply;
@@ -327,7 +358,8 @@ public sealed class TransferTests : IAsyncDisposable
 
     private int Requests => _world.Cluster.Osds.Sum(static o => o.Received);
 
-    private async Task<string> ReadObjectAsync(string name) => Encoding.UTF8.GetString(await _world.Cluster.Pool.ReadAsync(name));
+    private async Task<string> ReadObjectAsync(string name) =>
+        Encoding.UTF8.GetString(await _world.Cluster.Pool.ReadAsync(name));
 
     private string CreatePipe(string name)
     {

@@ -14,16 +14,18 @@ public sealed class CrushLocationCheckerTests : IAsyncDisposable
 
     public ValueTask DisposeAsync() => _world.DisposeAsync();
 
-    private static void PutInNewHost(CrushEditor crush) => crush.CreateOrMoveDevice(1, 0, CrushLocation.ParseAll("root=default host=new"));
+    private static void PutInNewHost(CrushEditor crush) =>
+        crush.CreateOrMoveDevice(1, 0, CrushLocation.ParseAll("root=default host=new"));
 
     [Fact]
     public async Task Moving_an_OSD_warns_that_it_will_move_back_and_shows_how_to_prevent_that()
     {
         Assert.Contains(
             "osd.1 will move out of host=new at the next restart unless crush_location is updated. "
-            + "To make the new location permanent, run: cairn config set osd.1 crush_location \"root=default host=new\"\n",
+                + "To make the new location permanent, run: cairn config set osd.1 crush_location \"root=default host=new\"\n",
             await MoveAsync("osd.1", "host=new", PutInNewHost),
-            StringComparison.Ordinal);
+            StringComparison.Ordinal
+        );
     }
 
     [Theory]
@@ -31,13 +33,25 @@ public sealed class CrushLocationCheckerTests : IAsyncDisposable
     [InlineData("osd", "")]
     public async Task No_warning_is_printed_if_a_central_option_keeps_the_OSD_in_place(string section, string value)
     {
-        _world.Monitor.Config.Options.Add(new GetConfigReply.Types.Option { Section = section, Name = "crush_location", Value = value });
+        _world.Monitor.Config.Options.Add(
+            new GetConfigReply.Types.Option
+            {
+                Section = section,
+                Name = "crush_location",
+                Value = value,
+            }
+        );
         Assert.Equal("", await MoveAsync("osd.1", "host=new", PutInNewHost));
     }
 
     [Fact]
     public async Task No_warning_is_printed_if_a_host_moves_together_with_its_OSDs() =>
-        Assert.Equal("", await MoveAsync("h1", "rack=r", static crush => crush.Move("h1", CrushLocation.ParseAll("root=default rack=r"))));
+        Assert.Equal(
+            "",
+            await MoveAsync("h1", "rack=r", static crush =>
+                crush.Move("h1", CrushLocation.ParseAll("root=default rack=r"))
+            )
+        );
 
     private async Task<string> MoveAsync(string item, string location, Action<CrushEditor> edit)
     {

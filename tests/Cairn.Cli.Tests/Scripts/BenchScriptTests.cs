@@ -3,7 +3,8 @@ using System.Diagnostics;
 namespace Cairn.Cli.Tests.Scripts;
 
 /// <summary>
-/// A real comparison takes half an hour, so these tests use fake clusters to check that the scripts produce their tables.
+/// A real comparison takes half an hour, so these tests use fake clusters to check that the scripts produce their
+/// tables.
 /// </summary>
 public sealed class BenchScriptTests
 {
@@ -13,7 +14,10 @@ public sealed class BenchScriptTests
     public async Task A_comparison_script_produces_its_table(string script, string argument, string column)
     {
         string[] path = Environment.GetEnvironmentVariable("PATH")!.Split(':');
-        Assert.True(path.Any(static directory => File.Exists(Path.Combine(directory, "python3"))), "python3 is not installed");
+        Assert.True(
+            path.Any(static directory => File.Exists(Path.Combine(directory, "python3"))),
+            "python3 is not installed"
+        );
         string runner = Path.Combine(Repository.Root, "tests/Cairn.Cli.Tests/Scripts/made_up_clusters.py");
         ProcessStartInfo start = new("python3", ["-B", runner, script, argument])
         {

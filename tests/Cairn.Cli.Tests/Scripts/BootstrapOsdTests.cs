@@ -3,7 +3,8 @@ using System.Diagnostics;
 namespace Cairn.Cli.Tests.Scripts;
 
 /// <summary>
-/// Tests cairn-bootstrap-osd in a directory that stands in for a host, with external commands replaced by stubs that log their arguments.
+/// Tests cairn-bootstrap-osd in a directory that stands in for a host, with external commands replaced by stubs that
+/// log their arguments.
 /// </summary>
 public sealed class BootstrapOsdTests : IDisposable
 {
@@ -15,7 +16,9 @@ public sealed class BootstrapOsdTests : IDisposable
     public BootstrapOsdTests()
     {
         _data = Directory.CreateDirectory(GetPath("srv/disk 1")).FullName;
-        foreach (string directory in (string[])["etc/cairn/tls", "etc/systemd/system", "usr/lib/cairn", "usr/sbin", "bin"])
+        foreach (
+            string directory in (string[])["etc/cairn/tls", "etc/systemd/system", "usr/lib/cairn", "usr/sbin", "bin"]
+        )
         {
             Directory.CreateDirectory(GetPath(directory));
         }
@@ -24,8 +27,10 @@ public sealed class BootstrapOsdTests : IDisposable
         _host.Write("etc/cairn/tls/client.admin.key", "");
         _host.Write("etc/cairn/tls/ca.key", "");
         _host.Write("etc/cairn/tls/ca.crt", "");
-        foreach ((string from, string to) in ((string, string)[])
-            [("cairn-bootstrap-osd", "usr/sbin"), ("cairn-zap-disk", "usr/sbin"), ("bootstrap.sh", "usr/lib/cairn")])
+        foreach (
+            (string from, string to) in ((string, string)[])
+                [("cairn-bootstrap-osd", "usr/sbin"), ("cairn-zap-disk", "usr/sbin"), ("bootstrap.sh", "usr/lib/cairn")]
+        )
         {
             string text = File.ReadAllText(Path.Combine(Repository.Root, "scripts/package.lib", from));
             foreach (string directory in (string[])["/etc/", "/var/lib/", "/usr/"])
@@ -42,13 +47,15 @@ public sealed class BootstrapOsdTests : IDisposable
         WriteStub("bin/runuser", "shift 7; exec \"$@\"");
         WriteStub(
             "bin/install",
-            "for a; do shift; case $a in -o | -g | cairn) ;; *) set -- \"$@\" \"$a\" ;; esac; done; exec /usr/bin/install \"$@\"");
+            "for a; do shift; case $a in -o | -g | cairn) ;; *) set -- \"$@\" \"$a\" ;; esac; done; exec /usr/bin/install \"$@\""
+        );
         WriteStub("bin/systemctl", "echo \"systemctl $*\" >>\"$LOG\"");
         _host.Write("encryption.json", "{}");
         WriteStub(
             "bin/cairn",
             $"shift 2; [ \"$1 $2\" != 'encryption status' ] || exec cat '{GetPath("encryption.json")}'; "
-            + "echo \"cairn $*\" >>\"$LOG\"; [ \"$1 $2\" != 'osd new' ] || echo \"7 $3\"");
+                + "echo \"cairn $*\" >>\"$LOG\"; [ \"$1 $2\" != 'osd new' ] || echo \"7 $3\""
+        );
         WriteStub("bin/cairn-osd", "");
         WriteStub("bin/findmnt", "echo /srv");
         WriteStub("bin/systemd-escape", "echo srv.mount");
@@ -78,11 +85,18 @@ public sealed class BootstrapOsdTests : IDisposable
     {
         Directory.CreateDirectory(Path.Combine(_data, "lost+found"));
         Assert.Equal((0, ""), Run("--data", _data));
-        Assert.Contains($"\nosd_data = {_data}\n", File.ReadAllText(GetPath("etc/cairn/cairn.conf")), StringComparison.Ordinal);
+        Assert.Contains(
+            $"\nosd_data = {_data}\n",
+            File.ReadAllText(GetPath("etc/cairn/cairn.conf")),
+            StringComparison.Ordinal
+        );
         string unit = File.ReadAllText(GetPath("etc/systemd/system/cairn-osd@7.service.d/data.conf"));
         Assert.Contains($"RequiresMountsFor=\"{_data}\"", unit, StringComparison.Ordinal);
         Assert.Contains($"ReadWritePaths=\"{_data}\"", unit, StringComparison.Ordinal);
-        Assert.Equal("[Service]\nDeviceAllow=\n", File.ReadAllText(GetPath("etc/systemd/system/cairn-osd@7.service.d/disk.conf")));
+        Assert.Equal(
+            "[Service]\nDeviceAllow=\n",
+            File.ReadAllText(GetPath("etc/systemd/system/cairn-osd@7.service.d/disk.conf"))
+        );
         // If the disk is mounted late, the mount starts its OSD.
         FileInfo wanted = new(GetPath("etc/systemd/system/srv.mount.wants/cairn-osd@7.service"));
         Assert.Equal(GetPath("usr/lib/systemd/system/cairn-osd@.service"), wanted.LinkTarget);
@@ -145,7 +159,9 @@ public sealed class BootstrapOsdTests : IDisposable
         _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_data = /srv/old\n");
         Assert.Equal((0, ""), Run("--data", _data, "--replace", "7"));
         Assert.Matches(
-            "(?s)^cairn osd replace 7\nsystemctl disable --now cairn-osd@7\n.*--osd-id 7\n.*enable --now cairn-osd@7", ReadLog());
+            "(?s)^cairn osd replace 7\nsystemctl disable --now cairn-osd@7\n.*--osd-id 7\n.*enable --now cairn-osd@7",
+            ReadLog()
+        );
 
         File.Delete(GetPath("log"));
         WriteStub("bin/cairn", "exit 1");
@@ -165,7 +181,10 @@ public sealed class BootstrapOsdTests : IDisposable
     public void An_OSD_whose_ID_has_been_reused_on_another_host_is_not_replaced()
     {
         _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_addr = 10.0.0.5:6814\n");
-        WriteStub("bin/cairn", "shift 2; echo \"cairn $*\" >>\"$LOG\"; echo 'osd.7 up in down_at 0 10.0.0.6:6814 uuid'");
+        WriteStub(
+            "bin/cairn",
+            "shift 2; echo \"cairn $*\" >>\"$LOG\"; echo 'osd.7 up in down_at 0 10.0.0.6:6814 uuid'"
+        );
         Assert.Contains("is now 10.0.0.6:6814", Run("--data", _data, "--replace", "7").Error, StringComparison.Ordinal);
         Assert.DoesNotContain("replace", ReadLog(), StringComparison.Ordinal);
     }
@@ -180,7 +199,13 @@ public sealed class BootstrapOsdTests : IDisposable
 
         Assert.Equal((0, ""), RunScript("cairn-zap-disk", _data));
         Assert.Equal(Conf, File.ReadAllText(GetPath("etc/cairn/cairn.conf")).TrimEnd() + "\n");
-        Assert.Empty(Directory.EnumerateFileSystemEntries(GetPath("etc/systemd/system"), "cairn-osd@7*", SearchOption.AllDirectories));
+        Assert.Empty(
+            Directory.EnumerateFileSystemEntries(
+                GetPath("etc/systemd/system"),
+                "cairn-osd@7*",
+                SearchOption.AllDirectories
+            )
+        );
     }
 
     [Fact]
@@ -195,7 +220,10 @@ public sealed class BootstrapOsdTests : IDisposable
     {
         _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_addr = 10.0.0.5:6814\n");
         WriteStub("bin/cairn-osd", "echo wiped it; echo osd_id=7");
-        Assert.Equal((0, ""), RunScript("cairn-zap-disk", Directory.CreateDirectory(GetPath("var/lib/cairn/osd/osd.7")).FullName));
+        Assert.Equal(
+            (0, ""),
+            RunScript("cairn-zap-disk", Directory.CreateDirectory(GetPath("var/lib/cairn/osd/osd.7")).FullName)
+        );
         ErrorAssert.Mentions(ReadLog(), "disable --now cairn-osd@7", "reset-failed cairn-osd@7");
     }
 
@@ -221,7 +249,10 @@ public sealed class BootstrapOsdTests : IDisposable
     [Fact]
     public void A_new_OSD_replaces_the_configuration_section_of_a_removed_OSD_with_the_same_ID()
     {
-        _host.Write("etc/cairn/cairn.conf", $"{Conf}\n[osd.7]\nosd_data = /srv/dead\n\n[osd.70]\nosd_data = /srv/other\n");
+        _host.Write(
+            "etc/cairn/cairn.conf",
+            $"{Conf}\n[osd.7]\nosd_data = /srv/dead\n\n[osd.70]\nosd_data = /srv/other\n"
+        );
         Assert.Equal((0, ""), Run("--data", _data));
         string conf = File.ReadAllText(GetPath("etc/cairn/cairn.conf"));
         Assert.Equal(["[global]", "[osd.70]", "[osd.7]"], conf.Split('\n').Where(static l => l.StartsWith('[')));
@@ -244,7 +275,11 @@ public sealed class BootstrapOsdTests : IDisposable
         WriteStub("bin/df", "echo Avail; echo 20000000");
         WriteStub("bin/stat", "echo ext2/ext3");
         Assert.Equal((0, ""), Run("--data", _data));
-        Assert.Contains("\nosd_store_size = 14680064MiB\n", File.ReadAllText(GetPath("etc/cairn/cairn.conf")), StringComparison.Ordinal);
+        Assert.Contains(
+            "\nosd_store_size = 14680064MiB\n",
+            File.ReadAllText(GetPath("etc/cairn/cairn.conf")),
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -257,7 +292,8 @@ public sealed class BootstrapOsdTests : IDisposable
     }
 
     /// <summary>
-    /// An attacker who compromises an OSD must not become the administrator. Keys copied from another host may also have lost their modes.
+    /// An attacker who compromises an OSD must not become the administrator. Keys copied from another host may also
+    /// have lost their modes.
     /// </summary>
     [Fact]
     public void Daemons_can_read_only_their_own_keys()
@@ -269,9 +305,14 @@ public sealed class BootstrapOsdTests : IDisposable
         }
 
         Assert.Equal((0, ""), Run("--data", _data));
-        string[] readable = [.. Directory.EnumerateFiles(GetPath("etc/cairn/tls"), "*.key")
-            .Where(static f => File.GetUnixFileMode(f) != (UnixFileMode.UserRead | UnixFileMode.UserWrite))
-            .Select(Path.GetFileNameWithoutExtension).Order()!];
+        string[] readable =
+        [
+            .. Directory
+                .EnumerateFiles(GetPath("etc/cairn/tls"), "*.key")
+                .Where(static f => File.GetUnixFileMode(f) != (UnixFileMode.UserRead | UnixFileMode.UserWrite))
+                .Select(Path.GetFileNameWithoutExtension)
+                .Order()!,
+        ];
         Assert.Equal(["mon.a", "osd.7"], readable);
     }
 
@@ -303,7 +344,10 @@ public sealed class BootstrapOsdTests : IDisposable
     public void Running_daemons_keep_their_access_to_the_data_directory_while_it_changes_owner()
     {
         Directory.CreateDirectory(GetPath("var/lib/cairn")).UnixFileMode = (UnixFileMode)0b111_101_000;
-        WriteStub("bin/chown", $"[ \"$2\" != '{GetPath("var/lib/cairn")}' ] || stat -c 'chown at mode %a' \"$2\" >>\"$LOG\"");
+        WriteStub(
+            "bin/chown",
+            $"[ \"$2\" != '{GetPath("var/lib/cairn")}' ] || stat -c 'chown at mode %a' \"$2\" >>\"$LOG\""
+        );
         Assert.Equal((0, ""), Run("--data", _data));
         Assert.StartsWith("chown at mode 755", ReadLog(), StringComparison.Ordinal);
     }
@@ -323,7 +367,9 @@ public sealed class BootstrapOsdTests : IDisposable
 
     private void WriteStub(string path, string body) =>
         File.SetUnixFileMode(
-            _host.Write(path, $"#!/bin/bash\n{body}\n"), UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+            _host.Write(path, $"#!/bin/bash\n{body}\n"),
+            UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute
+        );
 
     private (int Code, string Error) Run(params string[] args) => RunScript("cairn-bootstrap-osd", args);
 
@@ -331,7 +377,8 @@ public sealed class BootstrapOsdTests : IDisposable
     {
         ProcessStartInfo start = new("/bin/bash", [GetPath($"usr/sbin/{name}"), .. args])
         {
-            RedirectStandardError = true, RedirectStandardOutput = true,
+            RedirectStandardError = true,
+            RedirectStandardOutput = true,
         };
         start.Environment["PATH"] = $"{GetPath("bin")}:{start.Environment["PATH"]}";
         start.Environment["LOG"] = GetPath("log");

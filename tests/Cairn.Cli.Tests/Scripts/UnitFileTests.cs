@@ -3,7 +3,9 @@ using System.Text.RegularExpressions;
 
 namespace Cairn.Cli.Tests.Scripts;
 
-/// <summary>Checks the properties of the systemd units and the udev rule on which the isolation of a host's daemons depends.</summary>
+/// <summary>
+/// Checks the properties of the systemd units and the udev rule on which the isolation of a host's daemons depends.
+/// </summary>
 public sealed class UnitFileTests
 {
     [Fact]
@@ -11,8 +13,13 @@ public sealed class UnitFileTests
     {
         Assert.Equal(["cairn-mon"], GetValues("cairn-mon@", "Group"));
         Assert.Equal(["cairn-mon"], GetValues("cairn-mon@", "User"));
-        Assert.DoesNotContain("cairn", GetValues("cairn-osd@", "StateDirectory")); // Its owner could replace the monitors' data.
-        Assert.DoesNotContain("cairn-mon", GetValues("cairn-osd@", "Group").Concat(GetValues("cairn-osd@", "SupplementaryGroups")));
+
+        // Its owner could replace the monitors' data.
+        Assert.DoesNotContain("cairn", GetValues("cairn-osd@", "StateDirectory"));
+        Assert.DoesNotContain(
+            "cairn-mon",
+            GetValues("cairn-osd@", "Group").Concat(GetValues("cairn-osd@", "SupplementaryGroups"))
+        );
         // Otherwise systemd would change the group of all data whenever the other kind of daemon starts.
         Assert.Empty(GetValues("cairn-mon@", "StateDirectory").Intersect(GetValues("cairn-osd@", "StateDirectory")));
     }
@@ -49,15 +56,22 @@ public sealed class UnitFileTests
     {
         string rules = File.ReadAllText(Path.Combine(Repository.Root, "systemd/60-cairn.rules"));
         Match guard = Regex.Match(
-            rules[..rules.IndexOf("SYMLINK", StringComparison.Ordinal)], "ATTRS{backend}==\"([^\"]*)\", GOTO=\"cairn_end\"");
+            rules[..rules.IndexOf("SYMLINK", StringComparison.Ordinal)],
+            "ATTRS{backend}==\"([^\"]*)\", GOTO=\"cairn_end\""
+        );
         Assert.Equal(
-            isSkipped, guard.Groups[1].Value.Split('|').Any(p => FileSystemName.MatchesSimpleExpression(p, $"cairn {name} 1 00ff rw")));
+            isSkipped,
+            guard
+                .Groups[1]
+                .Value.Split('|')
+                .Any(p => FileSystemName.MatchesSimpleExpression(p, $"cairn {name} 1 00ff rw"))
+        );
     }
 
     private static string[] GetValues(string unit, string setting) =>
-    [
-        .. File.ReadLines(Path.Combine(Repository.Root, $"systemd/{unit}.service"))
-            .Where(line => line.StartsWith($"{setting}=", StringComparison.Ordinal))
-            .SelectMany(line => line[(setting.Length + 1)..].Split(' ')),
-    ];
+        [
+            .. File.ReadLines(Path.Combine(Repository.Root, $"systemd/{unit}.service"))
+                .Where(line => line.StartsWith($"{setting}=", StringComparison.Ordinal))
+                .SelectMany(line => line[(setting.Length + 1)..].Split(' ')),
+        ];
 }

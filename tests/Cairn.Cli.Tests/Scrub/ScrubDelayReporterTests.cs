@@ -12,8 +12,18 @@ public sealed class ScrubDelayReporterTests
         Fsid = Guid.NewGuid(),
         Osds =
         [
-            new OsdState { Uuid = Guid.NewGuid(), Up = true, Weight = OsdState.FullWeight },
-            new OsdState { Uuid = Guid.NewGuid(), Up = false, Weight = OsdState.FullWeight },
+            new OsdState
+            {
+                Uuid = Guid.NewGuid(),
+                Up = true,
+                Weight = OsdState.FullWeight,
+            },
+            new OsdState
+            {
+                Uuid = Guid.NewGuid(),
+                Up = false,
+                Weight = OsdState.FullWeight,
+            },
             new OsdState { Uuid = Guid.NewGuid(), Up = false },
         ],
         Crush = CrushMap.CreateDefault(),
@@ -28,16 +38,30 @@ public sealed class ScrubDelayReporterTests
         PgStat[] waiting = [CreateStat(5, "active+undersized+degraded"), CreateStat(6, "active+clean+scrubbing+deep")];
         await reporter.ReportAsync(waiting, static () => Task.FromResult(Map));
         await reporter.ReportAsync(waiting, static () => Task.FromResult(Map));
-        Assert.Equal("1.5 is active+undersized+degraded and will be scrubbed once it is clean; osd.1 is down\n", _output.ToString());
+        Assert.Equal(
+            "1.5 is active+undersized+degraded and will be scrubbed once it is clean; osd.1 is down\n",
+            _output.ToString()
+        );
     }
 
     [Fact]
     public async Task Several_delayed_PGs_are_reported_with_one_example()
     {
         await new ScrubDelayReporter(_output.WriteLine).ReportAsync(
-            [CreateStat(5, "peering"), CreateStat(6, "down")], static () => Task.FromResult(Map));
-        Assert.Equal("2 PGs will be scrubbed once they are clean (for example, 1.5 is peering); osd.1 is down\n", _output.ToString());
+            [CreateStat(5, "peering"), CreateStat(6, "down")],
+            static () => Task.FromResult(Map)
+        );
+        Assert.Equal(
+            "2 PGs will be scrubbed once they are clean (for example, 1.5 is peering); osd.1 is down\n",
+            _output.ToString()
+        );
     }
 
-    private static PgStat CreateStat(uint seed, string state) => new() { Pool = 1, Seed = seed, State = state };
+    private static PgStat CreateStat(uint seed, string state) =>
+        new()
+        {
+            Pool = 1,
+            Seed = seed,
+            State = state,
+        };
 }

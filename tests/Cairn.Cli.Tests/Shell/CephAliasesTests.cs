@@ -41,7 +41,10 @@ public sealed partial class CephAliasesTests
     [InlineData("rbd export a/b file", "cairn volume export")]
     [InlineData("orch host rm a", "cairn host rm")]
     [InlineData("orch host maintenance enter a --force", "cairn host maintenance enter HOST --force")]
-    public async Task A_Ceph_command_with_a_different_meaning_is_not_run_and_prints_a_hint(string typed, string expectedHint)
+    public async Task A_Ceph_command_with_a_different_meaning_is_not_run_and_prints_a_hint(
+        string typed,
+        string expectedHint
+    )
     {
         StringWriter error = new();
         Assert.Equal(ExitCode.Usage, await CommandLine.RunAsync(typed.Split(' '), TextWriter.Null, error));
@@ -58,10 +61,15 @@ public sealed partial class CephAliasesTests
     }
 
     [Fact]
-    public void Every_translation_and_hint_names_a_valid_Cairn_command() => Assert.All(
-        CephAliases.Hints.Values.SelectMany(static a => QuotedCommandRegex().Matches(a).Select(static m => m.Groups[1].Value))
-            .Concat(CephAliases.Translations.Values),
-        static line => Assert.Empty(Root.Parse(line.Split(' ')).UnmatchedTokens));
+    public void Every_translation_and_hint_names_a_valid_Cairn_command() =>
+        Assert.All(
+            CephAliases
+                .Hints.Values.SelectMany(static a =>
+                    QuotedCommandRegex().Matches(a).Select(static m => m.Groups[1].Value)
+                )
+                .Concat(CephAliases.Translations.Values),
+            static line => Assert.Empty(Root.Parse(line.Split(' ')).UnmatchedTokens)
+        );
 
     [Fact]
     public void No_Cairn_command_is_mistaken_for_a_Ceph_command()

@@ -29,7 +29,10 @@ public sealed class CommandLineTests
     [InlineData("osd crush reweight osd.3 1,5", "'1,5'", "0.5")]
     [InlineData("osd crush weight-set reweight p osd.3 0.5 0,9", "'0,9'")]
     [InlineData("osd balance --max-deviation 1,5", "'1,5'")]
-    public async Task An_invalid_command_line_exits_with_2_and_a_message_on_stderr(string line, params string[] mentions)
+    public async Task An_invalid_command_line_exits_with_2_and_a_message_on_stderr(
+        string line,
+        params string[] mentions
+    )
     {
         (int code, string output, string error) = await RunAsync(line);
         Assert.Equal(ExitCode.Usage, code);
@@ -64,7 +67,10 @@ public sealed class CommandLineTests
     public async Task A_configuration_error_names_the_file_line_and_option()
     {
         using TestDirectory directory = new();
-        string conf = directory.Write("cairn.conf", "[global]\nfsid = 00000000-0000-0000-0000-000000000001\nmon_hots = 127.0.0.1:1\n");
+        string conf = directory.Write(
+            "cairn.conf",
+            "[global]\nfsid = 00000000-0000-0000-0000-000000000001\nmon_hots = 127.0.0.1:1\n"
+        );
         (int code, _, string error) = await RunAsync($"--conf {conf} status");
         Assert.Equal(ExitCode.Failed, code);
         ErrorAssert.Printed(ErrorCode.OptionUnknown, error, $"{conf}:3:", "'mon_hots'");
@@ -76,8 +82,12 @@ public sealed class CommandLineTests
         using TestDirectory directory = new();
         string conf = directory.Write(
             "cairn.conf",
-            "[global]\nfsid = 00000000-0000-0000-0000-000000000001\nmon_host = 127.0.0.1:1\nrados_mon_op_timeout = 300ms\n");
-        Assert.Equal(ExitCode.Success, (await RunAsync($"--conf {conf} auth init 00000000-0000-0000-0000-000000000001")).Code);
+            "[global]\nfsid = 00000000-0000-0000-0000-000000000001\nmon_host = 127.0.0.1:1\nrados_mon_op_timeout = 300ms\n"
+        );
+        Assert.Equal(
+            ExitCode.Success,
+            (await RunAsync($"--conf {conf} auth init 00000000-0000-0000-0000-000000000001")).Code
+        );
         Assert.Equal(ExitCode.Success, (await RunAsync($"--conf {conf} auth issue client.admin --offline")).Code);
         (int code, _, string error) = await RunAsync($"--conf {conf} status");
         Assert.Equal(ExitCode.Failed, code);
@@ -89,7 +99,11 @@ public sealed class CommandLineTests
     {
         (int code, string output, _) = await RunAsync("config help osd-max-backfills");
         Assert.Equal(ExitCode.Success, code);
-        Assert.StartsWith("osd_max_backfills = 1   (between 1 and 64)\n    Maximum number of PGs", output, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "osd_max_backfills = 1   (between 1 and 64)\n    Maximum number of PGs",
+            output,
+            StringComparison.Ordinal
+        );
         Assert.Equal(ExitCode.Failed, (await RunAsync("config help no_such_option")).Code);
     }
 
@@ -124,8 +138,12 @@ public sealed class CommandLineTests
     public void Every_command_argument_and_option_has_a_description()
     {
         static IEnumerable<string> FindUndescribed(System.CommandLine.Command command) =>
-            command.Arguments.Cast<System.CommandLine.Symbol>().Concat(command.Options).Append(command)
-                .Where(s => string.IsNullOrWhiteSpace(s.Description)).Select(s => $"{command.Name}: {s.Name}")
+            command
+                .Arguments.Cast<System.CommandLine.Symbol>()
+                .Concat(command.Options)
+                .Append(command)
+                .Where(s => string.IsNullOrWhiteSpace(s.Description))
+                .Select(s => $"{command.Name}: {s.Name}")
                 .Concat(command.Subcommands.SelectMany(FindUndescribed));
         Assert.Empty(FindUndescribed(CommandLine.CreateRootCommand()));
     }

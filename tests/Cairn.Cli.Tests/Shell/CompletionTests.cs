@@ -14,14 +14,20 @@ public sealed class CompletionTests
     public void Valid_completions_are_offered(string line, string expected) =>
         Assert.Equal(
             expected.Split(' ', StringSplitOptions.RemoveEmptyEntries),
-            CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), line).Order());
+            CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), line).Order()
+        );
 
     [Fact]
     public void Options_are_offered_only_after_a_dash()
     {
         Assert.Contains("status", CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn "));
-        Assert.DoesNotContain(CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn "), static c => c[0] is '-' or '/');
-        Assert.Contains("--format", CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn osd tree --"));
+        Assert.DoesNotContain(CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn "), static c =>
+            c[0] is '-' or '/'
+        );
+        Assert.Contains(
+            "--format",
+            CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn osd tree --")
+        );
         Assert.DoesNotContain("complete", CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn "));
     }
 
@@ -35,7 +41,12 @@ public sealed class CompletionTests
     public async Task Names_are_offered_for_the_parameter_at_the_cursor(string line, string? expected)
     {
         await using CliFixture world = new();
-        (_, string output, _) = await world.RunAsync("complete", $"cairn --conf {world.ConfPath} {line}", "--timeout", "5m");
+        (_, string output, _) = await world.RunAsync(
+            "complete",
+            $"cairn --conf {world.ConfPath} {line}",
+            "--timeout",
+            "5m"
+        );
         Assert.Equal(expected, output.Split('\n', StringSplitOptions.RemoveEmptyEntries).SingleOrDefault());
     }
 }

@@ -5,7 +5,9 @@ namespace Cairn.Cli.Tests.Shell;
 
 public sealed partial class ErrorCodeTests
 {
-    /// <summary>Scripts depend on the names, and the wire and the monitors' log on the numbers. Only add to this list.</summary>
+    /// <summary>
+    /// Scripts depend on the names, and the wire and the monitors' log on the numbers. Only add to this list.
+    /// </summary>
     private const string Released = """
         FAILED=1 INTERNAL=2 USAGE=3 INTERRUPTED=4 INVALID_ARGUMENT=5 INVALID_NAME=6 NOT_FOUND=7 ALREADY_EXISTS=8 REFUSED=9
         CONFIRMATION_REQUIRED=10 LIMIT_EXCEEDED=11 CONCURRENT_CHANGE=12 IN_USE=13 NOT_EMPTY=14 TIMED_OUT=15 UNAVAILABLE=16
@@ -52,14 +54,18 @@ public sealed partial class ErrorCodeTests
         """;
 
     [Fact]
-    public void Names_and_numbers_are_stable() => Assert.Equal(
-        Released.Split([' ', '\n']), Enum.GetValues<ErrorCode>().Select(static code => $"{code.GetName()}={(int)code}"));
+    public void Names_and_numbers_are_stable() =>
+        Assert.Equal(
+            Released.Split([' ', '\n']),
+            Enum.GetValues<ErrorCode>().Select(static code => $"{code.GetName()}={(int)code}")
+        );
 
     [Fact]
     public void Names_and_numbers_round_trip_and_unknown_ones_are_null()
     {
         Assert.All(Enum.GetValues<ErrorCode>(), static code =>
-            Assert.Equal((code, code), (ErrorCodes.FromName(code.GetName()), ErrorCodes.FromNumber((uint)code))));
+            Assert.Equal((code, code), (ErrorCodes.FromName(code.GetName()), ErrorCodes.FromNumber((uint)code)))
+        );
         Assert.All([null, "", "1", "NO_SUCH_CODE"], static (string? name) => Assert.Null(ErrorCodes.FromName(name)));
         Assert.All([0u, uint.MaxValue], static number => Assert.Null(ErrorCodes.FromNumber(number)));
     }
@@ -68,9 +74,17 @@ public sealed partial class ErrorCodeTests
     public void The_error_code_page_matches_the_enum()
     {
         string source = File.ReadAllText(Path.Combine(Repository.Root, "src/core/Cairn.Common/Errors/ErrorCode.cs"));
-        Dictionary<string, string> meanings = Member().Matches(source).ToDictionary(m => m.Groups[2].Value, m => m.Groups[1].Value);
-        string expected = Introduction + string.Concat(Enum.GetValues<ErrorCode>()
-            .Select(code => $"| `{code.GetName()}` | {(int)code} | {ExitCode.FromErrorCode(code)} | {meanings[code.ToString()]} |\n"));
+        Dictionary<string, string> meanings = Member()
+            .Matches(source)
+            .ToDictionary(m => m.Groups[2].Value, m => m.Groups[1].Value);
+        string expected =
+            Introduction
+            + string.Concat(
+                Enum.GetValues<ErrorCode>()
+                    .Select(code =>
+                        $"| `{code.GetName()}` | {(int)code} | {ExitCode.FromErrorCode(code)} | {meanings[code.ToString()]} |\n"
+                    )
+            );
         string path = Path.Combine(Repository.Root, "docs/errors.md");
         if (Environment.GetEnvironmentVariable("CAIRN_REWRITE_DOCS") == "1")
         {

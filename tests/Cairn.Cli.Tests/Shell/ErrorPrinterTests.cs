@@ -11,7 +11,12 @@ public sealed class ErrorPrinterTests
     public void An_OSD_error_is_not_attributed_to_the_monitors(StatusCode status, ErrorCode code)
     {
         StringWriter error = new();
-        ErrorPrinter.Write(new RpcException(new Grpc.Core.Status(status, "no connection")), error, isJson: false, CancellationToken.None);
+        ErrorPrinter.Write(
+            new RpcException(new Grpc.Core.Status(status, "no connection")),
+            error,
+            isJson: false,
+            CancellationToken.None
+        );
         ErrorAssert.Printed(code, error.ToString(), "OSD");
     }
 
@@ -20,7 +25,10 @@ public sealed class ErrorPrinterTests
     {
         StringWriter error = new();
         var cancelled = new RpcException(new Grpc.Core.Status(StatusCode.Cancelled, "Call canceled by the client."));
-        Assert.Equal(ExitCode.Interrupted, ErrorPrinter.Write(cancelled, error, isJson: false, new CancellationToken(canceled: true)));
+        Assert.Equal(
+            ExitCode.Interrupted,
+            ErrorPrinter.Write(cancelled, error, isJson: false, new CancellationToken(canceled: true))
+        );
         ErrorAssert.Printed(ErrorCode.Interrupted, error.ToString());
     }
 }

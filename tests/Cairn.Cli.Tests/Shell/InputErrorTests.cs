@@ -50,7 +50,17 @@ public sealed class InputErrorTests : IAsyncDisposable
         string root = _world.TempDir.Path;
         Directory.CreateDirectory($"{root}/disk/backup");
         File.CreateSymbolicLink($"{root}/backup", "disk/backup");
-        await _world.RunAsync("crush", "build", "--num-osds", "2", "root", "straw2", "0", "-o", $"{root}/backup/../map");
+        await _world.RunAsync(
+            "crush",
+            "build",
+            "--num-osds",
+            "2",
+            "root",
+            "straw2",
+            "0",
+            "-o",
+            $"{root}/backup/../map"
+        );
         Assert.Equal((true, false), (File.Exists($"{root}/disk/map"), File.Exists($"{root}/map")));
     }
 

@@ -22,10 +22,13 @@ public sealed class PastTimeParserTests
     [InlineData("1 week ago", "2025-12-31 10:20:30")]
     [InlineData("90 min ago", "2026-01-07 08:50:30")]
     [InlineData("now", "2026-01-07 10:20:30")]
-    public void Informal_times_are_parsed(string text, string expected) => Assert.Equal(
-        expected,
-        PastTimeParser.Parse(text, new DateTimeOffset(Now, TimeZoneInfo.Local.GetUtcOffset(Now)))
-            ?.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture));
+    public void Informal_times_are_parsed(string text, string expected) =>
+        Assert.Equal(
+            expected,
+            PastTimeParser
+                .Parse(text, new DateTimeOffset(Now, TimeZoneInfo.Local.GetUtcOffset(Now)))
+                ?.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture)
+        );
 
     [Theory]
     [InlineData("yesterday", "2026-01-06 00:00:00")]
@@ -33,10 +36,13 @@ public sealed class PastTimeParserTests
     [InlineData("2 days", "2026-01-05 10:20:30")]
     [InlineData("2h ago", "2026-01-07 08:20:30")]
     [InlineData("someday", null)]
-    public void Lenient_parsing_accepts_a_bare_day_or_duration(string text, string? expected) => Assert.Equal(
-        expected,
-        PastTimeParser.ParseLenient(text, new DateTimeOffset(Now, TimeZoneInfo.Local.GetUtcOffset(Now)))
-            ?.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture));
+    public void Lenient_parsing_accepts_a_bare_day_or_duration(string text, string? expected) =>
+        Assert.Equal(
+            expected,
+            PastTimeParser
+                .ParseLenient(text, new DateTimeOffset(Now, TimeZoneInfo.Local.GetUtcOffset(Now)))
+                ?.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture)
+        );
 
     [Theory]
     [InlineData("2027-10-31 02:30", 1, true)]
@@ -44,14 +50,33 @@ public sealed class PastTimeParserTests
     [InlineData("2027-10-31 03:30", 2, false)]
     [InlineData("2027-10-31T02:30+01:00", 1, false)]
     [InlineData("2h ago", 1, false)]
-    public void A_local_time_is_ambiguous_in_the_hour_in_which_daylight_saving_time_ends(string text, int utcHour, bool expected)
+    public void A_local_time_is_ambiguous_in_the_hour_in_which_daylight_saving_time_ends(
+        string text,
+        int utcHour,
+        bool expected
+    )
     {
         static TimeZoneInfo.TransitionTime On(int month) =>
             TimeZoneInfo.TransitionTime.CreateFixedDateRule(DateTime.MinValue.AddHours(3), month, 31);
-        TimeZoneInfo.AdjustmentRule summer =
-            TimeZoneInfo.AdjustmentRule.CreateAdjustmentRule(Now.Date, Now.Date.AddYears(9), TimeSpan.FromHours(1), On(3), On(10));
-        TimeZoneInfo zone = TimeZoneInfo.CreateCustomTimeZone("CET", TimeSpan.FromHours(1), "CET", "CET", "CEST", [summer]);
-        Assert.Equal(expected, PastTimeParser.IsAmbiguous(text, new DateTimeOffset(2027, 10, 31, utcHour, 30, 0, TimeSpan.Zero), zone));
+        TimeZoneInfo.AdjustmentRule summer = TimeZoneInfo.AdjustmentRule.CreateAdjustmentRule(
+            Now.Date,
+            Now.Date.AddYears(9),
+            TimeSpan.FromHours(1),
+            On(3),
+            On(10)
+        );
+        TimeZoneInfo zone = TimeZoneInfo.CreateCustomTimeZone(
+            "CET",
+            TimeSpan.FromHours(1),
+            "CET",
+            "CET",
+            "CEST",
+            [summer]
+        );
+        Assert.Equal(
+            expected,
+            PastTimeParser.IsAmbiguous(text, new DateTimeOffset(2027, 10, 31, utcHour, 30, 0, TimeSpan.Zero), zone)
+        );
     }
 
     [Theory]

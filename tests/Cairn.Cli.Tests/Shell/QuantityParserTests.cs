@@ -11,7 +11,8 @@ public sealed class QuantityParserTests
     [InlineData("4KiB", 4096)]
     [InlineData("1.5m", 1572864)]
     [InlineData("2 GiB", 2147483648)]
-    public void Sizes_are_parsed_in_units_of_1024(string text, long bytes) => Assert.Equal(bytes, QuantityParser.ParseBytes(text));
+    public void Sizes_are_parsed_in_units_of_1024(string text, long bytes) =>
+        Assert.Equal(bytes, QuantityParser.ParseBytes(text));
 
     [Theory]
     [InlineData("")]
@@ -20,7 +21,8 @@ public sealed class QuantityParserTests
     [InlineData("0.1")]
     [InlineData("9999999999T")]
     [InlineData("1e3")]
-    public void A_size_that_is_not_an_integral_number_of_bytes_is_rejected(string text) => Assert.Null(QuantityParser.ParseBytes(text));
+    public void A_size_that_is_not_an_integral_number_of_bytes_is_rejected(string text) =>
+        Assert.Null(QuantityParser.ParseBytes(text));
 
     [Theory]
     [InlineData("500ms", 0.5)]

@@ -12,13 +12,25 @@ public sealed partial class ReadmeTests
     public static TheoryData<string> Commands()
     {
         string[] pages =
-            [Path.Combine(Repository.Root, "README.md"), .. Directory.EnumerateFiles(Path.Combine(Repository.Root, "docs"), "*.md")];
+        [
+            Path.Combine(Repository.Root, "README.md"),
+            .. Directory.EnumerateFiles(Path.Combine(Repository.Root, "docs"), "*.md"),
+        ];
         return
         [
-            .. pages.Select(File.ReadAllText)
-                .SelectMany(static page => QuotedCommandRegex().Matches(page).Select(static m => m.Groups[1].Value)
-                    .Concat(IndentedCommandRegex().Matches(page).SelectMany(static m => m.Groups[1].Value.Split("&&"))))
-                .Select(static c => c.Split("  #")[0].Trim(' ', '&').Replace("$(hostname -s)", "host1", StringComparison.Ordinal))
+            .. pages
+                .Select(File.ReadAllText)
+                .SelectMany(static page =>
+                    QuotedCommandRegex()
+                        .Matches(page)
+                        .Select(static m => m.Groups[1].Value)
+                        .Concat(
+                            IndentedCommandRegex().Matches(page).SelectMany(static m => m.Groups[1].Value.Split("&&"))
+                        )
+                )
+                .Select(static c =>
+                    c.Split("  #")[0].Trim(' ', '&').Replace("$(hostname -s)", "host1", StringComparison.Ordinal)
+                )
                 .Where(static c => c.StartsWith("cairn ", StringComparison.Ordinal))
                 .Where(static c => !c.Contains("  ", StringComparison.Ordinal)) // This is part of a diagram.
                 .Distinct(),
@@ -37,7 +49,9 @@ public sealed partial class ReadmeTests
         string[] commands =
         [
             .. File.ReadLines(Path.Combine(Repository.Root, "docs/volumes.md"))
-                .Where(static l => l.StartsWith("qemu-system", StringComparison.Ordinal) && l.Contains("nbd", StringComparison.Ordinal)),
+                .Where(static l =>
+                    l.StartsWith("qemu-system", StringComparison.Ordinal) && l.Contains("nbd", StringComparison.Ordinal)
+                ),
         ];
         Assert.NotEmpty(commands);
         Assert.All(commands, static command => Assert.Contains("reconnect-delay=", command, StringComparison.Ordinal));

@@ -5,9 +5,11 @@ namespace Cairn.Cli.Tests.Shell;
 public sealed class TextTableTests
 {
     [Fact]
-    public void Columns_fit_their_widest_cell_and_numbers_are_right_aligned() => Assert.Equal(
-        ["NAME     SIZE", "a           5", "longer  12345"],
-        TextTable.Format("NAME|>SIZE", [("a", 5), ("longer", 12345)], static row => [row.Item1, row.Item2]));
+    public void Columns_fit_their_widest_cell_and_numbers_are_right_aligned() =>
+        Assert.Equal(
+            ["NAME     SIZE", "a           5", "longer  12345"],
+            TextTable.Format("NAME|>SIZE", [("a", 5), ("longer", 12345)], static row => [row.Item1, row.Item2])
+        );
 
     [Fact]
     public void An_empty_cell_prints_as_a_dash_so_that_columns_can_be_counted() =>

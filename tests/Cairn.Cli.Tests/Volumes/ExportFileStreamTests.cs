@@ -27,7 +27,10 @@ public sealed class ExportFileStreamTests : IDisposable
     public void A_complete_export_replaces_the_target_of_a_link_and_keeps_it_private()
     {
         const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        (string path, string link) = (_directory.Write("backup", "last night"), Path.Combine(_directory.Path, "latest"));
+        (string path, string link) = (
+            _directory.Write("backup", "last night"),
+            Path.Combine(_directory.Path, "latest")
+        );
         File.SetUnixFileMode(path, Private);
         File.CreateSymbolicLink(link, "backup");
         using (ExportFileStream output = ExportFileStream.Open(link, size: 0))
@@ -36,7 +39,10 @@ public sealed class ExportFileStreamTests : IDisposable
             Assert.True(output.Commit());
         }
 
-        Assert.Equal(("new", Private, "backup"), (File.ReadAllText(path), File.GetUnixFileMode(path), new FileInfo(link).LinkTarget));
+        Assert.Equal(
+            ("new", Private, "backup"),
+            (File.ReadAllText(path), File.GetUnixFileMode(path), new FileInfo(link).LinkTarget)
+        );
     }
 
     [Fact]
@@ -63,7 +69,9 @@ public sealed class ExportFileStreamTests : IDisposable
         FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
         using StreamReader held = new(file);
         File.Delete(path);
-        using (ExportFileStream output = ExportFileStream.Open($"/dev/fd/{file.SafeFileHandle.DangerousGetHandle()}", 0))
+        using (
+            ExportFileStream output = ExportFileStream.Open($"/dev/fd/{file.SafeFileHandle.DangerousGetHandle()}", 0)
+        )
         {
             output.Write("new"u8);
             output.Commit();
@@ -90,7 +98,8 @@ public sealed class ExportFileStreamTests : IDisposable
     [Fact]
     public void A_file_that_is_replaced_keeps_its_owner()
     {
-        const int CurrentDirectory = -100, UserAndGroup = 0x18;
+        const int CurrentDirectory = -100,
+            UserAndGroup = 0x18;
         string path = _directory.Write("backup", "last night");
         _ = Libc.chown(path, 777, 778); // Only root can give a file away.
         Assert.Equal(0, Libc.statx(CurrentDirectory, path, 0, UserAndGroup, out FileStatus before));
@@ -109,11 +118,18 @@ public sealed class ExportFileStreamTests : IDisposable
     {
         const string Name = "system.posix_acl_access";
         byte[] acl = Convert.FromHexString( // user::rw-, user:777:rw-, group::---, mask::rw-, other::---
-            "02000000" + "01000600FFFFFFFF" + "0200060009030000" + "04000000FFFFFFFF" + "10000600FFFFFFFF" + "20000000FFFFFFFF");
+            "02000000"
+                + "01000600FFFFFFFF"
+                + "0200060009030000"
+                + "04000000FFFFFFFF"
+                + "10000600FFFFFFFF"
+                + "20000000FFFFFFFF"
+        );
         string path = _directory.Write("backup", "last night");
         using (FileStream file = File.OpenRead(path))
         {
-            _ = Libc.fsetxattr(file.SafeFileHandle, Name, acl, acl.Length, flags: 0); // Not every file system supports ACLs.
+            // Not every file system supports ACLs.
+            _ = Libc.fsetxattr(file.SafeFileHandle, Name, acl, acl.Length, flags: 0);
         }
 
         nint length = Libc.getxattr(path, Name, acl, acl.Length);

@@ -20,7 +20,10 @@ public sealed class VolumeAttacherTests
         await using WebApplication service = DaemonHost.CreateLocalBuilder(socket, TimeProvider.System).Build();
         service.MapGrpcService<FakeService>();
         await service.StartAsync();
-        VolumeAttachment attached = await attacher.AttachAsync("vms/db", new VolumeAttachOptions { IsShared = true, IsReadOnly = true });
+        VolumeAttachment attached = await attacher.AttachAsync(
+            "vms/db",
+            new VolumeAttachOptions { IsShared = true, IsReadOnly = true }
+        );
         Assert.Equal(("vms/db:shared", true), (attached.Volume, attached.IsReadOnly));
         await AssertFailsAsync(ErrorCode.VolumeMounted, attacher.DetachAsync("vms/db"), "vms/db");
     }
@@ -39,7 +42,10 @@ public sealed class VolumeAttacherTests
         public override Task<ListAttachedReply> ListAttached(ListAttachedRequest request, ServerCallContext context) =>
             Task.FromResult(new ListAttachedReply());
 
-        public override Task<DetachReply> Detach(DetachRequest request, ServerCallContext context) => throw new RpcException(
-            new Grpc.Core.Status(StatusCode.FailedPrecondition, $"{request.Volume} is mounted"), ErrorCode.VolumeMounted.ToTrailers());
+        public override Task<DetachReply> Detach(DetachRequest request, ServerCallContext context) =>
+            throw new RpcException(
+                new Grpc.Core.Status(StatusCode.FailedPrecondition, $"{request.Volume} is mounted"),
+                ErrorCode.VolumeMounted.ToTrailers()
+            );
     }
 }

@@ -5,9 +5,31 @@ namespace Cairn.Cli.Tests.Volumes;
 
 public sealed class VolumeViewTests
 {
-    private static readonly VolumeInfo Db = new() { Id = "1", Name = "db", Pool = "vms", Size = 4096, ObjectSize = 4 << 20 };
-    private static readonly VolumeUser Runner = new("client.a", "host1", "cairn[1]", DateTimeOffset.UnixEpoch, 0, true, true, true);
-    private static readonly VolumeSnapshot Monday = new() { Id = 1, Name = "monday", Volume = Db, Created = DateTimeOffset.UnixEpoch };
+    private static readonly VolumeInfo Db = new()
+    {
+        Id = "1",
+        Name = "db",
+        Pool = "vms",
+        Size = 4096,
+        ObjectSize = 4 << 20,
+    };
+    private static readonly VolumeUser Runner = new(
+        "client.a",
+        "host1",
+        "cairn[1]",
+        DateTimeOffset.UnixEpoch,
+        0,
+        true,
+        true,
+        true
+    );
+    private static readonly VolumeSnapshot Monday = new()
+    {
+        Id = 1,
+        Name = "monday",
+        Volume = Db,
+        Created = DateTimeOffset.UnixEpoch,
+    };
 
     [Theory]
     [InlineData(VolumeOperation.None, false, "ok")]
@@ -16,9 +38,15 @@ public sealed class VolumeViewTests
     [InlineData(VolumeOperation.ImportDiff, false, "unavailable: diff import interrupted")]
     [InlineData(VolumeOperation.Restore, true, "unavailable: being restored")]
     [InlineData(VolumeOperation.Shrink, false, "shrink interrupted")]
-    public void The_state_shows_whether_an_operation_is_running(VolumeOperation operation, bool isRunning, string expected) =>
+    public void The_state_shows_whether_an_operation_is_running(
+        VolumeOperation operation,
+        bool isRunning,
+        string expected
+    ) =>
         Assert.Equal(
-            expected, GetState(new(Db with { Operation = operation, Users = isRunning ? [Runner] : [] }, null)));
+            expected,
+            GetState(new(Db with { Operation = operation, Users = isRunning ? [Runner] : [] }, null))
+        );
 
     [Fact]
     public void The_state_shows_damage_and_a_wait_that_the_map_does_not_explain()
@@ -38,7 +66,10 @@ public sealed class VolumeViewTests
 
     [Fact]
     public void The_result_of_a_restore_has_the_name_that_the_volume_has_afterward() =>
-        Assert.Equal("vms/renamed", RestoreResultView.From(Db with { Name = "renamed", Snapshot = "undo" }, Monday, null).Volume);
+        Assert.Equal(
+            "vms/renamed",
+            RestoreResultView.From(Db with { Name = "renamed", Snapshot = "undo" }, Monday, null).Volume
+        );
 
     [Fact]
     public void Snapshot_times_have_a_zone() =>

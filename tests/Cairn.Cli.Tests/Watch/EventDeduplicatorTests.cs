@@ -20,5 +20,10 @@ public sealed class EventDeduplicatorTests
     }
 
     private static ClusterEvent CreateEvent(uint epoch, long unixMs, string message) =>
-        new() { Epoch = epoch, UnixMs = unixMs, Message = message };
+        new()
+        {
+            Epoch = epoch,
+            UnixMs = unixMs,
+            Message = message,
+        };
 }

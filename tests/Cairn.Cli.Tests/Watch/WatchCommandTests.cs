@@ -24,17 +24,29 @@ public sealed class WatchCommandTests
             throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, "enough"));
         };
         (int code, string output, string error) = await world.RunAsync("watch");
-        Assert.Equal(["osd.9 down", "osd.10 down", "osd.11 down", "health", "osd.9 up"], output.Trim().Split('\n').Select(
-            static l => l[l.IndexOf("   ", StringComparison.Ordinal)..].Trim()));
+        Assert.Equal(
+            ["osd.9 down", "osd.10 down", "osd.11 down", "health", "osd.9 up"],
+            output.Trim().Split('\n').Select(static l => l[l.IndexOf("   ", StringComparison.Ordinal)..].Trim())
+        );
         ErrorAssert.Printed(ErrorCode.PermissionDenied, error, "enough");
         Assert.Equal(ExitCode.Failed, code);
     }
 
-    private static async Task SendAsync(IServerStreamWriter<ClusterEvent> watcher, params (long UnixMs, string Message)[] events)
+    private static async Task SendAsync(
+        IServerStreamWriter<ClusterEvent> watcher,
+        params (long UnixMs, string Message)[] events
+    )
     {
         foreach ((long unixMs, string message) in events)
         {
-            await watcher.WriteAsync(new ClusterEvent { UnixMs = unixMs, Message = message, Osd = -1 });
+            await watcher.WriteAsync(
+                new ClusterEvent
+                {
+                    UnixMs = unixMs,
+                    Message = message,
+                    Osd = -1,
+                }
+            );
         }
     }
 }

@@ -20,22 +20,34 @@ internal sealed partial class FakeCluster : IAsyncDisposable
     private readonly TestCluster _identities = new();
 
     public FakeCluster(
-        int osds = 3, ObjecterOptions? options = null, DataPlaneMode mode = DataPlaneMode.Crc, DataPlaneMode? clientMode = null)
+        int osds = 3,
+        ObjecterOptions? options = null,
+        DataPlaneMode mode = DataPlaneMode.Crc,
+        DataPlaneMode? clientMode = null
+    )
     {
         Osds = [.. Enumerable.Range(0, osds).Select(i => new FakeOsd(i, Objects, OptionsOf(EntityName.Osd(i), mode)))];
         Objecter = new OsdObjecter(
             options ?? new ObjecterOptions(),
             new SystemEnvironment(OptionsOf(EntityName.Client("admin"), clientMode ?? mode)),
-            NullLogger.Instance);
+            NullLogger.Instance
+        );
         Map = CreateInitialMap();
         Pool = new PoolContext(Objecter, new PoolHandle(Map, Map.Pools[PoolId]), "", this);
         Publish(Map);
     }
 
-    /// <summary>Settings for a client that is configured by options, so that it does not time out on a slow machine.</summary>
+    /// <summary>
+    /// Settings for a client that is configured by options, so that it does not time out on a slow machine.
+    /// </summary>
     public static IReadOnlyDictionary<string, string> Timeouts { get; } =
-        new[] { "client_mount_timeout", "rados_mon_op_timeout", "ms_connect_timeout", "ms_tcp_user_timeout" }
-            .ToDictionary(static name => name, static _ => $"{Hang.Limit.TotalSeconds}s");
+        new[]
+        {
+            "client_mount_timeout",
+            "rados_mon_op_timeout",
+            "ms_connect_timeout",
+            "ms_tcp_user_timeout",
+        }.ToDictionary(static name => name, static _ => $"{Hang.Limit.TotalSeconds}s");
 
     /// <summary>The clock of the client and the OSDs.</summary>
     public LaterClock Clock { get; } = new();
@@ -75,10 +87,15 @@ internal sealed partial class FakeCluster : IAsyncDisposable
         await Osds[osd].DisposeAsync();
         Osds = Osds.SetItem(osd, new FakeOsd(osd, Objects, OptionsOf(EntityName.Osd(osd), mode)));
         Publish(
-            CreateNextMap(map => WithOsd(map, osd, s => s with { UpFrom = map.Epoch.Next, DataAddress = Osds[osd].Address.ToString() })));
+            CreateNextMap(map =>
+                WithOsd(map, osd, s => s with { UpFrom = map.Epoch.Next, DataAddress = Osds[osd].Address.ToString() })
+            )
+        );
     }
 
-    /// <summary>Points the map at a listener that offers only crc, as an OSD of an older release or an attacker would.</summary>
+    /// <summary>
+    /// Points the map at a listener that offers only crc, as an OSD of an older release or an attacker would.
+    /// </summary>
     public IDisposable ImpersonateOsdInCrcMode(int osd)
     {
         TcpListener listener = new(IPAddress.Loopback, 0);
@@ -93,12 +110,18 @@ internal sealed partial class FakeCluster : IAsyncDisposable
             }
         });
         Publish(
-            CreateNextMap(map => WithOsd(map, osd, s => s with { UpFrom = map.Epoch.Next, DataAddress = $"{listener.LocalEndpoint}" })));
+            CreateNextMap(map =>
+                WithOsd(map, osd, s => s with { UpFrom = map.Epoch.Next, DataAddress = $"{listener.LocalEndpoint}" })
+            )
+        );
         return listener;
     }
 
     public static OsdMap WithOsd(OsdMap map, int osd, Func<OsdState, OsdState> edit) =>
-        map with { Osds = map.Osds.SetItem(osd, edit(map.Osds[osd]!)) };
+        map with
+        {
+            Osds = map.Osds.SetItem(osd, edit(map.Osds[osd]!)),
+        };
 
     public async ValueTask DisposeAsync()
     {
@@ -111,7 +134,11 @@ internal sealed partial class FakeCluster : IAsyncDisposable
         _identities.Dispose();
     }
 
-    private DataPlaneOptions OptionsOf(EntityName name, DataPlaneMode mode) => _identities.CreateOptions(name, mode) with { Time = Clock };
+    private DataPlaneOptions OptionsOf(EntityName name, DataPlaneMode mode) =>
+        _identities.CreateOptions(name, mode) with
+        {
+            Time = Clock,
+        };
 
     private OsdMap CreateInitialMap()
     {
@@ -127,17 +154,35 @@ internal sealed partial class FakeCluster : IAsyncDisposable
             Fsid = _identities.Fsid,
             Epoch = new Epoch(10),
             Crush = map,
-            Osds = [.. Osds.Select((osd, i) => new OsdState
-            {
-                Uuid = Guid.NewGuid(), Up = true, New = false, Weight = OsdState.FullWeight, UpFrom = new Epoch(5),
-                DataAddress = osd.Address.ToString(),
-            })],
+            Osds =
+            [
+                .. Osds.Select(
+                    (osd, i) =>
+                        new OsdState
+                        {
+                            Uuid = Guid.NewGuid(),
+                            Up = true,
+                            New = false,
+                            Weight = OsdState.FullWeight,
+                            UpFrom = new Epoch(5),
+                            DataAddress = osd.Address.ToString(),
+                        }
+                ),
+            ],
             PoolIdentities = ImmutableSortedDictionary<long, ulong>.Empty.Add(PoolId, PoolIdentity),
-            Pools = ImmutableSortedDictionary<long, Pool>.Empty.Add(PoolId, new Pool
-            {
-                Id = PoolId, Name = "data", Size = Math.Min(2, Osds.Length), MinSize = 1, PgNum = 16, PgpNum = 16,
-                CrushRule = map.Rules.Keys.First(),
-            }),
+            Pools = ImmutableSortedDictionary<long, Pool>.Empty.Add(
+                PoolId,
+                new Pool
+                {
+                    Id = PoolId,
+                    Name = "data",
+                    Size = Math.Min(2, Osds.Length),
+                    MinSize = 1,
+                    PgNum = 16,
+                    PgpNum = 16,
+                    CrushRule = map.Rules.Keys.First(),
+                }
+            ),
         };
     }
 }

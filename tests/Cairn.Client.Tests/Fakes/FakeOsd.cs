@@ -30,7 +30,8 @@ internal enum FakeOsdAction
     AckWithoutApplying,
 
     /// <summary>
-    /// Applies the request, and replies as if it had been resent after dropping out of the PG's duplicate detection window.
+    /// Applies the request, and replies as if it had been resent after dropping out of the PG's duplicate detection
+    /// window.
     /// </summary>
     ApplyWithUnknownOutcome,
 
@@ -40,15 +41,20 @@ internal enum FakeOsdAction
     /// <summary>Rejects the request as too large.</summary>
     RejectAsTooLarge,
 
-    /// <summary>Rejects the request, and all requests for its PG that the client sent before it learned of the backoff.</summary>
+    /// <summary>
+    /// Rejects the request, and all requests for its PG that the client sent before it learned of the backoff.
+    /// </summary>
     BackOff,
 
-    /// <summary>Rejects the request, and all requests for its object that the client sent before it learned of the backoff.</summary>
+    /// <summary>
+    /// Rejects the request, and all requests for its object that the client sent before it learned of the backoff.
+    /// </summary>
     BackOffFromObject,
 }
 
 /// <summary>
-/// An OSD as seen by a client: it serves the PGs for which it is the primary according to its own map, and rejects requests for the others.
+/// An OSD as seen by a client: it serves the PGs for which it is the primary according to its own map, and rejects
+/// requests for the others.
 /// </summary>
 internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
 {
@@ -62,7 +68,13 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
     {
         _id = new OsdId(id);
         _objects = objects;
-        _listener = new DataListener(options, new IPEndPoint(IPAddress.Loopback, 0), _ => this, _ => null, NullLogger.Instance);
+        _listener = new DataListener(
+            options,
+            new IPEndPoint(IPAddress.Loopback, 0),
+            _ => this,
+            _ => null,
+            NullLogger.Instance
+        );
     }
 
     public HostPort Address => _listener.Address;
@@ -72,7 +84,9 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
     /// <summary>Decides how a request is handled. Called in order of arrival.</summary>
     public Func<OsdOp, FakeOsdAction> ChooseAction { get; set; } = static _ => FakeOsdAction.Reply;
 
-    /// <summary>Whether to reply from another thread. The event loop defers its sends, so a blocked request would hold them up.</summary>
+    /// <summary>
+    /// Whether to reply from another thread. The event loop defers its sends, so a blocked request would hold them up.
+    /// </summary>
     public bool RepliesImmediately { get; set; }
 
     /// <summary>The key generation of the client that sent the latest request.</summary>
@@ -83,7 +97,9 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
     private int _received;
     private uint _latestBackoffId = OsdOp.NoBackoff;
 
-    /// <summary>Completes when the total number of requests received reaches the count. Supports only one waiter at a time.</summary>
+    /// <summary>
+    /// Completes when the total number of requests received reaches the count. Supports only one waiter at a time.
+    /// </summary>
     public async Task WaitForRequestsAsync(int count)
     {
         while (Received < count)
@@ -110,9 +126,11 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
         OsdMap map = Map!;
         ClientGeneration = connection.Credential.Generation;
         bool isOurs = map.MapPg(op.Pg).ActingPrimary == _id;
-        FakeOsdAction action = op.Backoff < _backoffs.GetValueOrDefault((op.Pg, null)) ? FakeOsdAction.BackOff
+        FakeOsdAction action =
+            op.Backoff < _backoffs.GetValueOrDefault((op.Pg, null)) ? FakeOsdAction.BackOff
             : op.Backoff < _backoffs.GetValueOrDefault((op.Pg, op.Object)) ? FakeOsdAction.BackOffFromObject
-            : isOurs ? ChooseAction(op) : FakeOsdAction.Ignore;
+            : isOurs ? ChooseAction(op)
+            : FakeOsdAction.Ignore;
 
         // Signal only after deciding, because a waiting test may then change the decision function.
         Interlocked.Increment(ref _received);
@@ -136,18 +154,33 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
             connection.Send(new OpRejectedFrame(op.Id, op.MapEpoch, map.Epoch, _backoffs[refused], isOfObject));
         }
 
-        if (action is FakeOsdAction.Reply or FakeOsdAction.ApplyAndDisconnect or FakeOsdAction.ApplyWithoutReply
-            or FakeOsdAction.ApplyWithUnknownOutcome or FakeOsdAction.ApplyAndReject)
+        if (
+            action
+            is FakeOsdAction.Reply
+                or FakeOsdAction.ApplyAndDisconnect
+                or FakeOsdAction.ApplyWithoutReply
+                or FakeOsdAction.ApplyWithUnknownOutcome
+                or FakeOsdAction.ApplyAndReject
+        )
         {
             OsdOpReply reply = _objects.Apply(op, map);
             if (action is not FakeOsdAction.ApplyAndDisconnect and not FakeOsdAction.ApplyWithoutReply)
             {
-                connection.Send(new OsdOpReplyFrame(action switch
-                {
-                    FakeOsdAction.ApplyWithUnknownOutcome => new OsdOpReply(op.Id, OpStatus.OutcomeUnknown, default, []),
-                    FakeOsdAction.ApplyAndReject => new OsdOpReply(op.Id, OpStatus.CompareFailed, default, []),
-                    _ => reply,
-                }));
+                connection.Send(
+                    new OsdOpReplyFrame(
+                        action switch
+                        {
+                            FakeOsdAction.ApplyWithUnknownOutcome => new OsdOpReply(
+                                op.Id,
+                                OpStatus.OutcomeUnknown,
+                                default,
+                                []
+                            ),
+                            FakeOsdAction.ApplyAndReject => new OsdOpReply(op.Id, OpStatus.CompareFailed, default, []),
+                            _ => reply,
+                        }
+                    )
+                );
             }
         }
 
@@ -158,8 +191,16 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
 
         if (action == FakeOsdAction.AckWithoutApplying)
         {
-            connection.Send(new OsdOpReplyFrame(
-                new OsdOpReply(op.Id, OpStatus.Ok, new Eversion(map.Epoch, 1), [.. op.Steps.Select(static _ => StepResult.Done)])));
+            connection.Send(
+                new OsdOpReplyFrame(
+                    new OsdOpReply(
+                        op.Id,
+                        OpStatus.Ok,
+                        new Eversion(map.Epoch, 1),
+                        [.. op.Steps.Select(static _ => StepResult.Done)]
+                    )
+                )
+            );
         }
 
         payload.Dispose();
@@ -169,9 +210,7 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
         }
     }
 
-    public void OnClosed(DataConnection connection, Exception? reason)
-    {
-    }
+    public void OnClosed(DataConnection connection, Exception? reason) { }
 
     public ValueTask DisposeAsync() => _listener.DisposeAsync();
 }

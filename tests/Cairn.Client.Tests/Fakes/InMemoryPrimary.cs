@@ -9,8 +9,9 @@ using Cairn.Simulation.Stores;
 namespace Cairn.Client.Tests.Fakes;
 
 /// <summary>
-/// Runs requests through the OSD's own validator, executor and lister, on the simulator's store. All fake OSDs share one instance, as if
-/// replication were instantaneous. Each write is applied only once. Nothing is authorized, fenced or paused. Thread-safe.
+/// Runs requests through the OSD's own validator, executor and lister, on the simulator's store. All fake OSDs share
+/// one instance, as if replication were instantaneous. Each write is applied only once. Nothing is authorized, fenced
+/// or paused. Thread-safe.
 /// </summary>
 internal sealed class InMemoryPrimary
 {
@@ -27,12 +28,17 @@ internal sealed class InMemoryPrimary
     private readonly LeaseTable _leases = new(static () => default, new Pg.LeaseBudget());
     private ulong _version;
 
-    /// <summary>The number of pauses that will expire before their client resumes them, once a snapshot has been created.</summary>
+    /// <summary>
+    /// The number of pauses that will expire before their client resumes them, once a snapshot has been created.
+    /// </summary>
     public int PausesToLose { get; set; }
 
     /// <summary>The number of objects, without snapshot clones.</summary>
     public int Count =>
-        _store.ListCollections().SelectMany(c => _store.ListObjects(c, null, int.MaxValue)).Count(static o => !o.Stat.IsWhiteout);
+        _store
+            .ListCollections()
+            .SelectMany(c => _store.ListObjects(c, null, int.MaxValue))
+            .Count(static o => !o.Stat.IsWhiteout);
 
     public byte[] GetData(ObjectId id) => _store.Content[GetCollection(id.Pool)].Objects[id].Data;
 
@@ -45,7 +51,8 @@ internal sealed class InMemoryPrimary
                 return earlier;
             }
 
-            OpOutcome outcome = OpValidator.Validate(op, Limits) is { } error ? OpOutcome.CreateRejected(error.Status, error.Message)
+            OpOutcome outcome =
+                OpValidator.Validate(op, Limits) is { } error ? OpOutcome.CreateRejected(error.Status, error.Message)
                 : op.Object is { } id ? Execute(id, op.Steps, map)
                 : ExecutePgStep(op.Pg, op.Steps[0], map);
             OsdOpReply reply = new(op.Id, outcome.Status, outcome.Version, outcome.Results, outcome.Message);
@@ -53,7 +60,9 @@ internal sealed class InMemoryPrimary
         }
     }
 
-    /// <summary>One collection holds all objects of a pool, so that a test can split PGs just by changing the map.</summary>
+    /// <summary>
+    /// One collection holds all objects of a pool, so that a test can split PGs just by changing the map.
+    /// </summary>
     private static PgId GetCollection(long pool) => new(pool, 0);
 
     private OpOutcome Execute(ObjectId id, IReadOnlyList<ObjectOp> steps, OsdMap map)
@@ -79,7 +88,9 @@ internal sealed class InMemoryPrimary
         {
             ObjectId source = outcome.RequiredObject ?? id;
             FetchedData data = new(
-                outcome.Before, [.. outcome.RequiredExtents.Select(e => _store.Read(collection, source, e.Offset, e.Length)!.Value)]);
+                outcome.Before,
+                [.. outcome.RequiredExtents.Select(e => _store.Read(collection, source, e.Offset, e.Length)!.Value)]
+            );
             outcome = executor.Execute(id, steps, version, nowUnixMs: 1000, changes, data, newest, Caller);
         }
 
@@ -100,7 +111,9 @@ internal sealed class InMemoryPrimary
         {
             PauseOp or ResumeOp => StepResult.Done,
             FindObjectsOp find => ObjectLister.GetExistenceBitmap(_store, collection, find, static _ => false),
-            _ => ObjectLister.List(_store, collection, step, Limits, isRemoved: id => map.ObjectToPg(id.Pool, id.Hash) != pg),
+            _ => ObjectLister.List(_store, collection, step, Limits, isRemoved: id =>
+                map.ObjectToPg(id.Pool, id.Hash) != pg
+            ),
         };
         return new OpOutcome { Results = [result] };
     }

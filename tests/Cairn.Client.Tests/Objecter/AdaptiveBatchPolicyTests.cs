@@ -35,7 +35,8 @@ public sealed class AdaptiveBatchPolicyTests
     }
 
     /// <summary>
-    /// Connections are being established and caches are cold, so the first writes are slow for reasons other than batching.
+    /// Connections are being established and caches are cold, so the first writes are slow for reasons other than
+    /// batching.
     /// </summary>
     [Fact]
     public void A_slow_start_does_not_turn_batching_off()
@@ -52,24 +53,29 @@ public sealed class AdaptiveBatchPolicyTests
         const int Spells = 300;
         for (int i = 0; i < Spells; i++)
         {
-            on += Run(_random.NextDouble(), batchedFactor: 0.8) + Run(
-                _random.NextDouble() / 4, batchedFactor: 0.8, slowness: 1 + (6 * _random.NextDouble()));
+            on +=
+                Run(_random.NextDouble(), batchedFactor: 0.8)
+                + Run(_random.NextDouble() / 4, batchedFactor: 0.8, slowness: 1 + (6 * _random.NextDouble()));
         }
 
         Assert.InRange(on / (2 * Spells), 0.95, 1);
     }
 
-    /// <summary>Simulates sequential writes that take 2 ms each without batching, on a host that stalls occasionally.</summary>
+    /// <summary>
+    /// Simulates sequential writes that take 2 ms each without batching, on a host that stalls occasionally.
+    /// </summary>
     /// <returns>The fraction of writes that were batched.</returns>
     private double Run(double seconds, double batchedFactor, double slowness = 1)
     {
         long end = _now + (long)(seconds * 1000 * Ms);
-        int all = 0, on = 0;
+        int all = 0,
+            on = 0;
         while (_now < end)
         {
             bool waits = _adaptiveBatchPolicy.IsEnabled;
             long submitted = _now;
-            _now += (long)(slowness * (waits ? batchedFactor : 1) * (1.5 + _random.NextDouble()) * Ms)
+            _now +=
+                (long)(slowness * (waits ? batchedFactor : 1) * (1.5 + _random.NextDouble()) * Ms)
                 + (_random.Next(200) == 0 ? 13 * Ms : 0);
             _adaptiveBatchPolicy.OnReply(submitted, _now);
             all++;

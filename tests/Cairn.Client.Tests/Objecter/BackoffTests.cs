@@ -5,7 +5,9 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Tests.Objecter;
 
-/// <summary>An OSD with no capacity to queue blocked requests rejects them. The client resends them later, in order.</summary>
+/// <summary>
+/// An OSD with no capacity to queue blocked requests rejects them. The client resends them later, in order.
+/// </summary>
 public sealed class BackoffTests
 {
     private static readonly TimeSpan WaitTimeout = Hang.Limit;
@@ -29,7 +31,9 @@ public sealed class BackoffTests
             return FakeOsdAction.BackOff;
         };
         var appends = new List<Task> { cluster.Pool.AppendAsync("log", new byte[] { 0 }) };
-        await osd.WaitForRequestsAsync(2).WaitAsync(WaitTimeout); // The retry shows that the client has received the backoff.
+
+        // The retry shows that the client has received the backoff.
+        await osd.WaitForRequestsAsync(2).WaitAsync(WaitTimeout);
         appends.AddRange(Enumerable.Range(1, 100).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i })));
         await cluster.Pool.WriteFullAsync(FindNameInOtherPg(cluster), new byte[] { 1 }).WaitAsync(WaitTimeout);
         await osd.WaitForRequestsAsync(5).WaitAsync(WaitTimeout);
@@ -47,7 +51,9 @@ public sealed class BackoffTests
         FakeOsdAction fate = FakeOsdAction.BackOff;
         cluster.Osds[0].ChooseAction = op => op.Object!.Equals(Log) ? fate : FakeOsdAction.Reply;
         Task append = cluster.Pool.AppendAsync("log", new byte[] { 0 });
-        await cluster.Osds[0].WaitForRequestsAsync(2).WaitAsync(WaitTimeout); // The retry shows that the client is backing off from the PG.
+
+        // The retry shows that the client is backing off from the PG.
+        await cluster.Osds[0].WaitForRequestsAsync(2).WaitAsync(WaitTimeout);
         fate = FakeOsdAction.Ignore;
         await cluster.Pool.WriteFullAsync(FindNameInSamePg(cluster), new byte[] { 1 }).WaitAsync(WaitTimeout);
         Assert.False(append.IsCompleted);
@@ -60,7 +66,10 @@ public sealed class BackoffTests
         string other = FindNameInSamePg(cluster);
         FakeOsdAction refusal = FakeOsdAction.BackOff;
         cluster.Osds[0].ChooseAction = op => op.Object!.Equals(Log) ? refusal : FakeOsdAction.Reply;
-        Task[] appends = [.. Enumerable.Range(0, 50).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i }))];
+        Task[] appends =
+        [
+            .. Enumerable.Range(0, 50).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i })),
+        ];
         // The retry shows that the client is backing off from the PG.
         await cluster.Osds[0].WaitForRequestsAsync(51).WaitAsync(WaitTimeout);
         Task write = cluster.Pool.WriteFullAsync(other, new byte[] { 1 });
@@ -85,11 +94,14 @@ public sealed class BackoffTests
         cluster.Osds[0].ChooseAction = _ =>
         {
             int drawn = random.Next(20);
-            return drawn < refusedPgs
-                ? FakeOsdAction.BackOff
-                : drawn < refusedPgs + refusedObjects ? FakeOsdAction.BackOffFromObject : FakeOsdAction.Reply;
+            return drawn < refusedPgs ? FakeOsdAction.BackOff
+                : drawn < refusedPgs + refusedObjects ? FakeOsdAction.BackOffFromObject
+                : FakeOsdAction.Reply;
         };
-        Task[] appends = [.. Enumerable.Range(0, 200).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i }))];
+        Task[] appends =
+        [
+            .. Enumerable.Range(0, 200).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i })),
+        ];
         await Task.WhenAll(appends).WaitAsync(WaitTimeout);
         Assert.Equal(Enumerable.Range(0, 200).Select(static i => (byte)i), cluster.Objects.GetData(Log));
     }
@@ -111,8 +123,8 @@ public sealed class BackoffTests
         Assert.Equal([1], cluster.Objects.GetData(Log));
     }
 
-    private static string FindNameInOtherPg(FakeCluster cluster) => Enumerable.Range(0, 100).Select(static i => $"o{i}")
-        .First(name => IsInOtherPg(cluster, name));
+    private static string FindNameInOtherPg(FakeCluster cluster) =>
+        Enumerable.Range(0, 100).Select(static i => $"o{i}").First(name => IsInOtherPg(cluster, name));
 
     private static string FindNameInSamePg(FakeCluster cluster) =>
         Enumerable.Range(0, 100).Select(static i => $"o{i}").First(name => !IsInOtherPg(cluster, name));

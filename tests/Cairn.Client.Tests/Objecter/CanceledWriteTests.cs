@@ -19,7 +19,9 @@ public sealed class CanceledWriteTests
         Task canceled = cluster.Pool.WriteFullAsync("a", buffer, cancellation.Token);
         cancellation.Cancel();
         Array.Fill(buffer, (byte)1);
-        await canceled.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        await canceled.ConfigureAwait(
+            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+        );
         await large;
 
         Assert.Equal(new byte[length], await cluster.Pool.ReadAsync("a"));

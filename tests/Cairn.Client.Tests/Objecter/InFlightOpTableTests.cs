@@ -6,7 +6,9 @@ namespace Cairn.Client.Tests.Objecter;
 
 public sealed class InFlightOpTableTests
 {
-    /// <summary>An OSD receives data slowly, and the application cancels each write after a second and retries.</summary>
+    /// <summary>
+    /// An OSD receives data slowly, and the application cancels each write after a second and retries.
+    /// </summary>
     [Fact]
     public void An_abandoned_operation_counts_against_the_budget_until_it_has_been_sent()
     {
@@ -24,7 +26,9 @@ public sealed class InFlightOpTableTests
         Assert.True(ledger.TryAdmit(Write(80)));
     }
 
-    /// <summary>A caller that does not know an object's size requests more than exists, and the simplest call reads to the end.</summary>
+    /// <summary>
+    /// A caller that does not know an object's size requests more than exists, and the simplest call reads to the end.
+    /// </summary>
     [Theory]
     [InlineData(0)]
     [InlineData(int.MaxValue)]
@@ -45,8 +49,12 @@ public sealed class InFlightOpTableTests
         {
             List<PendingOp> entered = [];
             PendingOp read;
-            while (entered.Count < Max
-                && ledger.TryAdmit(read = new(1, new ObjectId(1, "", "o"), null, [new ReadOp(0, length)], static _ => "")))
+            while (
+                entered.Count < Max
+                && ledger.TryAdmit(
+                    read = new(1, new ObjectId(1, "", "o"), null, [new ReadOp(0, length)], static _ => "")
+                )
+            )
             {
                 entered.Add(read);
             }
@@ -54,12 +62,14 @@ public sealed class InFlightOpTableTests
             return entered;
         }
 
-        void Finish(List<PendingOp> reads, long answered) => reads.ForEach(read =>
-        {
-            ledger.Remove(read);
-            ledger.RecordReplySize(read, answered);
-        });
+        void Finish(List<PendingOp> reads, long answered) =>
+            reads.ForEach(read =>
+            {
+                ledger.Remove(read);
+                ledger.RecordReplySize(read, answered);
+            });
     }
 
-    private static PendingOp Write(int bytes) => new(1, new ObjectId(1, "", "o"), null, [new WriteFullOp(new byte[bytes])], static _ => "");
+    private static PendingOp Write(int bytes) =>
+        new(1, new ObjectId(1, "", "o"), null, [new WriteFullOp(new byte[bytes])], static _ => "");
 }

@@ -32,8 +32,9 @@ public class OsdObjecterTests
     public async Task The_error_for_a_missing_object_names_it()
     {
         await using FakeCluster cluster = new();
-        ObjectNotFoundException e = await Assert.ThrowsAsync<ObjectNotFoundException>(
-            () => cluster.Pool.ReadAsync("ghost").WaitAsync(WaitTimeout));
+        ObjectNotFoundException e = await Assert.ThrowsAsync<ObjectNotFoundException>(() =>
+            cluster.Pool.ReadAsync("ghost").WaitAsync(WaitTimeout)
+        );
         ErrorAssert.Is(ErrorCode.ObjectNotFound, e.ErrorCode, e.Message, "'ghost'", "'data'");
     }
 
@@ -60,7 +61,8 @@ public class OsdObjecterTests
     }
 
     /// <summary>
-    /// Time spent queued behind the client's other requests is not included, because the request cannot have been applied then.
+    /// Time spent queued behind the client's other requests is not included, because the request cannot have been
+    /// applied then.
     /// </summary>
     [Fact]
     public async Task A_resent_request_carries_the_time_since_it_was_first_sent()
@@ -76,7 +78,9 @@ public class OsdObjecterTests
             {
                 case 1:
                     submitted.Wait(WaitTimeout);
-                    cluster.Clock.Later = queued; // Simulate a slow OSD, so that the second request is queued in the client.
+
+                    // Simulate a slow OSD, so that the second request is queued in the client.
+                    cluster.Clock.Later = queued;
                     return FakeOsdAction.Reply;
                 case 2:
                     return FakeOsdAction.Disconnect;
@@ -86,7 +90,10 @@ public class OsdObjecterTests
             }
         };
 
-        Task both = Task.WhenAll(cluster.Pool.AppendAsync("log", new byte[1]), cluster.Pool.AppendAsync("log", new byte[1]));
+        Task both = Task.WhenAll(
+            cluster.Pool.AppendAsync("log", new byte[1]),
+            cluster.Pool.AppendAsync("log", new byte[1])
+        );
         submitted.Set();
         await both.WaitAsync(WaitTimeout);
         Assert.InRange(ageMs, 1, queued.TotalMilliseconds / 2);
@@ -103,15 +110,25 @@ public class OsdObjecterTests
             {
                 lock (random)
                 {
-                    return random.Next(40) switch { 0 => FakeOsdAction.ApplyAndDisconnect, 1 => FakeOsdAction.Disconnect, _ =>
-                        FakeOsdAction.Reply };
+                    return random.Next(40) switch
+                    {
+                        0 => FakeOsdAction.ApplyAndDisconnect,
+                        1 => FakeOsdAction.Disconnect,
+                        _ => FakeOsdAction.Reply,
+                    };
                 }
             };
         }
 
-        Task[] appends = [.. Enumerable.Range(0, 200).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i }))];
+        Task[] appends =
+        [
+            .. Enumerable.Range(0, 200).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i })),
+        ];
         await Task.WhenAll(appends).WaitAsync(WaitTimeout);
-        Assert.Equal(Enumerable.Range(0, 200).Select(i => (byte)i), cluster.Objects.GetData(new ObjectId(FakeCluster.PoolId, "", "log")));
+        Assert.Equal(
+            Enumerable.Range(0, 200).Select(i => (byte)i),
+            cluster.Objects.GetData(new ObjectId(FakeCluster.PoolId, "", "log"))
+        );
     }
 
     public static TheoryData<ObjectOperation, CairnStatus> Unsendable
@@ -136,10 +153,14 @@ public class OsdObjecterTests
     [Theory]
     [MemberData(nameof(Unsendable), DisableDiscoveryEnumeration = true)]
     public async Task A_request_that_would_make_an_OSD_close_the_connection_is_rejected_by_the_client(
-        ObjectOperation operation, CairnStatus expected)
+        ObjectOperation operation,
+        CairnStatus expected
+    )
     {
         await using FakeCluster cluster = new();
-        CairnException e = await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.OperateAsync("o", operation).WaitAsync(WaitTimeout));
+        CairnException e = await Assert.ThrowsAsync<CairnException>(() =>
+            cluster.Pool.OperateAsync("o", operation).WaitAsync(WaitTimeout)
+        );
         Assert.Equal(expected, e.Status);
         Assert.All(cluster.Osds, static osd => Assert.Equal(0, osd.Received));
     }
@@ -152,7 +173,9 @@ public class OsdObjecterTests
     {
         await using FakeCluster cluster = new();
         int old = cluster.GetPrimary("o");
-        OsdMap next = cluster.CreateNextMap(m => FakeCluster.WithOsd(m, old, s => s with { Up = false, DownAt = m.Epoch }));
+        OsdMap next = cluster.CreateNextMap(m =>
+            FakeCluster.WithOsd(m, old, s => s with { Up = false, DownAt = m.Epoch })
+        );
         foreach (FakeOsd osd in cluster.Osds)
         {
             osd.Map = next; // The OSDs have the new map, but the client does not.
@@ -172,12 +195,20 @@ public class OsdObjecterTests
         await using FakeCluster cluster = new();
         int old = cluster.GetPrimary("log");
         cluster.Osds[old].ChooseAction = _ => FakeOsdAction.Ignore;
-        Task[] appends = [.. Enumerable.Range(0, 100).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i }))];
+        Task[] appends =
+        [
+            .. Enumerable.Range(0, 100).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i })),
+        ];
         await cluster.Osds[old].WaitForRequestsAsync(100).WaitAsync(WaitTimeout);
         Assert.DoesNotContain(appends, a => a.IsCompleted);
-        cluster.Publish(cluster.CreateNextMap(m => FakeCluster.WithOsd(m, old, s => s with { Up = false, DownAt = m.Epoch })));
+        cluster.Publish(
+            cluster.CreateNextMap(m => FakeCluster.WithOsd(m, old, s => s with { Up = false, DownAt = m.Epoch }))
+        );
         await Task.WhenAll(appends).WaitAsync(WaitTimeout);
-        Assert.Equal(Enumerable.Range(0, 100).Select(i => (byte)i), cluster.Objects.GetData(new ObjectId(FakeCluster.PoolId, "", "log")));
+        Assert.Equal(
+            Enumerable.Range(0, 100).Select(i => (byte)i),
+            cluster.Objects.GetData(new ObjectId(FakeCluster.PoolId, "", "log"))
+        );
     }
 
     [Fact]
@@ -190,8 +221,8 @@ public class OsdObjecterTests
         await cluster.Osds[primary].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
         cluster.Publish(cluster.CreateNextMap(m => m with { Flags = OsdMapFlags.NoOut }));
         cluster.Osds[primary].ChooseAction = _ => FakeOsdAction.Reply;
-        // Write another object with the same primary over the same connection. If the first write had been resent, it would have arrived
-        // earlier.
+        // Write another object with the same primary over the same connection. If the first write had been resent, it
+        // would have arrived earlier.
         string other = Enumerable.Range(0, 100).Select(i => $"p{i}").First(n => cluster.GetPrimary(n) == primary);
         await cluster.Pool.WriteFullAsync(other, new byte[] { 2 }).WaitAsync(WaitTimeout);
         Assert.Equal(2, cluster.Osds[primary].Received);
@@ -217,7 +248,9 @@ public class OsdObjecterTests
         cluster.Publish(cluster.CreateNextMap(m => FakeCluster.WithOsd(m, 0, s => s with { Up = false })));
         Task write = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
         Assert.False(write.IsCompleted);
-        cluster.Publish(cluster.CreateNextMap(m => FakeCluster.WithOsd(m, 0, s => s with { Up = true, UpFrom = m.Epoch.Next })));
+        cluster.Publish(
+            cluster.CreateNextMap(m => FakeCluster.WithOsd(m, 0, s => s with { Up = true, UpFrom = m.Epoch.Next }))
+        );
         await write.WaitAsync(WaitTimeout);
     }
 
@@ -229,7 +262,9 @@ public class OsdObjecterTests
         Task write = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
         await cluster.Osds[0].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
         cluster.Clock.Later = TimeSpan.FromHours(1);
-        OperationTimeoutException e = await Assert.ThrowsAsync<OperationTimeoutException>(() => write.WaitAsync(WaitTimeout));
+        OperationTimeoutException e = await Assert.ThrowsAsync<OperationTimeoutException>(() =>
+            write.WaitAsync(WaitTimeout)
+        );
         ErrorAssert.Is(ErrorCode.TimedOut, e.ErrorCode, e.Message, "osd.0");
         Assert.Equal(0, cluster.Objecter.InFlightCount);
     }
@@ -238,7 +273,8 @@ public class OsdObjecterTests
     public async Task A_canceled_request_frees_its_slot_for_the_next()
     {
         await using FakeCluster cluster = new(1, new ObjecterOptions { MaxInFlightOps = 1 });
-        cluster.Osds[0].ChooseAction = static op => op.Object!.Name == "stuck" ? FakeOsdAction.Ignore : FakeOsdAction.Reply;
+        cluster.Osds[0].ChooseAction = static op =>
+            op.Object!.Name == "stuck" ? FakeOsdAction.Ignore : FakeOsdAction.Reply;
         using CancellationTokenSource cancel = new();
         Task stuck = cluster.Pool.WriteFullAsync("stuck", new byte[] { 1 }, cancel.Token);
         Task waiting = cluster.Pool.WriteFullAsync("next", new byte[] { 1 });
@@ -277,11 +313,18 @@ public class OsdObjecterTests
 
         cluster.Osds[0].ChooseAction = _ => FakeOsdAction.Reply;
         cluster.Objecter.OnMapHistoryReset();
-        cluster.Publish(cluster.Map with { PoolIdentities = cluster.Map.PoolIdentities.SetItem(FakeCluster.PoolId, 7) });
+        cluster.Publish(
+            cluster.Map with
+            {
+                PoolIdentities = cluster.Map.PoolIdentities.SetItem(FakeCluster.PoolId, 7),
+            }
+        );
         await Assert.ThrowsAsync<PoolNotFoundException>(() => write.WaitAsync(WaitTimeout));
         PoolContext copy = cluster.Pool.WithNamespace("n");
         await Assert.ThrowsAsync<PoolNotFoundException>(() => copy.AtSnapshot(1).ReadAsync("o").WaitAsync(WaitTimeout));
-        await Assert.ThrowsAsync<PoolNotFoundException>(() => copy.FindObjectsAsync(["o"], default).WaitAsync(WaitTimeout));
+        await Assert.ThrowsAsync<PoolNotFoundException>(() =>
+            copy.FindObjectsAsync(["o"], default).WaitAsync(WaitTimeout)
+        );
         await Assert.ThrowsAsync<PoolNotFoundException>(() => copy.CreateSnapshotAsync().WaitAsync(WaitTimeout));
         Assert.Equal(1, cluster.Osds[0].Received);
     }
@@ -310,7 +353,8 @@ public class OsdObjecterTests
 
         Assert.Equal(
             Enumerable.Range(0, 200).Where(i => i % 4 != 0).Select(i => $"o{i}").Order(StringComparer.Ordinal),
-            (await cluster.Pool.ListObjectsAsync().ToListAsync()).Select(id => id.Name).Order(StringComparer.Ordinal));
+            (await cluster.Pool.ListObjectsAsync().ToListAsync()).Select(id => id.Name).Order(StringComparer.Ordinal)
+        );
         Assert.Equal(200, (await cluster.Pool.ListAllObjectsAsync().ToListAsync()).Distinct().Count());
     }
 
@@ -318,7 +362,9 @@ public class OsdObjecterTests
     public async Task Names_are_validated_before_anything_is_sent()
     {
         await using FakeCluster cluster = new();
-        CairnException e = await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.WriteFullAsync(new string('x', 2049), new byte[1]));
+        CairnException e = await Assert.ThrowsAsync<CairnException>(() =>
+            cluster.Pool.WriteFullAsync(new string('x', 2049), new byte[1])
+        );
         Assert.Equal(CairnStatus.NameTooLong, e.Status);
         await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.WriteFullAsync("", new byte[1]));
         Assert.Equal(0, cluster.Osds.Sum(o => o.Received));
@@ -331,7 +377,9 @@ public class OsdObjecterTests
         await using FakeCluster cluster = new();
         foreach (string half in new[] { "\ud83d", "\udca9\ud83d" })
         {
-            CairnException e = await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.WriteFullAsync(half, new byte[1]));
+            CairnException e = await Assert.ThrowsAsync<CairnException>(() =>
+                cluster.Pool.WriteFullAsync(half, new byte[1])
+            );
             Assert.Equal(CairnStatus.InvalidArgument, e.Status);
             e = await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.SetXattrAsync("o", half, new byte[1]));
             Assert.Equal(CairnStatus.InvalidArgument, e.Status);
@@ -356,8 +404,9 @@ public class OsdObjecterTests
     {
         FakeCluster cluster = new(1);
         await cluster.DisposeAsync();
-        await Assert.ThrowsAsync<ObjectDisposedException>(
-            () => cluster.Objecter.WaitForMapAsync(cluster.Map.Epoch.Next, CancellationToken.None).WaitAsync(WaitTimeout));
+        await Assert.ThrowsAsync<ObjectDisposedException>(() =>
+            cluster.Objecter.WaitForMapAsync(cluster.Map.Epoch.Next, CancellationToken.None).WaitAsync(WaitTimeout)
+        );
     }
 
     [Fact]
@@ -368,17 +417,22 @@ public class OsdObjecterTests
         ObjectOperation operation = new ObjectOperation().WriteFull(new byte[] { 1 });
         Task first = cluster.Pool.OperateAsync("o", operation);
         operation.Append(new byte[] { 2 });
-        cluster.Publish(cluster.CreateNextMap(m => FakeCluster.WithOsd(m, 0, s => s with { Up = true, UpFrom = m.Epoch.Next })));
+        cluster.Publish(
+            cluster.CreateNextMap(m => FakeCluster.WithOsd(m, 0, s => s with { Up = true, UpFrom = m.Epoch.Next }))
+        );
         await first.WaitAsync(WaitTimeout);
         Assert.Equal([1], await cluster.Pool.ReadAsync("o").WaitAsync(WaitTimeout));
     }
 
-    /// <summary>Regression test: each canceled operation used to be found by a linear search of the queue, which took minutes.</summary>
+    /// <summary>
+    /// Regression test: each canceled operation used to be found by a linear search of the queue, which took minutes.
+    /// </summary>
     [Fact]
     public async Task Many_queued_operations_can_be_canceled_quickly()
     {
         await using FakeCluster cluster = new(1, new ObjecterOptions { MaxInFlightOps = 1 });
-        cluster.Osds[0].ChooseAction = static op => op.Object!.Name == "stuck" ? FakeOsdAction.Ignore : FakeOsdAction.Reply;
+        cluster.Osds[0].ChooseAction = static op =>
+            op.Object!.Name == "stuck" ? FakeOsdAction.Ignore : FakeOsdAction.Reply;
         using CancellationTokenSource stop = new();
         Task stuck = cluster.Pool.WriteFullAsync("stuck", new byte[] { 1 }, stop.Token);
         Task[] waiting = [.. Enumerable.Range(0, 200_000).Select(_ => cluster.Pool.StatAsync("o", stop.Token))];
@@ -396,22 +450,29 @@ public class OsdObjecterTests
         await using FakeCluster cluster = new();
         int primary = cluster.GetPrimary("log");
         FakeOsd osd = cluster.Osds[primary];
-        // These are all submitted before the first completes, and complete in order. That leaves free slots in the table, which are reused
-        // in reverse order.
+        // These are all submitted before the first completes, and complete in order. That leaves free slots in the
+        // table, which are reused in reverse order.
         await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => cluster.Pool.WriteFullAsync("log", Array.Empty<byte>())))
             .WaitAsync(WaitTimeout);
         OsdMap map = cluster.Map;
         osd.Map = FakeCluster.WithOsd(map, primary, static s => s with { Up = false });
         int before = osd.Received;
-        Task[] appends = [.. Enumerable.Range(0, 20).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i }))];
+        Task[] appends =
+        [
+            .. Enumerable.Range(0, 20).Select(i => cluster.Pool.AppendAsync("log", new byte[] { (byte)i })),
+        ];
         await osd.WaitForRequestsAsync(before + 20).WaitAsync(WaitTimeout);
         osd.Map = map;
         await Task.WhenAll(appends).WaitAsync(WaitTimeout);
         Assert.Equal(
-            Enumerable.Range(0, 20).Select(static i => (byte)i), cluster.Objects.GetData(new ObjectId(FakeCluster.PoolId, "", "log")));
+            Enumerable.Range(0, 20).Select(static i => (byte)i),
+            cluster.Objects.GetData(new ObjectId(FakeCluster.PoolId, "", "log"))
+        );
     }
 
-    /// <summary>An administrator starts an OSD with the wrong ms_mode, notices and fixes it. Block devices must not be affected.</summary>
+    /// <summary>
+    /// An administrator starts an OSD with the wrong ms_mode, notices and fixes it. Block devices must not be affected.
+    /// </summary>
     [Fact]
     public async Task Volume_operations_wait_for_an_OSD_that_has_the_wrong_mode()
     {
@@ -431,8 +492,8 @@ public class OsdObjecterTests
     }
 
     /// <summary>
-    /// A client that loses a namespace and reacquires it must not get its earlier writes applied, regardless of the map that they are
-    /// resent with.
+    /// A client that loses a namespace and reacquires it must not get its earlier writes applied, regardless of the map
+    /// that they are resent with.
     /// </summary>
     [Fact]
     public async Task A_request_resent_with_a_newer_map_keeps_its_original_start_epoch()
@@ -446,7 +507,9 @@ public class OsdObjecterTests
         };
         Task writing = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
         await cluster.Osds[0].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
-        cluster.Publish(cluster.Map with { Epoch = cluster.Map.Epoch.Next.Next }); // An epoch was skipped, so everything is resent.
+
+        // An epoch was skipped, so everything is resent.
+        cluster.Publish(cluster.Map with { Epoch = cluster.Map.Epoch.Next.Next });
         await writing.WaitAsync(WaitTimeout);
         Assert.Equal((10u, 10u), seen[0]);
         Assert.Equal((10u, cluster.Map.Epoch.Value), seen[1]);
@@ -457,8 +520,9 @@ public class OsdObjecterTests
     {
         await using FakeCluster cluster = new(1, clientMode: DataPlaneMode.Secure);
         using IDisposable old = cluster.ImpersonateOsdInCrcMode(0);
-        CairnException e = await Assert.ThrowsAsync<CairnException>(
-            () => cluster.Pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout));
+        CairnException e = await Assert.ThrowsAsync<CairnException>(() =>
+            cluster.Pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout)
+        );
         Assert.Contains("osd.0", e.Message, StringComparison.Ordinal);
         Assert.Contains("ms_mode", e.Message, StringComparison.Ordinal);
     }
@@ -466,25 +530,30 @@ public class OsdObjecterTests
     [Fact]
     public async Task The_timeout_message_of_a_queued_operation_names_the_in_flight_limit()
     {
-        await using FakeCluster cluster = new(1, new ObjecterOptions { MaxInFlightOps = 1, OpTimeout = TimeSpan.FromHours(1) });
+        await using FakeCluster cluster = new(
+            1,
+            new ObjecterOptions { MaxInFlightOps = 1, OpTimeout = TimeSpan.FromHours(1) }
+        );
         cluster.Osds[0].ChooseAction = _ => FakeOsdAction.Ignore;
         Task[] writes = [.. Enumerable.Range(0, 3).Select(i => cluster.Pool.WriteFullAsync($"o{i}", new byte[] { 1 }))];
         cluster.Clock.Later = TimeSpan.FromHours(1);
         await Assert.ThrowsAsync<OperationTimeoutException>(() => Task.WhenAll(writes).WaitAsync(WaitTimeout));
-        Assert.Contains(
-            writes, static w => w.Exception!.InnerException!.Message.Contains("objecter_inflight_ops", StringComparison.Ordinal));
+        Assert.Contains(writes, static w =>
+            w.Exception!.InnerException!.Message.Contains("objecter_inflight_ops", StringComparison.Ordinal)
+        );
     }
 
     /// <summary>
-    /// A new interval causes a resend just as the OSD replies to the first attempt. The second attempt still references the caller's
-    /// buffer.
+    /// A new interval causes a resend just as the OSD replies to the first attempt. The second attempt still references
+    /// the caller's buffer.
     /// </summary>
     [Fact]
     public async Task A_write_completes_only_when_no_attempt_is_still_being_sent()
     {
         await using FakeCluster cluster = new(1, mode: DataPlaneMode.Secure);
         await cluster.Pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout); // Establish the connection.
-        using ManualResetEventSlim sentAgain = new(), proceed = new();
+        using ManualResetEventSlim sentAgain = new(),
+            proceed = new();
         cluster.Osds[0].RepliesImmediately = true;
         cluster.Osds[0].ChooseAction = op =>
         {
@@ -494,10 +563,12 @@ public class OsdObjecterTests
         byte[] data = new byte[64 << 20]; // Larger than the socket buffers.
         Task write = cluster.Pool.WriteFullAsync("o", data);
         Task gate = cluster.Pool.WriteFullAsync("gate", new byte[] { 1 });
-        OsdMap next = cluster.CreateNextMap(static m => m with
-        {
-            Pools = m.Pools.SetItem(FakeCluster.PoolId, m.Pools[FakeCluster.PoolId] with { MinSize = 2 }),
-        });
+        OsdMap next = cluster.CreateNextMap(static m =>
+            m with
+            {
+                Pools = m.Pools.SetItem(FakeCluster.PoolId, m.Pools[FakeCluster.PoolId] with { MinSize = 2 }),
+            }
+        );
         cluster.Objecter.OnMap(next);
         sentAgain.Set();
         while (cluster.Objecter.InFlightCount > 1)
@@ -515,7 +586,8 @@ public class OsdObjecterTests
     public async Task A_continuation_may_block()
     {
         await using FakeCluster cluster = new(1);
-        await Task.WhenAll(Enumerable.Range(0, 8).Select(i => WriteTwiceAsync(cluster.Pool, $"o{i}"))).WaitAsync(WaitTimeout);
+        await Task.WhenAll(Enumerable.Range(0, 8).Select(i => WriteTwiceAsync(cluster.Pool, $"o{i}")))
+            .WaitAsync(WaitTimeout);
 
         static async Task WriteTwiceAsync(PoolContext pool, string name)
         {
@@ -528,8 +600,14 @@ public class OsdObjecterTests
     public async Task Threads_can_block_until_operations_complete()
     {
         await using FakeCluster cluster = new(3);
-        await Task.WhenAll(Enumerable.Range(0, 8).Select(
-            i => Task.Factory.StartNew(() => Use(cluster.Pool, $"o{i}"), TaskCreationOptions.LongRunning))).WaitAsync(WaitTimeout);
+        await Task.WhenAll(
+                Enumerable
+                    .Range(0, 8)
+                    .Select(i =>
+                        Task.Factory.StartNew(() => Use(cluster.Pool, $"o{i}"), TaskCreationOptions.LongRunning)
+                    )
+            )
+            .WaitAsync(WaitTimeout);
 
         static void Use(PoolContext pool, string name)
         {
@@ -552,7 +630,8 @@ public class OsdObjecterTests
     public async Task One_unanswered_write_does_not_hold_up_others()
     {
         await using FakeCluster cluster = new(1);
-        cluster.Osds[0].ChooseAction = static op => op.Object!.Name == "silent" ? FakeOsdAction.Ignore : FakeOsdAction.Reply;
+        cluster.Osds[0].ChooseAction = static op =>
+            op.Object!.Name == "silent" ? FakeOsdAction.Ignore : FakeOsdAction.Reply;
         Task silent = cluster.Pool.WriteFullAsync("silent", new byte[] { 1 });
         await WriteManyAsync(cluster.Pool).WaitAsync(WaitTimeout);
         Assert.False(silent.IsCompleted);
@@ -572,6 +651,10 @@ public class OsdObjecterTests
         await using FakeCluster cluster = new(1);
         await cluster.Pool.SetOmapAsync("o", [new("a", default), new("b", default)]).WaitAsync(WaitTimeout);
         Assert.Equal(
-            ["a", "b"], (await cluster.Pool.GetOmapAsync("o", ["a", "b", "a"]).WaitAsync(WaitTimeout)).Keys.Order(StringComparer.Ordinal));
+            ["a", "b"],
+            (await cluster.Pool.GetOmapAsync("o", ["a", "b", "a"]).WaitAsync(WaitTimeout)).Keys.Order(
+                StringComparer.Ordinal
+            )
+        );
     }
 }

@@ -34,11 +34,19 @@ public sealed class ResendPolicyTests
         Assert.True(ShouldResend(OpState.Dropped, droppedBy: 11));
     }
 
-    private static bool ShouldResend(OpState state, int minSize = 1, bool isGap = false, bool isRetired = false, uint droppedBy = 0)
+    private static bool ShouldResend(
+        OpState state,
+        int minSize = 1,
+        bool isGap = false,
+        bool isRetired = false,
+        uint droppedBy = 0
+    )
     {
         PendingOp op = new(1, new ObjectId(1, "", "o"), null, [new StatOp()], static _ => "")
         {
-            State = state, SentEpoch = Sent, DroppedEpoch = new Epoch(droppedBy),
+            State = state,
+            SentEpoch = Sent,
+            DroppedEpoch = new Epoch(droppedBy),
             Session = new OsdSession(null!, new OsdId(0), default, new Epoch(1)) { IsRetired = isRetired },
         };
         return ResendPolicy.ShouldResend(op, CreateTarget(1), CreateTarget(minSize), isGap, Next);
@@ -47,7 +55,16 @@ public sealed class ResendPolicyTests
     private static PgTarget CreateTarget(int minSize)
     {
         OsdId osd = new(0);
-        Pool pool = new() { Id = 1, Name = "p", Size = 1, MinSize = minSize, PgNum = 1, PgpNum = 1, CrushRule = 0 };
+        Pool pool = new()
+        {
+            Id = 1,
+            Name = "p",
+            Size = 1,
+            MinSize = minSize,
+            PgNum = 1,
+            PgpNum = 1,
+            CrushRule = 0,
+        };
         return new(new PgId(1, 0), new PgMapping([osd], osd, [osd], osd), pool);
     }
 }

@@ -14,19 +14,27 @@ public sealed class StallDetectorTests
     public StallDetectorTests() => _detector = new StallDetector(new ListLogger(_lines));
 
     /// <summary>
-    /// Operations have no timeout by default. Without this warning, an application whose PG is inactive would hang with an empty log.
+    /// Operations have no timeout by default. Without this warning, an application whose PG is inactive would hang with
+    /// an empty log.
     /// </summary>
     [Fact]
     public void Operations_stalled_for_30_seconds_are_logged_once_per_PG_and_minute()
     {
-        PendingOp[] ops = [CreateWaitingOp(pg: 1, sinceMs: 1_000), CreateWaitingOp(pg: 1, sinceMs: 2_000),
-            CreateWaitingOp(pg: 2, sinceMs: 20_000)];
+        PendingOp[] ops =
+        [
+            CreateWaitingOp(pg: 1, sinceMs: 1_000),
+            CreateWaitingOp(pg: 1, sinceMs: 2_000),
+            CreateWaitingOp(pg: 2, sinceMs: 20_000),
+        ];
         Check(30_000);
         Assert.Empty(_lines);
         Check(33_000);
         Assert.Equal(2, _detector.StalledCount);
         Assert.StartsWith(
-            "Warning pg 1.1: 2 operation(s) waiting for osd.3, the oldest for 32 s", Assert.Single(_lines), StringComparison.Ordinal);
+            "Warning pg 1.1: 2 operation(s) waiting for osd.3, the oldest for 32 s",
+            Assert.Single(_lines),
+            StringComparison.Ordinal
+        );
         Check(52_000);
         Assert.Equal(2, _lines.Count); // The warning for the other PG.
         Check(93_000);
@@ -46,10 +54,10 @@ public sealed class StallDetectorTests
 
     private static PendingOp CreateWaitingOp(uint pg, long sinceMs) =>
         new(1, new ObjectId(1, "", "o"), null, [new StatOp()], static _ => "")
-    {
-        SubmittedMs = sinceMs,
-        Target = new PgTarget(new PgId(1, pg), null!, null!),
-    };
+        {
+            SubmittedMs = sinceMs,
+            Target = new PgTarget(new PgId(1, pg), null!, null!),
+        };
 
     private sealed class ListLogger(List<string> lines) : ILogger
     {
@@ -59,7 +67,11 @@ public sealed class StallDetectorTests
         public bool IsEnabled(LogLevel logLevel) => true;
 
         public void Log<TState>(
-            LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
-            lines.Add($"{logLevel} {formatter(state, exception)}");
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        ) => lines.Add($"{logLevel} {formatter(state, exception)}");
     }
 }

@@ -5,8 +5,8 @@ using Cairn.Messaging.DataPlane;
 namespace Cairn.Client.Tests.OtherLanguages;
 
 /// <summary>
-/// Checks that the protocol description in osd.proto is sufficient to write a client, using one in Python that implements put, get, ls and
-/// rm.
+/// Checks that the protocol description in osd.proto is sufficient to write a client, using one in Python that
+/// implements put, get, ls and rm.
 /// </summary>
 public class PythonClientTests
 {
@@ -20,7 +20,8 @@ public class PythonClientTests
         string directory = Directory.CreateTempSubdirectory("cairn-python-").FullName;
         byte[] file = new byte[100_000];
         new Random(1).NextBytes(file);
-        string source = Path.Combine(directory, "in"), back = Path.Combine(directory, "out");
+        string source = Path.Combine(directory, "in"),
+            back = Path.Combine(directory, "out");
         await File.WriteAllBytesAsync(source, file);
 
         await RunAsync(cluster, mode, "put", "from python", source);
@@ -40,9 +41,20 @@ public class PythonClientTests
         string[] options =
         [
             Path.Combine(AppContext.BaseDirectory, "OtherLanguages", "cairn_client.py"),
-            "--fsid", cluster.Map.Fsid.ToString(), "--tls", cluster.TlsDirectory, "--entity", "client.admin",
-            "--mode", mode == DataPlaneMode.Crc ? "crc" : "secure", "--pool", $"{FakeCluster.PoolId}",
-            "--pg-num", $"{cluster.Map.Pools[FakeCluster.PoolId].PgNum}", "--epoch", $"{cluster.Map.Epoch.Value}",
+            "--fsid",
+            cluster.Map.Fsid.ToString(),
+            "--tls",
+            cluster.TlsDirectory,
+            "--entity",
+            "client.admin",
+            "--mode",
+            mode == DataPlaneMode.Crc ? "crc" : "secure",
+            "--pool",
+            $"{FakeCluster.PoolId}",
+            "--pg-num",
+            $"{cluster.Map.Pools[FakeCluster.PoolId].PgNum}",
+            "--epoch",
+            $"{cluster.Map.Epoch.Value}",
             .. cluster.Osds.SelectMany((osd, i) => (string[])["--osd", $"{i}={osd.Address}"]),
         ];
         foreach (string argument in options.Concat(command))
@@ -60,5 +72,8 @@ public class PythonClientTests
     }
 
     private static bool IsInstalled(string program) =>
-        Environment.GetEnvironmentVariable("PATH")!.Split(':').Any(directory => File.Exists(Path.Combine(directory, program)));
+        Environment
+            .GetEnvironmentVariable("PATH")!
+            .Split(':')
+            .Any(directory => File.Exists(Path.Combine(directory, program)));
 }

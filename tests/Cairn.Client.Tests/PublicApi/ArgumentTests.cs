@@ -11,17 +11,33 @@ public sealed class ArgumentTests
         PoolContext pool = cluster.Pool;
         Func<object?>[] nulls =
         [
-            () => pool.CreateAsync(null!, true), () => pool.WriteFullAsync(null!, default),
-            () => pool.ReadAsync(null!).GetAwaiter().GetResult(), () => pool.SetXattrAsync("o", null!, default),
-            () => pool.GetXattrAsync("o", null!).GetAwaiter().GetResult(), () => pool.SetOmapAsync("o", null!),
+            () => pool.CreateAsync(null!, true),
+            () => pool.WriteFullAsync(null!, default),
+            () => pool.ReadAsync(null!).GetAwaiter().GetResult(),
+            () => pool.SetXattrAsync("o", null!, default),
+            () => pool.GetXattrAsync("o", null!).GetAwaiter().GetResult(),
+            () => pool.SetOmapAsync("o", null!),
             () => pool.RemoveOmapKeysAsync("o", null!),
-            () => pool.OperateAsync("o", null!).GetAwaiter().GetResult(), () => pool.WithNamespace(null!),
+            () => pool.OperateAsync("o", null!).GetAwaiter().GetResult(),
+            () => pool.WithNamespace(null!),
             () => new ObjectOperation().SetXattr(null!, default),
-            () => new StripedObject(pool, "o").UploadAsync(null!).GetAwaiter().GetResult(), () => new CairnClient(null!),
+            () => new StripedObject(pool, "o").UploadAsync(null!).GetAwaiter().GetResult(),
+            () => new CairnClient(null!),
         ];
         Assert.All(nulls, call => Assert.IsType<ArgumentNullException>(Record.Exception(() => Wait(call()))));
-        Assert.Equal("offset", Assert.Throws<ArgumentOutOfRangeException>(() => { _ = pool.WriteAsync("o", -1, default); }).ParamName);
-        Assert.Equal("size", Assert.Throws<ArgumentOutOfRangeException>(() => new ObjectOperation().Truncate(-1)).ParamName);
+        Assert.Equal(
+            "offset",
+            Assert
+                .Throws<ArgumentOutOfRangeException>(() =>
+                {
+                    _ = pool.WriteAsync("o", -1, default);
+                })
+                .ParamName
+        );
+        Assert.Equal(
+            "size",
+            Assert.Throws<ArgumentOutOfRangeException>(() => new ObjectOperation().Truncate(-1)).ParamName
+        );
     }
 
     /// <summary>A computed length of 0 must not read everything.</summary>
@@ -43,7 +59,9 @@ public sealed class ArgumentTests
         ObjectVersion version = new(12, 345);
         Assert.True(ObjectVersion.TryParse(version.ToString(), out ObjectVersion back));
         Assert.Equal(version, back);
-        Assert.All(["", "12", "12'", "'5", "-1'5", "12'5x", null], text => Assert.False(ObjectVersion.TryParse(text, out _)));
+        Assert.All(["", "12", "12'", "'5", "-1'5", "12'5x", null], text =>
+            Assert.False(ObjectVersion.TryParse(text, out _))
+        );
     }
 
     private static void Wait(object? result) => (result as Task)?.GetAwaiter().GetResult();

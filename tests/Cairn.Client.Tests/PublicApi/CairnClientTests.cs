@@ -9,7 +9,9 @@ public sealed class CairnClientTests
 {
     private static readonly TimeSpan WaitTimeout = Hang.Limit;
 
-    /// <summary>A web server must start even while its cluster is down, and its container disposes singletons in either case.</summary>
+    /// <summary>
+    /// A web server must start even while its cluster is down, and its container disposes singletons in either case.
+    /// </summary>
     [Fact]
     public async Task A_client_can_be_created_without_a_cluster_and_connects_on_first_use()
     {
@@ -41,29 +43,40 @@ public sealed class CairnClientTests
         await using ClientFixture world = new();
         world.Monitor.HistoryLoss = "rolled back";
         await using CairnClient client = new(world.Options);
-        ErrorAssert.Is(ErrorCode.HistoryDiverged, await Assert.ThrowsAnyAsync<CairnException>(() => client.OpenPoolAsync("data")));
+        ErrorAssert.Is(
+            ErrorCode.HistoryDiverged,
+            await Assert.ThrowsAnyAsync<CairnException>(() => client.OpenPoolAsync("data"))
+        );
     }
 
     [Fact]
     public void Invalid_options_throw_a_CairnException_that_names_the_problem()
     {
-        CairnException none = Assert.Throws<CairnException>(
-            () => new CairnClient(new CairnClientOptions { Entity = "client.web", Monitors = ["10.0.0.1:3300"] }));
+        CairnException none = Assert.Throws<CairnException>(() =>
+            new CairnClient(new CairnClientOptions { Entity = "client.web", Monitors = ["10.0.0.1:3300"] })
+        );
         Assert.Equal(CairnStatus.Misconfigured, none.Status);
         Assert.Contains("fsid", none.Message, StringComparison.Ordinal);
-        CairnException unknown = Assert.Throws<CairnException>(
-            () => new CairnClient(new CairnClientOptions
-            {
-                Entity = "client.web", Settings = new Dictionary<string, string> { ["objecter_inflight_op"] = "7" },
-            }));
+        CairnException unknown = Assert.Throws<CairnException>(() =>
+            new CairnClient(
+                new CairnClientOptions
+                {
+                    Entity = "client.web",
+                    Settings = new Dictionary<string, string> { ["objecter_inflight_op"] = "7" },
+                }
+            )
+        );
         ErrorAssert.Is(
             ErrorCode.OptionUnknown,
             unknown.ErrorCode,
             unknown.Message,
             "CairnClientOptions",
             "'objecter_inflight_op'",
-            "'objecter_inflight_ops'");
-        Assert.Throws<CairnException>(() => new CairnClient(CairnClientOptions.FromFile("/nowhere/cairn.conf", "client.web")));
+            "'objecter_inflight_ops'"
+        );
+        Assert.Throws<CairnException>(() =>
+            new CairnClient(CairnClientOptions.FromFile("/nowhere/cairn.conf", "client.web"))
+        );
     }
 
     [Fact]
@@ -72,9 +85,18 @@ public sealed class CairnClientTests
         await using ClientFixture world = new();
         string directory = world.Cluster.TlsDirectory;
         using X509Certificate2 own = X509Certificate2.CreateFromPemFile(
-            Path.Combine(directory, "client.admin.crt"), Path.Combine(directory, "client.admin.key"));
-        using X509Certificate2 authority = X509CertificateLoader.LoadCertificateFromFile(Path.Combine(directory, "ca.crt"));
-        CairnClientOptions options = world.Options with { TlsDirectory = null, Certificate = own, Authority = authority };
+            Path.Combine(directory, "client.admin.crt"),
+            Path.Combine(directory, "client.admin.key")
+        );
+        using X509Certificate2 authority = X509CertificateLoader.LoadCertificateFromFile(
+            Path.Combine(directory, "ca.crt")
+        );
+        CairnClientOptions options = world.Options with
+        {
+            TlsDirectory = null,
+            Certificate = own,
+            Authority = authority,
+        };
         await using (CairnClient client = await CairnClient.ConnectAsync(options).WaitAsync(WaitTimeout))
         {
             await (await client.OpenPoolAsync("data")).WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout);
@@ -88,8 +110,11 @@ public sealed class CairnClientTests
     {
         await using ClientFixture world = new();
         await using CairnClient client = new(world.Options);
-        world.Monitor.CreateResult = static () => new CommandResult { Status = CommandStatus.Exists, Message = "there is a pool 'data'" };
-        CairnException e = await Assert.ThrowsAsync<CommandRefusedException>(() => client.CreatePoolAsync("data").WaitAsync(WaitTimeout));
+        world.Monitor.CreateResult = static () =>
+            new CommandResult { Status = CommandStatus.Exists, Message = "there is a pool 'data'" };
+        CairnException e = await Assert.ThrowsAsync<CommandRefusedException>(() =>
+            client.CreatePoolAsync("data").WaitAsync(WaitTimeout)
+        );
         Assert.Equal((CairnStatus.Exists, "there is a pool 'data'", false), (e.Status, e.Message, e.MayBeApplied));
         Assert.Equal("ALREADY_EXISTS", e.Code); // The reply has no code, like that of an older monitor.
         Assert.Equal("data", Assert.Single(world.Monitor.Commands).Command.PoolCreate.Name);
@@ -104,8 +129,12 @@ public sealed class CairnClientTests
         await using CairnClient client = new(world.Options with { Settings = settings });
         await OpenAsync(client).WaitAsync(WaitTimeout);
         await world.StopMonitorAsync();
-        byte[] command = Google.Protobuf.MessageExtensions.ToByteArray(new Command { NamespaceRelease = new NamespaceRelease() });
-        await Assert.ThrowsAsync<OperationTimeoutException>(() => client.SendCommandAsync(command).WaitAsync(WaitTimeout));
+        byte[] command = Google.Protobuf.MessageExtensions.ToByteArray(
+            new Command { NamespaceRelease = new NamespaceRelease() }
+        );
+        await Assert.ThrowsAsync<OperationTimeoutException>(() =>
+            client.SendCommandAsync(command).WaitAsync(WaitTimeout)
+        );
     }
 
     [Fact]
@@ -117,8 +146,13 @@ public sealed class CairnClientTests
         world.Cluster.Osds[world.Cluster.GetPrimary("o")].ChooseAction = static _ => Fakes.FakeOsdAction.Ignore;
         Task unanswered = pool.WriteFullAsync("o", new byte[] { 1 });
         List<(string Name, int Value)> measurements = [];
-        using MeterListener listener = new() { InstrumentPublished = static (instrument, l) => l.EnableMeasurementEvents(instrument) };
-        listener.SetMeasurementEventCallback<int>((instrument, value, _, _) => measurements.Add((instrument.Name, value)));
+        using MeterListener listener = new()
+        {
+            InstrumentPublished = static (instrument, l) => l.EnableMeasurementEvents(instrument),
+        };
+        listener.SetMeasurementEventCallback<int>(
+            (instrument, value, _, _) => measurements.Add((instrument.Name, value))
+        );
         listener.Start();
         listener.RecordObservableInstruments();
         Assert.Contains(("cairn.client.operations.active", 1), measurements);

@@ -3,7 +3,9 @@ using Cairn.Client.Tests.Fakes;
 
 namespace Cairn.Client.Tests.PublicApi;
 
-/// <summary>The library never resumes on the caller's synchronization context, whose thread may be blocked waiting for it.</summary>
+/// <summary>
+/// The library never resumes on the caller's synchronization context, whose thread may be blocked waiting for it.
+/// </summary>
 public class CallerContextTests
 {
     [Fact]
@@ -12,14 +14,19 @@ public class CallerContextTests
 
     [Fact]
     public Task A_listing_does_not_use_the_context() =>
-        AssertContextIsUnusedAsync(static pool => pool.ListObjectsAsync().GetAsyncEnumerator().MoveNextAsync().AsTask());
+        AssertContextIsUnusedAsync(static pool =>
+            pool.ListObjectsAsync().GetAsyncEnumerator().MoveNextAsync().AsTask()
+        );
 
     [Fact]
-    public Task A_snapshot_does_not_use_the_context() => AssertContextIsUnusedAsync(static pool => pool.CreateSnapshotAsync());
+    public Task A_snapshot_does_not_use_the_context() =>
+        AssertContextIsUnusedAsync(static pool => pool.CreateSnapshotAsync());
 
     [Fact]
-    public Task A_striped_upload_does_not_use_the_context() => AssertContextIsUnusedAsync(
-        static pool => new StripedObject(pool, "a").UploadAsync(new MemoryStream(new byte[3 * StripedObject.ObjectSize])));
+    public Task A_striped_upload_does_not_use_the_context() =>
+        AssertContextIsUnusedAsync(static pool =>
+            new StripedObject(pool, "a").UploadAsync(new MemoryStream(new byte[3 * StripedObject.ObjectSize]))
+        );
 
     private static async Task AssertContextIsUnusedAsync(Func<PoolContext, Task> start)
     {

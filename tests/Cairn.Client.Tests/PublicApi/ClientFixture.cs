@@ -13,7 +13,8 @@ internal sealed class ClientFixture : IAsyncDisposable
 {
     private readonly EntityIdentity _identity;
 
-    // Bound but not listening: the monitor can share the port, and the kernel gives it to no other socket while the monitor is stopped.
+    // Bound but not listening: the monitor can share the port, and the kernel gives it to no other socket while the
+    // monitor is stopped.
     private readonly Socket _portReservation = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
 
     public ClientFixture()
@@ -33,14 +34,15 @@ internal sealed class ClientFixture : IAsyncDisposable
     public FakeMonitor Monitor { get; private set; }
 
     /// <summary>Options that need no files other than the certificates.</summary>
-    public CairnClientOptions Options => new()
-    {
-        Entity = "client.admin",
-        Monitors = [Monitor.Address.ToString()],
-        Fsid = Cluster.Map.Fsid,
-        TlsDirectory = Cluster.TlsDirectory,
-        Settings = FakeCluster.Timeouts,
-    };
+    public CairnClientOptions Options =>
+        new()
+        {
+            Entity = "client.admin",
+            Monitors = [Monitor.Address.ToString()],
+            Fsid = Cluster.Map.Fsid,
+            TlsDirectory = Cluster.TlsDirectory,
+            Settings = FakeCluster.Timeouts,
+        };
 
     /// <summary>Stops the monitor. It restarts at the same address.</summary>
     public Task StopMonitorAsync() => Monitor.DisposeAsync().AsTask();

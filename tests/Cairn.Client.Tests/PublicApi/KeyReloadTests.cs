@@ -38,10 +38,15 @@ public sealed class KeyReloadTests
         Task volumeWrite = pool.WithNamespace("volume:1").WriteFullAsync("block", new byte[] { 1 });
         await received.Task.WaitAsync(Hang.Limit);
         Task otherWrite = pool.WriteFullAsync("o", new byte[] { 1 });
-        OsdMap revoked = cluster.CreateNextMap(static m => m with
-        {
-            Revocations = m.Revocations with { Generations = m.Revocations.Generations.Add("client.admin", NewGeneration) },
-        });
+        OsdMap revoked = cluster.CreateNextMap(static m =>
+            m with
+            {
+                Revocations = m.Revocations with
+                {
+                    Generations = m.Revocations.Generations.Add("client.admin", NewGeneration),
+                },
+            }
+        );
         (world.Monitor.Map, world.Monitor.EnforcesRevocations) = (revoked, true);
         world.Monitor.Send(revoked);
         world.Monitor.BreakSubscription();
@@ -51,7 +56,11 @@ public sealed class KeyReloadTests
         world.Monitor.Map = revoked with { Epoch = revoked.Epoch.Next };
         using (ClusterCa ca = ClusterCa.Open(cluster.TlsDirectory))
         {
-            ca.Issue(cluster.TlsDirectory, new Credential(EntityName.Client("admin"), NewGeneration), TimeProvider.System);
+            ca.Issue(
+                cluster.TlsDirectory,
+                new Credential(EntityName.Client("admin"), NewGeneration),
+                TimeProvider.System
+            );
         }
 
         await volumeWrite.WaitAsync(Hang.Limit);

@@ -3,7 +3,9 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Tests.PublicApi;
 
-/// <summary>Applications see only this project, and none of its dependencies. Its PublicAPI.Shipped.txt lists every member.</summary>
+/// <summary>
+/// Applications see only this project, and none of its dependencies. Its PublicAPI.Shipped.txt lists every member.
+/// </summary>
 public sealed class PublicSurfaceTests
 {
     private static readonly Assembly Library = typeof(CairnClient).Assembly;
@@ -14,9 +16,15 @@ public sealed class PublicSurfaceTests
 
     [Fact]
     public void No_public_signature_exposes_an_internal_dependency() =>
-        Assert.Empty(Library.GetExportedTypes()
-            .SelectMany(GetSignatureTypes).SelectMany(GetComponentTypes).Where(IsInternalDependency).Select(static t => t.FullName)
-            .Distinct());
+        Assert.Empty(
+            Library
+                .GetExportedTypes()
+                .SelectMany(GetSignatureTypes)
+                .SelectMany(GetComponentTypes)
+                .Where(IsInternalDependency)
+                .Select(static t => t.FullName)
+                .Distinct()
+        );
 
     /// <summary>Wire values are cast directly to the public enums.</summary>
     [Fact]
@@ -29,9 +37,9 @@ public sealed class PublicSurfaceTests
     private static void AssertSame<TInner, TPublic>(Func<TInner, bool> isExposed)
         where TInner : struct, Enum
         where TPublic : struct, Enum =>
-        Assert.All(
-            Enum.GetValues<TInner>().Where(isExposed),
-            value => Assert.Equal(value.ToString(), Enum.ToObject(typeof(TPublic), Convert.ToInt32(value, null)).ToString()));
+        Assert.All(Enum.GetValues<TInner>().Where(isExposed), value =>
+            Assert.Equal(value.ToString(), Enum.ToObject(typeof(TPublic), Convert.ToInt32(value, null)).ToString())
+        );
 
     private static bool IsInternalDependency(Type type) =>
         type.Assembly != Library
@@ -42,8 +50,13 @@ public sealed class PublicSurfaceTests
     private static IEnumerable<Type> GetSignatureTypes(Type type)
     {
         const BindingFlags Declared =
-            BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.Instance | BindingFlags.Static | BindingFlags.DeclaredOnly;
-        IEnumerable<MethodBase> methods = type.GetMethods(Declared).Concat<MethodBase>(type.GetConstructors(Declared))
+            BindingFlags.Public
+            | BindingFlags.NonPublic
+            | BindingFlags.Instance
+            | BindingFlags.Static
+            | BindingFlags.DeclaredOnly;
+        IEnumerable<MethodBase> methods = type.GetMethods(Declared)
+            .Concat<MethodBase>(type.GetConstructors(Declared))
             .Where(static m => m.IsPublic || m.IsFamily);
         return
         [
@@ -57,5 +70,6 @@ public sealed class PublicSurfaceTests
 
     private static IEnumerable<Type> GetComponentTypes(Type type) =>
         type.HasElementType ? GetComponentTypes(type.GetElementType()!)
-            : type.IsGenericType ? [type, .. type.GetGenericArguments().SelectMany(GetComponentTypes)] : [type];
+        : type.IsGenericType ? [type, .. type.GetGenericArguments().SelectMany(GetComponentTypes)]
+        : [type];
 }

@@ -22,17 +22,23 @@ public sealed partial class ReadmeTests
             string film = Path.Combine(directory.FullName, "film.mkv");
             File.WriteAllText(
                 conf,
-                $"[global]\nfsid = {world.Cluster.Map.Fsid}\nmon_host = {world.Monitor.Address}\ntls_dir = {world.Cluster.TlsDirectory}\n");
+                $"[global]\nfsid = {world.Cluster.Map.Fsid}\nmon_host = {world.Monitor.Address}\ntls_dir = {world.Cluster.TlsDirectory}\n"
+            );
             File.WriteAllBytes(film, new byte[5 << 20]);
-            string example = Example().Match(File.ReadAllText(Path.Combine(FindRepositoryRoot(), page))).Groups[1].Value;
-            string program = DirectiveRegex().Replace(example, "")
+            string example = Example()
+                .Match(File.ReadAllText(Path.Combine(FindRepositoryRoot(), page)))
+                .Groups[1]
+                .Value;
+            string program = DirectiveRegex()
+                .Replace(example, "")
                 .Replace("Discover(", "FromFile(\"/etc/cairn/cairn.conf\", ", StringComparison.Ordinal)
                 .Replace("/etc/cairn/cairn.conf", conf, StringComparison.Ordinal)
                 .Replace("\"mine\"", "\"data\"", StringComparison.Ordinal)
                 .Replace("film.mkv\")", $"{film}\")", StringComparison.Ordinal);
-            Task run = (Task)Compile(program).EntryPoint!.DeclaringType!
-                .GetMethod("<Main>$", BindingFlags.Static | BindingFlags.NonPublic)!
-                .Invoke(null, [Array.Empty<string>()])!;
+            Task run = (Task)
+                Compile(program)
+                    .EntryPoint!.DeclaringType!.GetMethod("<Main>$", BindingFlags.Static | BindingFlags.NonPublic)!
+                    .Invoke(null, [Array.Empty<string>()])!;
             await run.WaitAsync(Hang.Limit);
             Assert.Equal(greeting, Encoding.UTF8.GetString(await world.Cluster.Pool.ReadAsync("greeting")));
         }
@@ -45,17 +51,24 @@ public sealed partial class ReadmeTests
     private static Assembly Compile(string program)
     {
         string usings = string.Concat(
-            ((string[])["System", "System.IO", "System.Threading.Tasks"]).Select(static n => $"global using {n};\n"));
+            ((string[])["System", "System.IO", "System.Threading.Tasks"]).Select(static n => $"global using {n};\n")
+        );
         // Use the references that an application has: the framework, the library and its logging abstractions.
-        IEnumerable<string> references = ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(':')
-            .Where(static p => Path.GetFileName(p) is var name
-                && (name.StartsWith("System.", StringComparison.Ordinal)
-                    || name is "Cairn.Client.dll" or "Microsoft.Extensions.Logging.Abstractions.dll"));
+        IEnumerable<string> references = ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!)
+            .Split(':')
+            .Where(static p =>
+                Path.GetFileName(p) is var name
+                && (
+                    name.StartsWith("System.", StringComparison.Ordinal)
+                    || name is "Cairn.Client.dll" or "Microsoft.Extensions.Logging.Abstractions.dll"
+                )
+            );
         CSharpCompilation compilation = CSharpCompilation.Create(
             "Readme",
             [CSharpSyntaxTree.ParseText(usings), CSharpSyntaxTree.ParseText(program)],
             references.Select(static p => MetadataReference.CreateFromFile(p)),
-            new CSharpCompilationOptions(OutputKind.ConsoleApplication));
+            new CSharpCompilationOptions(OutputKind.ConsoleApplication)
+        );
         using MemoryStream image = new();
         Assert.Empty(compilation.Emit(image).Diagnostics.Where(static d => d.Severity >= DiagnosticSeverity.Warning));
         return Assembly.Load(image.ToArray());

@@ -23,14 +23,20 @@ public sealed class SnapshotTests
         await Assert.ThrowsAsync<ObjectNotFoundException>(() => atSnapshot.ReadAsync("new").WaitAsync(WaitTimeout));
         Assert.Equal(
             ["changed", "kept"],
-            (await atSnapshot.ListObjectsAsync().ToListAsync()).Select(static o => o.Name).Order(StringComparer.Ordinal));
-        Assert.Equal(["changed", "new"], (await pool.ListChangesAsync(first.Id).ToListAsync()).Order(StringComparer.Ordinal));
+            (await atSnapshot.ListObjectsAsync().ToListAsync()).Select(static o => o.Name).Order(StringComparer.Ordinal)
+        );
+        Assert.Equal(
+            ["changed", "new"],
+            (await pool.ListChangesAsync(first.Id).ToListAsync()).Order(StringComparer.Ordinal)
+        );
 
         await pool.RestoreAsync("changed", first.Id).WaitAsync(WaitTimeout);
         await pool.RestoreAsync("new", first.Id).WaitAsync(WaitTimeout);
         Assert.Equal("1"u8.ToArray(), await pool.ReadAsync("changed").WaitAsync(WaitTimeout));
         await Assert.ThrowsAsync<ObjectNotFoundException>(() => pool.ReadAsync("new").WaitAsync(WaitTimeout));
-        Assert.Equal(["changed"], await pool.ListChangesAsync(first.Id).ToListAsync()); // OSDs compare versions, not contents.
+
+        // OSDs compare versions, not contents.
+        Assert.Equal(["changed"], await pool.ListChangesAsync(first.Id).ToListAsync());
 
         await pool.RemoveSnapshotsAsync([first.Id, 999]).WaitAsync(WaitTimeout);
         Assert.Empty(pool.GetSnapshots());
@@ -75,9 +81,12 @@ public sealed class SnapshotTests
         PoolContext atSnapshot = cluster.Pool.AtSnapshot(snapshot.Id).WithNamespace("other");
         Assert.Equal(snapshot.Id, atSnapshot.Snapshot);
         int received = cluster.Osds.Sum(static o => o.Received);
-        await Assert.ThrowsAsync<InvalidOperationException>(() => atSnapshot.WriteFullAsync("a", "1"u8.ToArray()).WaitAsync(WaitTimeout));
-        await Assert.ThrowsAsync<InvalidOperationException>(
-            () => atSnapshot.OperateAsync("a", new ObjectOperation().AssertExists().Remove()).WaitAsync(WaitTimeout));
+        await Assert.ThrowsAsync<InvalidOperationException>(() =>
+            atSnapshot.WriteFullAsync("a", "1"u8.ToArray()).WaitAsync(WaitTimeout)
+        );
+        await Assert.ThrowsAsync<InvalidOperationException>(() =>
+            atSnapshot.OperateAsync("a", new ObjectOperation().AssertExists().Remove()).WaitAsync(WaitTimeout)
+        );
         Assert.Equal(received, cluster.Osds.Sum(static o => o.Received));
     }
 
@@ -108,10 +117,14 @@ public sealed class SnapshotTests
     {
         await using FakeCluster cluster = new();
         StripedObject file = new(cluster.Pool, "file");
-        await file.UploadAsync(new MemoryStream(new byte[size]), new Dictionary<string, byte[]> { ["kept"] = [1] }).WaitAsync(WaitTimeout);
+        await file.UploadAsync(new MemoryStream(new byte[size]), new Dictionary<string, byte[]> { ["kept"] = [1] })
+            .WaitAsync(WaitTimeout);
         SnapshotInfo snapshot = await cluster.Pool.CreateSnapshotAsync().WaitAsync(WaitTimeout);
         await file.UploadAsync(
-            new MemoryStream(new byte[6 << 20]), new Dictionary<string, byte[]> { ["kept"] = [2], ["new"] = [2] }).WaitAsync(WaitTimeout);
+                new MemoryStream(new byte[6 << 20]),
+                new Dictionary<string, byte[]> { ["kept"] = [2], ["new"] = [2] }
+            )
+            .WaitAsync(WaitTimeout);
         await file.RestoreAsync(snapshot.Id).WaitAsync(WaitTimeout);
         StripedInfo info = await file.StatAsync().WaitAsync(WaitTimeout);
         Assert.Equal(size, info.Size);

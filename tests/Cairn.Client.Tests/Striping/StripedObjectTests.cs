@@ -41,7 +41,10 @@ public class StripedObjectTests
     [InlineData(3 * ObjectSize, 1)]
     [InlineData((3 * ObjectSize) + 1, 4)]
     [InlineData((4 * ObjectSize) + 1, 5)]
-    public async Task A_file_within_the_plain_limit_is_stored_as_one_object_that_any_client_can_read(int size, int objects)
+    public async Task A_file_within_the_plain_limit_is_stored_as_one_object_that_any_client_can_read(
+        int size,
+        int objects
+    )
     {
         await using FakeCluster cluster = new();
         byte[] file = Bytes(size, 1);
@@ -89,12 +92,16 @@ public class StripedObjectTests
     {
         await using FakeCluster cluster = new();
         byte[] file = Bytes(size, 1);
-        await new StripedObject(cluster.Pool, "file") { PlainBytesMax = isStriped ? ObjectSize : StripedObject.PlainBytesLimit }
-            .UploadAsync(new MemoryStream(file));
+        await new StripedObject(cluster.Pool, "file")
+        {
+            PlainBytesMax = isStriped ? ObjectSize : StripedObject.PlainBytesLimit,
+        }.UploadAsync(new MemoryStream(file));
         await using Stream stream = await new StripedObject(cluster.Pool, "file").OpenReadAsync();
         Assert.Equal(size, stream.Length);
-        foreach ((long from, int count) in
-            ((long, int)[])[(0, 10), (ObjectSize - 3, 100), (size - 5, 100), (77, 2 * ObjectSize), (size, 1), (size + 9L, 1)])
+        foreach (
+            (long from, int count) in ((long, int)[])
+                [(0, 10), (ObjectSize - 3, 100), (size - 5, 100), (77, 2 * ObjectSize), (size, 1), (size + 9L, 1)]
+        )
         {
             stream.Position = from;
             byte[] part = new byte[count];
@@ -118,7 +125,9 @@ public class StripedObjectTests
         await striped.UploadAsync(new MemoryStream(Bytes(size, 1)));
         await using Stream stream = await striped.OpenReadAsync();
         await striped.UploadAsync(new MemoryStream(Bytes(size, 2)));
-        CairnException e = await Assert.ThrowsAsync<CairnException>(() => stream.ReadExactlyAsync(new byte[10]).AsTask());
+        CairnException e = await Assert.ThrowsAsync<CairnException>(() =>
+            stream.ReadExactlyAsync(new byte[10]).AsTask()
+        );
         Assert.Equal(ErrorCode.ObjectChanged, e.ErrorCode);
     }
 
@@ -130,9 +139,12 @@ public class StripedObjectTests
         foreach (int size in (int[])[1, 2 * ObjectSize])
         {
             await StoreAsync(cluster.Pool.WithNamespace(new string('n', 248)), new string('f', 2022), size);
-            CairnException name = await Assert.ThrowsAsync<CairnException>(() => StoreAsync(cluster.Pool, new string('f', 2023), size));
-            CairnException nspace = await Assert.ThrowsAsync<CairnException>(
-                () => StoreAsync(cluster.Pool.WithNamespace(new string('n', 249)), "f", size));
+            CairnException name = await Assert.ThrowsAsync<CairnException>(() =>
+                StoreAsync(cluster.Pool, new string('f', 2023), size)
+            );
+            CairnException nspace = await Assert.ThrowsAsync<CairnException>(() =>
+                StoreAsync(cluster.Pool.WithNamespace(new string('n', 249)), "f", size)
+            );
             Assert.Equal((CairnStatus.NameTooLong, CairnStatus.NameTooLong), (name.Status, nspace.Status));
         }
 
@@ -152,7 +164,9 @@ public class StripedObjectTests
         Assert.Equal(CairnStatus.InvalidArgument, e.Status);
         Assert.Equal(2, cluster.Objects.Count);
         await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.RemoveXattrAsync("a", "striper.layout"));
-        await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.SetXattrAsync("b", "striper.layout", xattrs["striper.layout"]));
+        await Assert.ThrowsAsync<CairnException>(() =>
+            cluster.Pool.SetXattrAsync("b", "striper.layout", xattrs["striper.layout"])
+        );
     }
 
     [Fact]
@@ -224,12 +238,15 @@ public class StripedObjectTests
         int pieces = 0;
         foreach (FakeOsd osd in cluster.Osds)
         {
-            osd.ChooseAction = op => op.Steps[0] is not WriteFullOp ? FakeOsdAction.Reply
+            osd.ChooseAction = op =>
+                op.Steps[0] is not WriteFullOp ? FakeOsdAction.Reply
                 : Interlocked.Increment(ref pieces) == 1 ? FakeOsdAction.Ignore
                 : FakeOsdAction.ApplyAndReject;
         }
 
-        Task<long> write = new StripedObject(cluster.Pool, "file").UploadAsync(new MemoryStream(Bytes(4 * ObjectSize, 1)));
+        Task<long> write = new StripedObject(cluster.Pool, "file").UploadAsync(
+            new MemoryStream(Bytes(4 * ObjectSize, 1))
+        );
         await Assert.ThrowsAsync<ConditionFailedException>(() => write.WaitAsync(Hang.Limit));
         Assert.Equal(0, cluster.Objects.Count);
     }
@@ -267,8 +284,9 @@ public class StripedObjectTests
         await using FakeCluster cluster = new();
         byte[] file = Bytes(3 * ObjectSize, 1);
         StripedObject striped = new(cluster.Pool, "file");
-        await Assert.ThrowsAsync<InvalidOperationException>(
-            () => striped.UploadAsync(new MemoryStream(file), progress: new ThrowingProgress(file.Length)));
+        await Assert.ThrowsAsync<InvalidOperationException>(() =>
+            striped.UploadAsync(new MemoryStream(file), progress: new ThrowingProgress(file.Length))
+        );
         MemoryStream downloaded = new();
         await striped.DownloadToAsync(downloaded);
         Assert.Equal(file, downloaded.ToArray());
@@ -279,7 +297,9 @@ public class StripedObjectTests
     {
         await using FakeCluster cluster = new();
         StripedObject striped = new(cluster.Pool, "file");
-        InterleavingStream small = new([1, 2, 3], () => striped.UploadAsync(new MemoryStream(Bytes(3 * ObjectSize, 1))));
+        InterleavingStream small = new([1, 2, 3], () =>
+            striped.UploadAsync(new MemoryStream(Bytes(3 * ObjectSize, 1)))
+        );
         await striped.UploadAsync(small);
         MemoryStream downloaded = new();
         await striped.DownloadToAsync(downloaded);
@@ -319,8 +339,9 @@ public class StripedObjectTests
         await using FakeCluster cluster = new();
         await cluster.Pool.WriteFullAsync("file", Bytes(3 * ObjectSize, 1));
         ReplacingStream replaced = new(() => cluster.Pool.WriteFullAsync("file", Bytes(3 * ObjectSize, 2)));
-        CairnException e = await Assert.ThrowsAsync<CairnException>(
-            () => new StripedObject(cluster.Pool, "file").DownloadToAsync(replaced));
+        CairnException e = await Assert.ThrowsAsync<CairnException>(() =>
+            new StripedObject(cluster.Pool, "file").DownloadToAsync(replaced)
+        );
         Assert.Equal(CairnStatus.VersionMismatch, e.Status);
         Assert.Equal(ErrorCode.ObjectChanged, e.ErrorCode);
     }
@@ -340,7 +361,10 @@ public class StripedObjectTests
                     new WriteFullOp(new byte[ObjectSize]),
                     new SetXattrOp("striper.layout", "1 4194305 4194304 00000000000000ab"u8.ToArray()),
                 ];
-                cluster.Objects.Apply(new OsdOp(new RequestId(99, 1), op.Pg, op.Object, op.MapEpoch, other), primary.Map!);
+                cluster.Objects.Apply(
+                    new OsdOp(new RequestId(99, 1), op.Pg, op.Object, op.MapEpoch, other),
+                    primary.Map!
+                );
             }
 
             return FakeOsdAction.Reply;
@@ -355,7 +379,8 @@ public class StripedObjectTests
     }
 
     /// <summary>
-    /// By the time it is resent, its PG may no longer remember it. It is then rejected because of its own earlier effect.
+    /// By the time it is resent, its PG may no longer remember it. It is then rejected because of its own earlier
+    /// effect.
     /// </summary>
     [Theory]
     [InlineData(3 * ObjectSize, 3)]
@@ -365,8 +390,10 @@ public class StripedObjectTests
         await using FakeCluster cluster = new();
         await new StripedObject(cluster.Pool, "file").UploadAsync(new MemoryStream(Bytes(5 * ObjectSize, 2)));
         int writes = 0;
-        cluster.Osds[cluster.GetPrimary("file")].ChooseAction = op => op.IsWrite && op.Object!.Name == "file"
-            && ++writes == 1 ? FakeOsdAction.ApplyAndReject : FakeOsdAction.Reply;
+        cluster.Osds[cluster.GetPrimary("file")].ChooseAction = op =>
+            op.IsWrite && op.Object!.Name == "file" && ++writes == 1
+                ? FakeOsdAction.ApplyAndReject
+                : FakeOsdAction.Reply;
         byte[] file = Bytes(size, 1);
         StripedObject striped = new(cluster.Pool, "file");
         await striped.UploadAsync(new MemoryStream(file));
@@ -381,9 +408,14 @@ public class StripedObjectTests
     {
         await using FakeCluster cluster = new();
         await cluster.Pool.OperateAsync(
-            "file", new ObjectOperation().WriteFull(new byte[ObjectSize]).SetXattr(
-                "striper.layout", "1 4194305 4194304 00000000000000AB"u8.ToArray()));
-        CairnException e = await Assert.ThrowsAsync<CairnException>(() => new StripedObject(cluster.Pool, "file").RemoveAsync());
+            "file",
+            new ObjectOperation()
+                .WriteFull(new byte[ObjectSize])
+                .SetXattr("striper.layout", "1 4194305 4194304 00000000000000AB"u8.ToArray())
+        );
+        CairnException e = await Assert.ThrowsAsync<CairnException>(() =>
+            new StripedObject(cluster.Pool, "file").RemoveAsync()
+        );
         Assert.Equal(ErrorCode.UpgradeRequired, e.ErrorCode);
     }
 
@@ -393,8 +425,8 @@ public class StripedObjectTests
         await using FakeCluster cluster = new();
         byte[] file = Bytes(3 * ObjectSize, 1);
         StripedObject striped = new(cluster.Pool, "file");
-        cluster.Osds[cluster.GetPrimary("file")].ChooseAction = static op => op.IsWrite
-            && op.Object!.Name == "file" ? FakeOsdAction.ApplyWithUnknownOutcome : FakeOsdAction.Reply;
+        cluster.Osds[cluster.GetPrimary("file")].ChooseAction = static op =>
+            op.IsWrite && op.Object!.Name == "file" ? FakeOsdAction.ApplyWithUnknownOutcome : FakeOsdAction.Reply;
         CairnException e = await Assert.ThrowsAsync<CairnException>(() => striped.UploadAsync(new MemoryStream(file)));
         Assert.Equal(CairnStatus.OutcomeUnknown, e.Status);
         MemoryStream downloaded = new();
@@ -409,7 +441,10 @@ public class StripedObjectTests
         StripedObject striped = new(cluster.Pool, "file");
         await striped.UploadAsync(new MemoryStream(Bytes(3 * ObjectSize, 1)));
         byte[]? layout = await cluster.Pool.GetXattrAsync("file", "striper.layout");
-        await cluster.Pool.OperateAsync("file", new ObjectOperation().WriteFull(new byte[3]).SetXattr("striper.layout", layout));
+        await cluster.Pool.OperateAsync(
+            "file",
+            new ObjectOperation().WriteFull(new byte[3]).SetXattr("striper.layout", layout)
+        );
         MemoryStream downloaded = new();
         CairnException e = await Assert.ThrowsAsync<CairnException>(() => striped.DownloadToAsync(downloaded));
         Assert.Equal(CairnStatus.IoError, e.Status);
@@ -424,8 +459,9 @@ public class StripedObjectTests
         await striped.UploadAsync(new MemoryStream(Bytes(10 * ObjectSize, 1)));
         for (int i = 0; i < 20; i++)
         {
-            await Assert.ThrowsAsync<InvalidOperationException>(
-                () => striped.DownloadToAsync(Stream.Null, new ThrowingProgress(2 * ObjectSize)));
+            await Assert.ThrowsAsync<InvalidOperationException>(() =>
+                striped.DownloadToAsync(Stream.Null, new ThrowingProgress(2 * ObjectSize))
+            );
         }
 
         // Wait for the reads that were in flight to arrive and be released.
@@ -441,7 +477,8 @@ public class StripedObjectTests
     {
         byte[] bytes = new byte[count];
 
-        // A seeded generator is slow, so one block is repeated. Its length is prime, so that no two stripe units are equal.
+        // A seeded generator is slow, so one block is repeated. Its length is prime, so that no two stripe units are
+        // equal.
         byte[] block = new byte[65_521];
         new Random(seed).NextBytes(block);
         for (int offset = 0; offset < count; offset += block.Length)
@@ -469,7 +506,10 @@ public class StripedObjectTests
     /// <summary>A source stream that runs another operation during its first read.</summary>
     private sealed class InterleavingStream(byte[] bytes, Func<Task> other) : MemoryStream(bytes)
     {
-        public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+        public override async ValueTask<int> ReadAsync(
+            Memory<byte> buffer,
+            CancellationToken cancellationToken = default
+        )
         {
             if (Position == 0)
             {
@@ -492,12 +532,16 @@ public class StripedObjectTests
         public override bool CanSeek => false;
 
         public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
-            Position < Length / 2 ? base.ReadAsync(buffer, cancellationToken) : throw new IOException("simulated read failure");
+            Position < Length / 2
+                ? base.ReadAsync(buffer, cancellationToken)
+                : throw new IOException("simulated read failure");
     }
 
     private sealed class ReplacingStream(Func<Task> onWrite) : MemoryStream
     {
-        public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default) =>
-            await onWrite();
+        public override async ValueTask WriteAsync(
+            ReadOnlyMemory<byte> buffer,
+            CancellationToken cancellationToken = default
+        ) => await onWrite();
     }
 }

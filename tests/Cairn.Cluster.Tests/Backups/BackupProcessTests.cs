@@ -10,11 +10,19 @@ using Cairn.Volumes;
 
 namespace Cairn.Cluster.Tests.Backups;
 
-/// <summary>Tests what depends on the executable and its environment variables. The logic is tested in Cairn.Backups.Tests.</summary>
+/// <summary>
+/// Tests what depends on the executable and its environment variables. The logic is tested in Cairn.Backups.Tests.
+/// </summary>
 [Collection(nameof(GatewayFixture))]
 public sealed class BackupProcessTests(GatewayFixture s3) : IAsyncLifetime
 {
-    private readonly byte[] _image = [.. RandomNumberGenerator.GetBytes(5 << 20), .. new byte[3 << 20], 1, .. new byte[(1 << 20) - 1]];
+    private readonly byte[] _image =
+    [
+        .. RandomNumberGenerator.GetBytes(5 << 20),
+        .. new byte[3 << 20],
+        1,
+        .. new byte[(1 << 20) - 1],
+    ];
     private readonly string _name = $"n{Guid.NewGuid():N}"[..12];
 
     private TestCluster Cluster => s3.Cluster;
@@ -52,7 +60,8 @@ public sealed class BackupProcessTests(GatewayFixture s3) : IAsyncLifetime
             ["CAIRN_CONF"] = "/nonexistent",
             ["no_proxy"] = Cluster.Address,
         };
-        Task<ProcessResult> RunAsync(params string[] arguments) => CairnExecutable.RunAsync("cairn", ["backup", .. arguments], variables);
+        Task<ProcessResult> RunAsync(params string[] arguments) =>
+            CairnExecutable.RunAsync("cairn", ["backup", .. arguments], variables);
 
         (await RunAsync(["target", "add", _name, url, .. key, "--conf", Cluster.ConfPath])).EnsureSuccess();
         string created = await Cluster.CairnAsync("backup", "create", _name, Volume, "--format", "json");
@@ -62,7 +71,9 @@ public sealed class BackupProcessTests(GatewayFixture s3) : IAsyncLifetime
         Assert.Equal(_image, await File.ReadAllBytesAsync($"{Work}/image"));
         ErrorAssert.Printed(ErrorCode.WrongKey, (await RunAsync("ls", url)).Error);
         ErrorAssert.Printed(
-            ErrorCode.WrongKey, (await Cluster.TryCairnAsync("backup", "target", "add", _name, $"{Work}/target", "--replace")).Error);
+            ErrorCode.WrongKey,
+            (await Cluster.TryCairnAsync("backup", "target", "add", _name, $"{Work}/target", "--replace")).Error
+        );
         variables["AWS_CA_BUNDLE"] = "";
         ErrorAssert.Printed(ErrorCode.IoError, (await RunAsync(["ls", url, .. key])).Error, "certificate");
     }
@@ -74,12 +85,22 @@ public sealed class BackupProcessTests(GatewayFixture s3) : IAsyncLifetime
         await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "daily=1", "--from", Volume);
         await Cluster.CairnAsync("backup", "setup");
         using Process service = Process.Start(
-            "/bin/sh", ["-c", "exec \"$@\" 2>\"$0\"", $"{Work}/log", CairnExecutable.GetPath("cairn-backup"), "--conf", Cluster.ConfPath]);
+            "/bin/sh",
+            [
+                "-c",
+                "exec \"$@\" 2>\"$0\"",
+                $"{Work}/log",
+                CairnExecutable.GetPath("cairn-backup"),
+                "--conf",
+                Cluster.ConfPath,
+            ]
+        );
         try
         {
             await Hang.UntilAsync(
                 () => Cluster.TryCairnAsync("backup", "verify", _name),
-                static verified => verified.Output.Contains("1 of 1 backup", StringComparison.Ordinal));
+                static verified => verified.Output.Contains("1 of 1 backup", StringComparison.Ordinal)
+            );
         }
         finally
         {

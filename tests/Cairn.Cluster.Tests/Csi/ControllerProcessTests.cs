@@ -26,7 +26,14 @@ public sealed class ControllerProcessTests(SharedCluster shared) : IAsyncLifetim
         _cluster = await shared.GetAsync();
         await _cluster.CreatePoolAsync(Pool, size: 2, pgs: 2);
         await _cluster.CairnAsync(
-            "auth", "add", $"client.{Id}", "mon", $"allow r, {Profile}, profile volume-host-issuer user=client.{Id}-*", "osd", Profile);
+            "auth",
+            "add",
+            $"client.{Id}",
+            "mon",
+            $"allow r, {Profile}, profile volume-host-issuer user=client.{Id}-*",
+            "osd",
+            Profile
+        );
         await _cluster.CairnAsync("auth", "issue", $"client.{Id}");
         await _cluster.CairnAsync("auth", "add", Node, "mon", "profile volume-host", "osd", "profile volume-host");
         string socket = Path.Combine(_cluster.DataDirectory, Id);
@@ -42,12 +49,21 @@ public sealed class ControllerProcessTests(SharedCluster shared) : IAsyncLifetim
         await using CairnClient client = await _cluster.ConnectAsync();
         VolumePool pool = await VolumePool.OpenAsync(client, Pool);
         string volume = await CreateAsync(Request("killed"));
-        CreateSnapshotResponse created =
-            await KillUntilCompleteAsync(() => Controller.CreateSnapshotAsync(new() { Name = "killed", SourceVolumeId = volume }));
+        CreateSnapshotResponse created = await KillUntilCompleteAsync(() =>
+            Controller.CreateSnapshotAsync(new() { Name = "killed", SourceVolumeId = volume })
+        );
         string snapshot = created.Snapshot.SnapshotId;
         string clone = await CreateAsync(Request("killed-clone", source: snapshot));
-        await KillUntilCompleteAsync(
-            () => Controller.ControllerPublishVolumeAsync(new() { VolumeId = clone, NodeId = Node, VolumeCapability = Mount() }));
+        await KillUntilCompleteAsync(() =>
+            Controller.ControllerPublishVolumeAsync(
+                new()
+                {
+                    VolumeId = clone,
+                    NodeId = Node,
+                    VolumeCapability = Mount(),
+                }
+            )
+        );
         Assert.Equal(2, await CountVolumesAsync());
         Assert.Single(await pool.Snapshots.ListAsync("killed"));
 

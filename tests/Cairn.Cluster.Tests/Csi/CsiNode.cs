@@ -6,7 +6,9 @@ using Grpc.Core;
 
 namespace Cairn.Cluster.Tests.Csi;
 
-/// <summary>A node with its own mounts and devices, its node plugin and its <c>cairn-nbd</c>. Disposing it is a power failure.</summary>
+/// <summary>
+/// A node with its own mounts and devices, its node plugin and its <c>cairn-nbd</c>. Disposing it is a power failure.
+/// </summary>
 public sealed class CsiNode : IAsyncDisposable
 {
     private readonly CsiCluster _cluster;
@@ -14,7 +16,11 @@ public sealed class CsiNode : IAsyncDisposable
     private Process? _nbd;
 
     private CsiNode(CsiCluster cluster, string id) =>
-        (_cluster, Id, _directory) = (cluster, id, Directory.CreateDirectory(Path.Combine(cluster.Cluster.DataDirectory, id)).FullName);
+        (_cluster, Id, _directory) = (
+            cluster,
+            id,
+            Directory.CreateDirectory(Path.Combine(cluster.Cluster.DataDirectory, id)).FullName
+        );
 
     public string Id { get; }
 
@@ -31,21 +37,36 @@ public sealed class CsiNode : IAsyncDisposable
     {
         Assert.SkipUnless(
             Environment.UserName == "root" && File.Exists("/dev/fuse") && File.Exists("/dev/loop-control"),
-            "requires root, FUSE and loop devices");
+            "requires root, FUSE and loop devices"
+        );
         CsiNode node = new(cluster, await cluster.AddHostAsync());
         string[] identity = ["--conf", cluster.Cluster.ConfPath, "--id", node.Id["client.".Length..]];
         node._nbd = VolumeCluster.Start(
             "unshare",
             [
-                "--mount", "--pid", "--fork", "--kill-child", "env", "DOTNET_EnableDiagnostics=0", "sh", "-ec",
+                "--mount",
+                "--pid",
+                "--fork",
+                "--kill-child",
+                "env",
+                "DOTNET_EnableDiagnostics=0",
+                "sh",
+                "-ec",
                 "\"$0/private-dev\"; mount -t tmpfs tmpfs /var/lib; [ ! -e /etc/machine-id ] || mount --bind /dev/null /etc/machine-id; "
                     + "exec \"$0/Cairn.LoopNbd\" \"$@\" 2>/run/nbd.log",
-                AppContext.BaseDirectory, "--attach", "--json", .. identity,
-            ]);
+                AppContext.BaseDirectory,
+                "--attach",
+                "--json",
+                .. identity,
+            ]
+        );
         Assert.NotNull(await node._nbd.StandardOutput.ReadLineAsync().WaitAsync(Hang.Limit));
         Directory.CreateDirectory(node.Tools);
         node.Plugin = new CsiProcess(
-            Path.Combine(node._directory, "csi"), [.. node.Enter, "env", $"PATH={node.Tools}:/usr/sbin:/usr/bin"], ["node", .. identity]);
+            Path.Combine(node._directory, "csi"),
+            [.. node.Enter, "env", $"PATH={node.Tools}:/usr/sbin:/usr/bin"],
+            ["node", .. identity]
+        );
         await node.Plugin.RestartAsync(options);
         return node;
     }
@@ -56,17 +77,32 @@ public sealed class CsiNode : IAsyncDisposable
 
     public AsyncUnaryCall<NodeStageVolumeResponse> StageAsync(string volume, VolumeCapability? capability = null) =>
         Client.NodeStageVolumeAsync(
-            new() { VolumeId = volume, StagingTargetPath = GetStagingPath(volume), VolumeCapability = capability ?? CsiCluster.Mount() });
+            new()
+            {
+                VolumeId = volume,
+                StagingTargetPath = GetStagingPath(volume),
+                VolumeCapability = capability ?? CsiCluster.Mount(),
+            }
+        );
 
     public AsyncUnaryCall<NodeUnstageVolumeResponse> UnstageAsync(string volume) =>
         Client.NodeUnstageVolumeAsync(new() { VolumeId = volume, StagingTargetPath = GetStagingPath(volume) });
 
     public AsyncUnaryCall<NodePublishVolumeResponse> PublishAsync(
-        string volume, VolumeCapability? capability = null, bool readOnly = false) => Client.NodePublishVolumeAsync(new()
-        {
-            VolumeId = volume, StagingTargetPath = GetStagingPath(volume), TargetPath = GetTargetPath(volume),
-            VolumeCapability = capability ?? CsiCluster.Mount(), Readonly = readOnly,
-        });
+        string volume,
+        VolumeCapability? capability = null,
+        bool readOnly = false
+    ) =>
+        Client.NodePublishVolumeAsync(
+            new()
+            {
+                VolumeId = volume,
+                StagingTargetPath = GetStagingPath(volume),
+                TargetPath = GetTargetPath(volume),
+                VolumeCapability = capability ?? CsiCluster.Mount(),
+                Readonly = readOnly,
+            }
+        );
 
     public AsyncUnaryCall<NodeUnpublishVolumeResponse> UnpublishAsync(string volume) =>
         Client.NodeUnpublishVolumeAsync(new() { VolumeId = volume, TargetPath = GetTargetPath(volume) });
@@ -94,15 +130,16 @@ public sealed class CsiNode : IAsyncDisposable
 
     public async Task<string> RunAsync(string script) => (await TryRunAsync(script)).EnsureSuccess().Output.Trim();
 
-    public Task<ProcessResult> TryRunAsync(string script) => VolumeCluster.TryRunAsync(Enter[0], [.. Enter[1..], "bash", "-ec", script]);
+    public Task<ProcessResult> TryRunAsync(string script) =>
+        VolumeCluster.TryRunAsync(Enter[0], [.. Enter[1..], "bash", "-ec", script]);
 
     public Task SignalAsync(string signal) =>
         VolumeCluster.RunAsync("sh", "-c", $"kill -{signal} $(cat /proc/{_nbd!.Id}/task/*/children)");
 
     public async ValueTask DisposeAsync()
     {
-        // The mount namespace must outlive nbdfuse, which would otherwise unmount the file systems on its own files, and deadlock.
-        // unshare exits only after all processes of its PID namespace.
+        // The mount namespace must outlive nbdfuse, which would otherwise unmount the file systems on its own files,
+        // and deadlock. unshare exits only after all processes of its PID namespace.
         await (_nbd is { HasExited: false } ? SignalAsync("KILL") : Task.CompletedTask);
         await (_nbd?.WaitForExitAsync() ?? Task.CompletedTask);
         await Plugin.DisposeAsync();

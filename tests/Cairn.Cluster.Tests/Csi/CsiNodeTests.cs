@@ -7,7 +7,10 @@ using Mode = Cairn.Csi.Wire.VolumeCapability.Types.AccessMode.Types.Mode;
 
 namespace Cairn.Cluster.Tests.Csi;
 
-/// <summary>The node plugin with real file systems. Most tests replay an incident that users of another CSI driver have reported.</summary>
+/// <summary>
+/// The node plugin with real file systems. Most tests replay an incident that users of another CSI driver have
+/// reported.
+/// </summary>
 [Soak]
 public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
 {
@@ -33,7 +36,10 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         await node.RunAsync($"dd if=/dev/zero of={await node.UseAsync(volume, Block())} bs=4k count=1 conv=fsync");
         await node.ReleaseAsync(volume);
         await csi.PublishAsync(volume, node.Id);
-        Assert.Contains("contains data", (await AssertFailsAsync(StatusCode.FailedPrecondition, node.StageAsync(volume))).Message);
+        Assert.Contains(
+            "contains data",
+            (await AssertFailsAsync(StatusCode.FailedPrecondition, node.StageAsync(volume))).Message
+        );
     }
 
     [Theory]
@@ -41,7 +47,8 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     [InlineData("xfs", "/usr/sbin/mkfs.xfs -q $device; printf '\\1' | dd of=$device bs=1 seek=126 conv=fsync")]
     public async Task An_interrupted_mkfs_is_repeated_on_the_next_node(string type, string partialMkfs)
     {
-        await using CsiNode first = await CsiNode.StartAsync(csi), second = await CsiNode.StartAsync(csi);
+        await using CsiNode first = await CsiNode.StartAsync(csi),
+            second = await CsiNode.StartAsync(csi);
         string volume = await csi.CreateAsync($"interrupted-{type}", capability: Mount(type));
         ReplaceTool(first, $"mkfs.{type}", $"device=${{@: -1}}; {partialMkfs}; kill -9 $PPID");
         await Assert.ThrowsAsync<RpcException>(() => first.UseAsync(volume, Mount(type)));
@@ -60,11 +67,16 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         string path = await node.UseAsync(busy);
         Task<string> fio = node.RunAsync(
             $"cd {path}; until [ -e /run/stop ]; do "
-            + "fio --name=f --size=2m --rw=randwrite --direct=1 --verify=crc32c --rate_iops=500; done");
+                + "fio --name=f --size=2m --rw=randwrite --direct=1 --verify=crc32c --rate_iops=500; done"
+        );
         foreach (string tool in (string[])["findmnt", "od", "blkid", "mkfs.ext4", "mount", "stat", "umount", "rm"])
         {
-            ReplaceTool(node, tool, $"PATH=/usr/sbin:/usr/bin; {tool} \"$@\"; status=$?; read -r left </run/steps; "
-                + "echo $((left - 1)) >/run/steps; [ $left != 0 ] || kill -9 $PPID; exit $status");
+            ReplaceTool(
+                node,
+                tool,
+                $"PATH=/usr/sbin:/usr/bin; {tool} \"$@\"; status=$?; read -r left </run/steps; "
+                    + "echo $((left - 1)) >/run/steps; [ $left != 0 ] || kill -9 $PPID; exit $status"
+            );
         }
 
         await csi.PublishAsync(volume, node.Id);
@@ -73,7 +85,10 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         Assert.Contains("Read-only", (await node.TryRunAsync($"touch {node.GetTargetPath(volume)}/file")).Error);
         await KillAtEachStepAsync(node, () => node.UnpublishAsync(volume).ResponseAsync);
         await KillAtEachStepAsync(node, () => node.UnstageAsync(volume).ResponseAsync);
-        Assert.Equal("busy", await node.RunAsync($"! grep -q {volume[^8..]} /proc/self/mounts; touch /run/stop; ls /dev/cairn/k8s"));
+        Assert.Equal(
+            "busy",
+            await node.RunAsync($"! grep -q {volume[^8..]} /proc/self/mounts; touch /run/stop; ls /dev/cairn/k8s")
+        );
         await fio;
     }
 
@@ -81,9 +96,12 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     [Fact]
     public async Task After_a_power_failure_another_node_replays_the_log_and_is_not_harmed_by_a_late_fence()
     {
-        await using CsiNode first = await CsiNode.StartAsync(csi), second = await CsiNode.StartAsync(csi);
+        await using CsiNode first = await CsiNode.StartAsync(csi),
+            second = await CsiNode.StartAsync(csi);
         string volume = await csi.CreateAsync("power", capability: Mount("xfs"));
-        string sum = await first.RunAsync($"cd {await first.UseAsync(volume, Mount("xfs"))}; {WriteFile} of=file; cksum file");
+        string sum = await first.RunAsync(
+            $"cd {await first.UseAsync(volume, Mount("xfs"))}; {WriteFile} of=file; cksum file"
+        );
         await first.DisposeAsync();
         await AssertFailsAsync(StatusCode.FailedPrecondition, csi.PublishAsync(volume, second.Id));
         await csi.UnpublishAsync(volume, first.Id);
@@ -96,7 +114,8 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     [Fact]
     public async Task A_frozen_node_cannot_write_after_it_wakes_and_can_get_the_volume_back()
     {
-        await using CsiNode first = await CsiNode.StartAsync(csi), second = await CsiNode.StartAsync(csi);
+        await using CsiNode first = await CsiNode.StartAsync(csi),
+            second = await CsiNode.StartAsync(csi);
         string volume = await csi.CreateAsync("frozen");
         string old = await first.UseAsync(volume);
         await first.RunAsync($"{WriteFile} of={old}/file");
@@ -118,14 +137,20 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     [InlineData(false)] // The kubelet does not stage a volume again until it has unstaged it.
     public async Task A_read_only_mount_from_an_earlier_publication_is_not_reused(bool stagesAgain)
     {
-        await using CsiNode reader = await CsiNode.StartAsync(csi), writer = await CsiNode.StartAsync(csi);
-        (string volume, VolumeCapability readOnly) = (await csi.CreateAsync($"stale{stagesAgain}"), Mount(mode: Mode.MultiNodeReaderOnly));
+        await using CsiNode reader = await CsiNode.StartAsync(csi),
+            writer = await CsiNode.StartAsync(csi);
+        (string volume, VolumeCapability readOnly) = (
+            await csi.CreateAsync($"stale{stagesAgain}"),
+            Mount(mode: Mode.MultiNodeReaderOnly)
+        );
         foreach (string text in (string[])["old", "new"])
         {
             await writer.RunAsync($"echo {text} >{await writer.UseAsync(volume)}/file");
             await writer.ReleaseAsync(volume);
             await csi.PublishAsync(volume, reader.Id, readOnly);
-            await (stagesAgain || text == "old" ? reader.StageAsync(volume, readOnly).ResponseAsync : Task.CompletedTask);
+            await (
+                stagesAgain || text == "old" ? reader.StageAsync(volume, readOnly).ResponseAsync : Task.CompletedTask
+            );
             await reader.PublishAsync(volume, readOnly);
             Assert.Equal(text, await reader.RunAsync($"cat {reader.GetTargetPath(volume)}/file"));
             await reader.SignalAsync("STOP");
@@ -138,7 +163,8 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     [Fact]
     public async Task Publishing_again_fails_for_a_pod_that_still_has_a_fenced_device()
     {
-        await using CsiNode first = await CsiNode.StartAsync(csi), second = await CsiNode.StartAsync(csi);
+        await using CsiNode first = await CsiNode.StartAsync(csi),
+            second = await CsiNode.StartAsync(csi);
         string volume = await csi.CreateAsync("survivor");
         await first.UseAsync(volume);
         await csi.UnpublishAsync(volume, first.Id);
@@ -153,7 +179,10 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     public async Task Staging_that_fails_leaves_no_device_because_the_kubelet_will_not_unstage_it()
     {
         await using CsiNode node = await CsiNode.StartAsync(csi);
-        (string volume, VolumeCapability readOnly) = (await csi.CreateAsync("blank"), Mount(mode: Mode.MultiNodeReaderOnly));
+        (string volume, VolumeCapability readOnly) = (
+            await csi.CreateAsync("blank"),
+            Mount(mode: Mode.MultiNodeReaderOnly)
+        );
         await csi.PublishAsync(volume, node.Id, readOnly);
         await AssertFailsAsync(StatusCode.FailedPrecondition, node.StageAsync(volume, readOnly));
         Assert.Equal("", await node.RunAsync("find /dev -path '/dev/cairn/*' -type l"));
@@ -168,10 +197,19 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         await node.UnpublishAsync(volume);
         await node.UnstageAsync(volume);
         string[] targets = [.. "abc".Select(pod => node.GetTargetPath(volume) + pod)];
-        await Task.WhenAll(targets.Select(target => node.Client.NodePublishVolumeAsync(new()
-        {
-            VolumeId = volume, StagingTargetPath = node.GetStagingPath(volume), TargetPath = target, VolumeCapability = Mount(),
-        }).ResponseAsync));
+        await Task.WhenAll(
+            targets.Select(target =>
+                node.Client.NodePublishVolumeAsync(
+                    new()
+                    {
+                        VolumeId = volume,
+                        StagingTargetPath = node.GetStagingPath(volume),
+                        TargetPath = target,
+                        VolumeCapability = Mount(),
+                    }
+                ).ResponseAsync
+            )
+        );
         Assert.Equal("data\ndata\ndata", await node.RunAsync($"cat {string.Join("/file ", targets)}/file"));
     }
 
@@ -184,7 +222,9 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         VolumeCapability onePod = Mount(mode: Mode.SingleNodeSingleWriter);
         NodePublishVolumeRequest second = new()
         {
-            VolumeId = volume, StagingTargetPath = node.GetStagingPath(volume), TargetPath = await node.UseAsync(volume, onePod) + "2",
+            VolumeId = volume,
+            StagingTargetPath = node.GetStagingPath(volume),
+            TargetPath = await node.UseAsync(volume, onePod) + "2",
             VolumeCapability = onePod,
         };
         await AssertFailsAsync(StatusCode.FailedPrecondition, node.Client.NodePublishVolumeAsync(second));
@@ -214,7 +254,9 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         await using CsiNode node = await CsiNode.StartAsync(csi);
         (string tenant, string victim) = (await csi.CreateAsync("tenant"), await csi.CreateAsync("victim"));
         (string path, string other) = (await node.UseAsync(tenant), await node.UseAsync(victim));
-        await node.RunAsync($"cd {path}; name=$(basename $(findmnt -no SOURCE {other})); mkdir $name; mount --bind $name $name");
+        await node.RunAsync(
+            $"cd {path}; name=$(basename $(findmnt -no SOURCE {other})); mkdir $name; mount --bind $name $name"
+        );
         await node.ReleaseAsync(victim);
     }
 
@@ -238,7 +280,9 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
             await csi.Cluster.CairnAsync("osd", "unset", "pause");
         }
 
-        await Hang.UntilAsync(async () => await Record.ExceptionAsync(() => node.UnstageAsync(volume).ResponseAsync) is null);
+        await Hang.UntilAsync(async () =>
+            await Record.ExceptionAsync(() => node.UnstageAsync(volume).ResponseAsync) is null
+        );
         await node.Plugin.RestartAsync();
         Assert.Equal("data", await node.RunAsync($"cat {await node.UseAsync(volume)}/file"));
     }
@@ -247,7 +291,8 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     [Fact]
     public async Task A_raw_block_clone_can_be_written_on_two_nodes_but_not_mounted()
     {
-        await using CsiNode first = await CsiNode.StartAsync(csi), second = await CsiNode.StartAsync(csi);
+        await using CsiNode first = await CsiNode.StartAsync(csi),
+            second = await CsiNode.StartAsync(csi);
         VolumeCapability shared = Block(Mode.MultiNodeMultiWriter);
         string source = await csi.CreateAsync("raw");
         await first.RunAsync($"printf a | dd of={await first.UseAsync(source, Block())} conv=fsync");
@@ -269,7 +314,14 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         string sum = await node.RunAsync($"cd {path}; {WriteFile} of=file; cksum file");
         CapacityRange range = new() { RequiredBytes = 1000 * MiB };
         await csi.Controller.ControllerExpandVolumeAsync(new() { VolumeId = volume, CapacityRange = range });
-        await node.Client.NodeExpandVolumeAsync(new() { VolumeId = volume, VolumePath = path, CapacityRange = range });
+        await node.Client.NodeExpandVolumeAsync(
+            new()
+            {
+                VolumeId = volume,
+                VolumePath = path,
+                CapacityRange = range,
+            }
+        );
         Assert.InRange((await node.GetStatsAsync(volume)).Usage[0].Total, 900 * MiB, 1000 * MiB);
 
         string clone = await csi.CreateAsync("larger", 2000 * MiB, source: await csi.SnapshotAsync(volume, "grown"));
@@ -282,7 +334,8 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     {
         await using CsiCluster own = new();
         await own.InitializeAsync();
-        await using CsiNode first = await CsiNode.StartAsync(own), second = await CsiNode.StartAsync(own);
+        await using CsiNode first = await CsiNode.StartAsync(own),
+            second = await CsiNode.StartAsync(own);
         await own.Cluster.CairnAsync("pool", "set", "k8s", "min_size", "2");
         await using Client.CairnClient client = await own.Cluster.ConnectAsync();
         await own.Cluster.DevAsync("stop", "osd.2");
@@ -291,8 +344,11 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         do
         {
             volume = await own.CreateAsync($"v{Guid.NewGuid():N}", 4 * MiB, Block());
-        }
-        while (client.Map.MapPg(client.Map.ObjectToPg(1, $"volume:{volume[^32..]}", "0000000000000000")).Acting.Count(o => o.IsValid) < 2);
+        } while (
+            client
+                .Map.MapPg(client.Map.ObjectToPg(1, $"volume:{volume[^32..]}", "0000000000000000"))
+                .Acting.Count(o => o.IsValid) < 2
+        );
 
         await first.RunAsync($"printf a | dd of={await first.UseAsync(volume, Block())} conv=fsync");
         await first.ReleaseAsync(volume);
@@ -305,7 +361,9 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         File.SetUnixFileMode(Path.Combine(node.Tools, name), UnixFileMode.UserRead | UnixFileMode.UserExecute);
     }
 
-    /// <summary>Kills the plugin after the first tool that a call runs, then after the second, until the call completes.</summary>
+    /// <summary>
+    /// Kills the plugin after the first tool that a call runs, then after the second, until the call completes.
+    /// </summary>
     private static async Task KillAtEachStepAsync(CsiNode node, Func<Task> call)
     {
         for (int steps = 0; ; steps++)

@@ -27,7 +27,15 @@ public sealed class CsiProcess(string socket, string[] wrapper, params string[] 
     {
         await DisposeAsync();
         File.Delete(socket);
-        string[] command = [.. wrapper, CairnExecutable.GetPath("cairn-csi"), .. arguments, "--socket", socket, .. more];
+        string[] command =
+        [
+            .. wrapper,
+            CairnExecutable.GetPath("cairn-csi"),
+            .. arguments,
+            "--socket",
+            socket,
+            .. more,
+        ];
         _process = VolumeCluster.Start("sh", ["-c", "exec \"$@\" 2>>\"$0.log\"", socket, .. command]);
         await VolumeCluster.WaitForSocketAsync(socket);
         _channel = GrpcChannelFactory.CreateLocal(socket);

@@ -34,10 +34,17 @@ public sealed class PodTests
         DirectoryInfo work = Directory.CreateTempSubdirectory("cairn-pods-");
         try
         {
-            (await CairnExecutable.RunAsync(
-                Path.Combine(scripts, "pods"),
-                [Path.GetDirectoryName(CairnExecutable.GetPath("cairn"))!, Path.Combine(scripts, "cairn-pod"), work.FullName, scenario]))
-                .EnsureSuccess();
+            (
+                await CairnExecutable.RunAsync(
+                    Path.Combine(scripts, "pods"),
+                    [
+                        Path.GetDirectoryName(CairnExecutable.GetPath("cairn"))!,
+                        Path.Combine(scripts, "cairn-pod"),
+                        work.FullName,
+                        scenario,
+                    ]
+                )
+            ).EnsureSuccess();
         }
         finally
         {

@@ -58,16 +58,22 @@ public sealed class MarkdownPageTests
         try
         {
             string script = Path.Combine(work.FullName, "script");
-            string results = pages.Length == 1 ? ReadmeResults : pages.Contains("docs/keys.md") ? KeysResults
+            string results =
+                pages.Length == 1 ? ReadmeResults
+                : pages.Contains("docs/keys.md") ? KeysResults
                 : pages.Contains("docs/backups.md") ? BackupResults
-                : pages.Contains("docs/virtual-machines.md") ? "openssl verify -CAfile db-tls/ca-cert.pem db-tls/client-cert.pem"
+                : pages.Contains("docs/virtual-machines.md")
+                    ? "openssl verify -CAfile db-tls/ca-cert.pem db-tls/client-cert.pem"
                 : OperationsResults;
             await File.WriteAllTextAsync(script, $"{PageScript.Generate(root, pages)}at=results\n{results}\n");
             ProcessResult run = await CairnExecutable.RunAsync(
                 Path.Combine(AppContext.BaseDirectory, "Documentation/host"),
                 [Path.GetDirectoryName(CairnExecutable.GetPath("cairn"))!, root, work.FullName, script],
-                Timers.With([]).Select(static s => s.Split('='))
-                    .ToDictionary(static s => $"CAIRN_{s[0].ToUpperInvariant()}", static s => s[1]));
+                Timers
+                    .With([])
+                    .Select(static s => s.Split('='))
+                    .ToDictionary(static s => $"CAIRN_{s[0].ToUpperInvariant()}", static s => s[1])
+            );
             TestContext.Current.TestOutputHelper?.WriteLine(run.Output);
             Assert.True(run.ExitCode == 0, run.Error);
         }

@@ -15,22 +15,27 @@ public sealed record ProcessResult(int ExitCode, string Output, string Error)
 }
 
 /// <summary>
-/// Runs <c>cairn</c>, <c>cairn-mon</c> and <c>cairn-osd</c>. Uses the executables from <c>scripts/build</c> if CAIRN_PROGRAMS names their
-/// directory, as in <c>scripts/test</c>, and otherwise those next to the tests.
+/// Runs <c>cairn</c>, <c>cairn-mon</c> and <c>cairn-osd</c>. Uses the executables from <c>scripts/build</c> if
+/// CAIRN_PROGRAMS names their directory, as in <c>scripts/test</c>, and otherwise those next to the tests.
 /// </summary>
 public static class CairnExecutable
 {
-    private static readonly string BinDirectory = Environment.GetEnvironmentVariable("CAIRN_PROGRAMS") is { Length: > 0 } built ? built
+    private static readonly string BinDirectory = Environment.GetEnvironmentVariable("CAIRN_PROGRAMS")
+        is { Length: > 0 } built
+        ? built
         : AppContext.BaseDirectory;
 
     public static string GetPath(string executable) => Path.Combine(BinDirectory, executable);
 
     /// <summary>
-    /// Fails the test if the process prints nothing for <see cref="Hang.Limit"/>. Its total time is not bounded, because a script with
-    /// dozens of steps takes arbitrarily long on a slow machine.
+    /// Fails the test if the process prints nothing for <see cref="Hang.Limit"/>. Its total time is not bounded,
+    /// because a script with dozens of steps takes arbitrarily long on a slow machine.
     /// </summary>
     public static async Task<ProcessResult> RunAsync(
-        string executable, IEnumerable<string> arguments, IReadOnlyDictionary<string, string>? environment = null)
+        string executable,
+        IEnumerable<string> arguments,
+        IReadOnlyDictionary<string, string>? environment = null
+    )
     {
         var start = new ProcessStartInfo(GetPath(executable), arguments)
         {
@@ -46,9 +51,12 @@ public static class CairnExecutable
         using Process process = Process.Start(start)!;
         process.StandardInput.Close();
         using var timeout = new CancellationTokenSource(Hang.Limit);
-        ConcurrentQueue<string> output = [], error = [];
+        ConcurrentQueue<string> output = [],
+            error = [];
         Task reading = Task.WhenAll(
-            CollectAsync(process.StandardOutput, output, timeout), CollectAsync(process.StandardError, error, timeout));
+            CollectAsync(process.StandardOutput, output, timeout),
+            CollectAsync(process.StandardError, error, timeout)
+        );
         try
         {
             await process.WaitForExitAsync(timeout.Token);
@@ -57,17 +65,23 @@ public static class CairnExecutable
         {
             process.Kill(entireProcessTree: true);
 
-            // This does not wait for the end of the stream, because a daemon that the process started may keep the pipe open.
+            // This does not wait for the end of the stream, because a daemon that the process started may keep the pipe
+            // open.
             Assert.Fail(
                 $"no output for {Hang.Limit}: {executable} {string.Join(' ', arguments)}\n"
-                + string.Join('\n', string.Concat(error).TrimEnd().Split('\n').TakeLast(5)));
+                    + string.Join('\n', string.Concat(error).TrimEnd().Split('\n').TakeLast(5))
+            );
         }
 
         await reading;
         return new ProcessResult(process.ExitCode, string.Concat(output), string.Concat(error));
     }
 
-    private static async Task CollectAsync(StreamReader reader, ConcurrentQueue<string> text, CancellationTokenSource timeout)
+    private static async Task CollectAsync(
+        StreamReader reader,
+        ConcurrentQueue<string> text,
+        CancellationTokenSource timeout
+    )
     {
         char[] buffer = new char[4096];
         while (await reader.ReadAsync(buffer) is > 0 and int count)

@@ -9,14 +9,16 @@ internal static class LoopbackAddress
     private static readonly ConcurrentBag<Socket> Reservations = [];
 
     /// <summary>
-    /// Reserves an address until this process exits. The reservation is an abstract Unix socket name, which other test processes see too.
+    /// Reserves an address until this process exits. The reservation is an abstract Unix socket name, which other test
+    /// processes see too.
     /// </summary>
     public static string Reserve()
     {
         Socket reservation = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         Reservations.Add(reservation);
-        return Reserve(
-            reservation, static () => $"127.{Random.Shared.Next(1, 255)}.{Random.Shared.Next(256)}.{Random.Shared.Next(1, 255)}");
+        return Reserve(reservation, static () =>
+            $"127.{Random.Shared.Next(1, 255)}.{Random.Shared.Next(256)}.{Random.Shared.Next(1, 255)}"
+        );
     }
 
     /// <summary>Draws addresses until one is free, and reserves it until the Unix socket is closed.</summary>

@@ -8,15 +8,17 @@ using Cairn.Hosting.Certificates;
 namespace Cairn.Cluster.Tests.Harness;
 
 /// <summary>
-/// A cluster whose hosts are network namespaces on one switch. Each host runs one OSD, and the first three also run a monitor. A host can
-/// be partitioned from the others so that its packets are silently lost. Requires root and Linux's <c>ip</c>; see
-/// <see cref="GetUnsupportedReason"/>.
+/// A cluster whose hosts are network namespaces on one switch. Each host runs one OSD, and the first three also run a
+/// monitor. A host can be partitioned from the others so that its packets are silently lost. Requires root and Linux's
+/// <c>ip</c>; see <see cref="GetUnsupportedReason"/>.
 /// </summary>
 public sealed class NetworkCluster : IAsyncDisposable
 {
     private const int Monitors = 3;
 
-    /// <summary>A second network between the hosts. Only they have addresses on it, so all clusters can use the same subnet.</summary>
+    /// <summary>
+    /// A second network between the hosts. Only they have addresses on it, so all clusters can use the same subnet.
+    /// </summary>
     public const string ClusterNetwork = "192.0.2.0/24";
 
     private readonly DirectoryInfo _root = Directory.CreateTempSubdirectory("cairn-net-");
@@ -30,7 +32,9 @@ public sealed class NetworkCluster : IAsyncDisposable
     {
         _hosts = hosts;
         // A subnet of the range reserved for testing (RFC 2544).
-        _subnet = LoopbackAddress.Reserve(_reservation, static () => $"198.{Random.Shared.Next(18, 20)}.{Random.Shared.Next(256)}");
+        _subnet = LoopbackAddress.Reserve(_reservation, static () =>
+            $"198.{Random.Shared.Next(18, 20)}.{Random.Shared.Next(256)}"
+        );
         _tag = NewTag();
     }
 
@@ -83,16 +87,28 @@ public sealed class NetworkCluster : IAsyncDisposable
         }
     }
 
-    public Task<CairnClient> ConnectAsync() => CairnClient.ConnectAsync(CairnClientOptions.FromFile(ConfPath, "client.admin"));
+    public Task<CairnClient> ConnectAsync() =>
+        CairnClient.ConnectAsync(CairnClientOptions.FromFile(ConfPath, "client.admin"));
 
     /// <summary>Runs <c>cairn</c> on the main switch, and fails the test if it fails.</summary>
     public async Task<string> CairnAsync(params string[] arguments) =>
         (await CairnExecutable.RunAsync("cairn", [.. arguments, "--conf", ConfPath])).EnsureSuccess().Output;
 
     /// <summary>Runs <c>cairn</c> on a host.</summary>
-    public Task<ProcessResult> TryCairnOnAsync(int host, params string[] arguments) => CairnExecutable.RunAsync(
-        "/bin/sh",
-        ["-c", "exec ip netns exec \"$@\"", "sh", GetNamespace(host), CairnExecutable.GetPath("cairn"), .. arguments, "--conf", ConfPath]);
+    public Task<ProcessResult> TryCairnOnAsync(int host, params string[] arguments) =>
+        CairnExecutable.RunAsync(
+            "/bin/sh",
+            [
+                "-c",
+                "exec ip netns exec \"$@\"",
+                "sh",
+                GetNamespace(host),
+                CairnExecutable.GetPath("cairn"),
+                .. arguments,
+                "--conf",
+                ConfPath,
+            ]
+        );
 
     /// <summary>Partitions these hosts, so that they can reach each other but no other hosts or clients.</summary>
     public void Partition(params int[] hosts) => MoveTo(PartitionBridge, hosts);
@@ -102,9 +118,13 @@ public sealed class NetworkCluster : IAsyncDisposable
         RunIp(["link", "set", GetClusterPort(host), .. isIn ? ["master", ClusterBridge] : (string[])["nomaster"]]);
 
     /// <summary>Returns the number of bytes that a host has received over the <see cref="ClusterNetwork"/>.</summary>
-    public long GetClusterNetworkBytesReceived(int host) => long.Parse(
-        Run("ip", "netns", "exec", GetNamespace(host), "cat", "/sys/class/net/eth1/statistics/rx_bytes").EnsureSuccess().Output,
-        CultureInfo.InvariantCulture);
+    public long GetClusterNetworkBytesReceived(int host) =>
+        long.Parse(
+            Run("ip", "netns", "exec", GetNamespace(host), "cat", "/sys/class/net/eth1/statistics/rx_bytes")
+                .EnsureSuccess()
+                .Output,
+            CultureInfo.InvariantCulture
+        );
 
     public void Rejoin(params int[] hosts) => MoveTo(MainBridge, hosts);
 
@@ -116,7 +136,8 @@ public sealed class NetworkCluster : IAsyncDisposable
         RunIp("-n", GetNamespace(host), "rule", "del", "ipproto", "tcp", "sport", $"{port}", "blackhole");
 
     /// <summary>
-    /// Waits until the log of a host's OSD has the given number of lines that contain the text. Fails the test on timeout.
+    /// Waits until the log of a host's OSD has the given number of lines that contain the text. Fails the test on
+    /// timeout.
     /// </summary>
     public Task WaitForLogAsync(int host, string text, int lines) =>
         ClusterWaits.WaitForLogAsync(Path.Combine(_root.FullName, $"cairn-osd.{host}.log"), text, lines);
@@ -168,7 +189,18 @@ public sealed class NetworkCluster : IAsyncDisposable
         RunIp("link", "add", ClusterBridge, "up", "type", "bridge");
         for (int host = 0; host < _hosts; host++)
         {
-            RunIp("link", "add", GetClusterPort(host), "type", "veth", "peer", "name", "eth1", "netns", GetNamespace(host));
+            RunIp(
+                "link",
+                "add",
+                GetClusterPort(host),
+                "type",
+                "veth",
+                "peer",
+                "name",
+                "eth1",
+                "netns",
+                GetNamespace(host)
+            );
             RunIp("link", "set", GetClusterPort(host), "master", ClusterBridge, "up");
             RunIp("-n", GetNamespace(host), "addr", "add", $"192.0.2.{host + 1}/24", "dev", "eth1");
             RunIp("-n", GetNamespace(host), "link", "set", "eth1", "up");
@@ -180,33 +212,40 @@ public sealed class NetworkCluster : IAsyncDisposable
         Guid fsid = Guid.NewGuid();
         List<string> conf =
         [
-            "[global]", $"fsid = {fsid}",
+            "[global]",
+            $"fsid = {fsid}",
             $"mon_host = {string.Join(',', Enumerable.Range(0, Monitors).Select(h => $"{GetAddress(h)}:3300"))}",
             .. Timers.With(settings),
         ];
         for (int host = 0; host < Monitors; host++)
         {
-            conf.AddRange(
-                [$"[mon.{GetMonitorName(host)}]", $"mon_addr = {GetAddress(host)}:3300", $"mon_raft_addr = {GetAddress(host)}:3301"]);
+            conf.AddRange([
+                $"[mon.{GetMonitorName(host)}]",
+                $"mon_addr = {GetAddress(host)}:3300",
+                $"mon_raft_addr = {GetAddress(host)}:3301",
+            ]);
         }
 
         for (int host = 0; host < _hosts; host++)
         {
-            conf.AddRange(
-                [
-                    $"[osd.{host}]",
-                    $"osd_addr = {GetAddress(host)}:0",
-                    $"osd_admin_addr = {GetAddress(host)}:0",
-                    $"crush_location = root=default host=host{host}",
-                ]);
+            conf.AddRange([
+                $"[osd.{host}]",
+                $"osd_addr = {GetAddress(host)}:0",
+                $"osd_admin_addr = {GetAddress(host)}:0",
+                $"crush_location = root=default host=host{host}",
+            ]);
         }
 
         await File.WriteAllLinesAsync(ConfPath, conf);
         IssueCertificates(fsid);
         for (int host = 0; host < Monitors; host++)
         {
-            (await CairnExecutable.RunAsync(
-                "cairn-mon", ["mkfs", "--id", GetMonitorName(host), "--conf", ConfPath, "--new-cluster"])).EnsureSuccess();
+            (
+                await CairnExecutable.RunAsync(
+                    "cairn-mon",
+                    ["mkfs", "--id", GetMonitorName(host), "--conf", ConfPath, "--new-cluster"]
+                )
+            ).EnsureSuccess();
             StartDaemon(host, "cairn-mon", GetMonitorName(host));
         }
 
@@ -214,7 +253,12 @@ public sealed class NetworkCluster : IAsyncDisposable
         {
             string uuid = Guid.NewGuid().ToString();
             await CairnAsync("osd", "new", uuid, "--osd-id", $"{host}");
-            (await CairnExecutable.RunAsync("cairn-osd", ["mkfs", "--id", $"{host}", "--uuid", uuid, "--conf", ConfPath])).EnsureSuccess();
+            (
+                await CairnExecutable.RunAsync(
+                    "cairn-osd",
+                    ["mkfs", "--id", $"{host}", "--uuid", uuid, "--conf", ConfPath]
+                )
+            ).EnsureSuccess();
             StartDaemon(host, "cairn-osd", $"{host}");
         }
 
@@ -228,7 +272,9 @@ public sealed class NetworkCluster : IAsyncDisposable
     {
         string directory = Path.Combine(_root.FullName, "tls");
         using ClusterCa ca = ClusterCa.Create(directory, fsid, TimeProvider.System);
-        IEnumerable<string> names = Enumerable.Range(0, Monitors).Select(h => $"mon.{GetMonitorName(h)}")
+        IEnumerable<string> names = Enumerable
+            .Range(0, Monitors)
+            .Select(h => $"mon.{GetMonitorName(h)}")
             .Concat(Enumerable.Range(0, _hosts).Select(static h => $"osd.{h}"))
             .Append("client.admin");
         foreach (string name in names)
@@ -243,8 +289,19 @@ public sealed class NetworkCluster : IAsyncDisposable
         {
             ArgumentList =
             {
-                "-c", "log=$1; shift; exec \"$@\" >>\"$log\" 2>&1 </dev/null", "sh", Path.Combine(_root.FullName, $"{program}.{id}.log"),
-                "ip", "netns", "exec", GetNamespace(host), CairnExecutable.GetPath(program), "--id", id, "--conf", ConfPath,
+                "-c",
+                "log=$1; shift; exec \"$@\" >>\"$log\" 2>&1 </dev/null",
+                "sh",
+                Path.Combine(_root.FullName, $"{program}.{id}.log"),
+                "ip",
+                "netns",
+                "exec",
+                GetNamespace(host),
+                CairnExecutable.GetPath(program),
+                "--id",
+                id,
+                "--conf",
+                ConfPath,
             },
         };
         _daemons.Add(Process.Start(start)!);
@@ -277,7 +334,8 @@ public sealed class NetworkCluster : IAsyncDisposable
         try
         {
             using Process process = Process.Start(
-                new ProcessStartInfo(program, arguments) { RedirectStandardError = true, RedirectStandardOutput = true })!;
+                new ProcessStartInfo(program, arguments) { RedirectStandardError = true, RedirectStandardOutput = true }
+            )!;
             string output = process.StandardOutput.ReadToEnd();
             string error = process.StandardError.ReadToEnd();
             process.WaitForExit();

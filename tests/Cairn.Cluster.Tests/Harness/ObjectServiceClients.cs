@@ -20,9 +20,20 @@ internal sealed class ObjectServiceClients(EntityIdentity identity, string first
 
     public int Redirects { get; private set; }
 
-    public static OperateRequest CreateRequest(long pool, string? name, ulong sequence, OpStep.Types.Code code, byte[] data)
+    public static OperateRequest CreateRequest(
+        long pool,
+        string? name,
+        ulong sequence,
+        OpStep.Types.Code code,
+        byte[] data
+    )
     {
-        OsdOpRequest op = new() { Client = ClientId, Sequence = sequence, Pool = pool };
+        OsdOpRequest op = new()
+        {
+            Client = ClientId,
+            Sequence = sequence,
+            Pool = pool,
+        };
         if (name is not null)
         {
             op.Object = new ObjectName { Name = name };
@@ -58,7 +69,11 @@ internal sealed class ObjectServiceClients(EntityIdentity identity, string first
         {
             if (!_channels.TryGetValue(address, out GrpcChannel? channel))
             {
-                _channels[address] = channel = GrpcChannelFactory.Create(HostPort.Parse(address), identity, EntityType.Osd);
+                _channels[address] = channel = GrpcChannelFactory.Create(
+                    HostPort.Parse(address),
+                    identity,
+                    EntityType.Osd
+                );
             }
 
             return new ObjectService.ObjectServiceClient(channel);

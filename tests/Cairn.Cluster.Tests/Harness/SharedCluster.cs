@@ -1,8 +1,8 @@
 namespace Cairn.Cluster.Tests.Harness;
 
 /// <summary>
-/// One monitor and three OSDs for all tests that stop no daemon and change no cluster-wide state. Each test uses its own pools and client
-/// names. The cluster starts on first use.
+/// One monitor and three OSDs for all tests that stop no daemon and change no cluster-wide state. Each test uses its
+/// own pools and client names. The cluster starts on first use.
 /// </summary>
 public sealed class SharedCluster : IAsyncDisposable
 {

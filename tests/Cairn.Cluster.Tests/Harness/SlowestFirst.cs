@@ -3,23 +3,44 @@ using Xunit.v3;
 
 namespace Cairn.Cluster.Tests.Harness;
 
-/// <summary>Starts the longest test classes first, so that the run does not end with one of them running alone.</summary>
+/// <summary>
+/// Starts the longest test classes first, so that the run does not end with one of them running alone.
+/// </summary>
 public sealed class SlowestFirst : ITestCollectionOrderer
 {
     private static readonly Type[] Slowest =
     [
         typeof(Releases.ReleasedClusterTests),
-        typeof(Documentation.OperationsPageTests), typeof(Documentation.MarkdownPageTests), typeof(PartitionTests),
-        typeof(Volumes.SnapshotTests), typeof(SilenceTests), typeof(RescueTests), typeof(LostHistoryTests), typeof(Volumes.FaultTests),
-        typeof(MonitorChangeTests), typeof(MapCatchUpTests), typeof(Soak.FaultSoakTests),
-        typeof(Volumes.NbdClientsTests), typeof(LargeIndexTests), typeof(BackoffTests), typeof(CrashTests), typeof(QuorumTests),
-        typeof(Volumes.ErasureTests), typeof(BadInputTests), typeof(OneObjectTests),
+        typeof(Documentation.OperationsPageTests),
+        typeof(Documentation.MarkdownPageTests),
+        typeof(PartitionTests),
+        typeof(Volumes.SnapshotTests),
+        typeof(SilenceTests),
+        typeof(RescueTests),
+        typeof(LostHistoryTests),
+        typeof(Volumes.FaultTests),
+        typeof(MonitorChangeTests),
+        typeof(MapCatchUpTests),
+        typeof(Soak.FaultSoakTests),
+        typeof(Volumes.NbdClientsTests),
+        typeof(LargeIndexTests),
+        typeof(BackoffTests),
+        typeof(CrashTests),
+        typeof(QuorumTests),
+        typeof(Volumes.ErasureTests),
+        typeof(BadInputTests),
+        typeof(OneObjectTests),
     ];
 
-    public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(IReadOnlyCollection<TTestCollection> testCollections)
+    public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(
+        IReadOnlyCollection<TTestCollection> testCollections
+    )
         where TTestCollection : ITestCollection =>
         [
             .. testCollections.OrderBy(static c =>
-                Slowest.TakeWhile(type => !c.TestCollectionDisplayName.Contains(type.FullName!, StringComparison.Ordinal)).Count()),
+                Slowest
+                    .TakeWhile(type => !c.TestCollectionDisplayName.Contains(type.FullName!, StringComparison.Ordinal))
+                    .Count()
+            ),
         ];
 }

@@ -3,8 +3,8 @@ using Cairn.Client;
 namespace Cairn.Cluster.Tests.Harness;
 
 /// <summary>
-/// A set of objects with little data and many attributes, so that few of them produce a large index, together with their expected contents.
-/// Each object has at most one operation in flight.
+/// A set of objects with little data and many attributes, so that few of them produce a large index, together with
+/// their expected contents. Each object has at most one operation in flight.
 /// </summary>
 public sealed class SmallObjectSet(PoolContext pool, int count)
 {
@@ -13,7 +13,9 @@ public sealed class SmallObjectSet(PoolContext pool, int count)
     private const int DataBytesMax = 2000;
     private const int ValueBytesMax = 500;
 
-    /// <summary>Each version is this much longer than the previous one, so that no index record is updated in place.</summary>
+    /// <summary>
+    /// Each version is this much longer than the previous one, so that no index record is updated in place.
+    /// </summary>
     private const int BytesPerVersion = 16;
 
     /// <summary>The number of times that each object has been written, negated if it has since been removed.</summary>
@@ -23,24 +25,26 @@ public sealed class SmallObjectSet(PoolContext pool, int count)
 
     /// <summary>Creates or overwrites each of these objects. Every fourth one is verified first.</summary>
     public Task WriteAsync(IEnumerable<int> numbers) => ForEachAsync(numbers, async number =>
-    {
-        if (number % 4 == 0)
         {
-            await VerifyAsync(number);
-        }
+            if (number % 4 == 0)
+            {
+                await VerifyAsync(number);
+            }
 
-        int version = _versions[number] = Math.Abs(_versions[number]) + 1;
-        byte[] data = Bytes(number, version, part: 0);
-        ObjectOperation write = new ObjectOperation().WriteFull(data)
-            .SetXattr("x", Bytes(number, version, part: 1)).SetOmap(Omap(number, version));
-        await pool.OperateAsync(GetName(number), write);
-    });
+            int version = _versions[number] = Math.Abs(_versions[number]) + 1;
+            byte[] data = Bytes(number, version, part: 0);
+            ObjectOperation write = new ObjectOperation()
+                .WriteFull(data)
+                .SetXattr("x", Bytes(number, version, part: 1))
+                .SetOmap(Omap(number, version));
+            await pool.OperateAsync(GetName(number), write);
+        });
 
     public Task RemoveAsync(IEnumerable<int> numbers) => ForEachAsync(numbers, async number =>
-    {
-        _versions[number] = -_versions[number];
-        await pool.RemoveAsync(GetName(number));
-    });
+        {
+            _versions[number] = -_versions[number];
+            await pool.RemoveAsync(GetName(number));
+        });
 
     /// <summary>Reads and lists all objects.</summary>
     public async Task VerifyAllAsync()
@@ -79,23 +83,30 @@ public sealed class SmallObjectSet(PoolContext pool, int count)
         Assert.True(written.Span.SequenceEqual(read.Span), $"{GetName(number)} differs from what was written");
 
     private static Task ForEachAsync(IEnumerable<int> numbers, Func<int, Task> work) =>
-        Parallel.ForEachAsync(
-            numbers, new ParallelOptions { MaxDegreeOfParallelism = InFlight }, (number, _) => new ValueTask(work(number)));
+        Parallel.ForEachAsync(numbers, new ParallelOptions { MaxDegreeOfParallelism = InFlight }, (number, _) =>
+            new ValueTask(work(number))
+        );
 
     private static string GetName(int number) => $"small-{number}";
 
     private static KeyValuePair<string, ReadOnlyMemory<byte>>[] Omap(int number, int version) =>
         [
-            .. Enumerable.Range(0, OmapEntries).Select(
-                i => new KeyValuePair<string, ReadOnlyMemory<byte>>($"key-{i:d2}", Bytes(number, version, part: 2 + i))),
+            .. Enumerable
+                .Range(0, OmapEntries)
+                .Select(i => new KeyValuePair<string, ReadOnlyMemory<byte>>(
+                    $"key-{i:d2}",
+                    Bytes(number, version, part: 2 + i)
+                )),
         ];
 
     // The lengths vary, so that records end at arbitrary offsets.
     private static byte[] Bytes(int number, int version, int part)
     {
         var random = new Random((number * 1009 + version) * 31 + part);
-        byte[] bytes =
-            new byte[(part == 0 ? DataBytesMax : ValueBytesMax) * (long)GetLength(number, part) / 1000 + version * BytesPerVersion];
+        byte[] bytes = new byte[
+            (part == 0 ? DataBytesMax : ValueBytesMax) * (long)GetLength(number, part) / 1000
+                + version * BytesPerVersion
+        ];
         random.NextBytes(bytes);
         return bytes;
     }

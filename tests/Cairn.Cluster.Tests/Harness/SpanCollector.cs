@@ -66,13 +66,22 @@ public sealed class SpanCollector : IDisposable
 
             await request.ReadBlockAsync(body);
             ByteString export = isTraces ? ByteString.CopyFrom(Encoding.Latin1.GetBytes(body)) : ByteString.Empty;
-            foreach (ByteString span in Fields(export, 1).SelectMany(static r => Fields(r, 2)).SelectMany(static s => Fields(s, 2)))
+            foreach (
+                ByteString span in Fields(export, 1)
+                    .SelectMany(static r => Fields(r, 2))
+                    .SelectMany(static s => Fields(s, 2))
+            )
             {
-                string Hex(int field) => Convert.ToHexStringLower((Fields(span, field).SingleOrDefault() ?? ByteString.Empty).Span);
-                _spans.Writer.TryWrite(new CollectedSpan(Fields(span, 5).Single().ToStringUtf8(), Hex(1), Hex(2), Hex(4)));
+                string Hex(int field) =>
+                    Convert.ToHexStringLower((Fields(span, field).SingleOrDefault() ?? ByteString.Empty).Span);
+                _spans.Writer.TryWrite(
+                    new CollectedSpan(Fields(span, 5).Single().ToStringUtf8(), Hex(1), Hex(2), Hex(4))
+                );
             }
 
-            await client.GetStream().WriteAsync("HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"u8.ToArray());
+            await client
+                .GetStream()
+                .WriteAsync("HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"u8.ToArray());
         }
     }
 }

@@ -5,12 +5,15 @@ using Cairn.Client;
 namespace Cairn.Cluster.Tests.Harness;
 
 /// <summary>
-/// Writers that overwrite objects with increasing numbers and record which writes were acknowledged. Afterwards, each object must contain a
-/// number that was attempted and is at least the last acknowledged one.
+/// Writers that overwrite objects with increasing numbers and record which writes were acknowledged. Afterwards, each
+/// object must contain a number that was attempted and is at least the last acknowledged one.
 /// </summary>
-public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objectsPerWriter = 20, int objectBytes = 4096) : IAsyncDisposable
+public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objectsPerWriter = 20, int objectBytes = 4096)
+    : IAsyncDisposable
 {
-    /// <summary>The pause between writes while the test waits for something else, which leaves CPU time for other clusters.</summary>
+    /// <summary>
+    /// The pause between writes while the test waits for something else, which leaves CPU time for other clusters.
+    /// </summary>
     private const int PauseMs = 50;
 
     private readonly CancellationTokenSource _stopping = new();
@@ -30,7 +33,9 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
         }
     }
 
-    /// <summary>Waits until the given number of further writes have been acknowledged. Fails the test on timeout.</summary>
+    /// <summary>
+    /// Waits until the given number of further writes have been acknowledged. Fails the test on timeout.
+    /// </summary>
     public Task WaitForMoreAsync(int count)
     {
         long target = Acknowledged + count;
@@ -66,7 +71,10 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
             long found = BinaryPrimitives.ReadInt64LittleEndian(data);
             Assert.True(found >= acknowledged, $"{name} holds {found}, but {acknowledged} was acknowledged");
             Assert.True(found <= attempted, $"{name} holds {found}, but only {attempted} was attempted");
-            Assert.True(data.AsSpan().SequenceEqual(CreateContent(name, found)), $"{name} contains different bytes from those written");
+            Assert.True(
+                data.AsSpan().SequenceEqual(CreateContent(name, found)),
+                $"{name} contains different bytes from those written"
+            );
         }
     }
 

@@ -23,7 +23,8 @@ namespace Cairn.Cluster.Tests.Hostile;
 
 /// <summary>A hostile client that attacks one OSD and one monitor. Each attack runs until it is canceled.</summary>
 /// <param name="connectionCount">The number of connections opened by the attacks that use many.</param>
-internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPort monitor, int connectionCount) : IDisposable
+internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPort monitor, int connectionCount)
+    : IDisposable
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 
@@ -35,30 +36,81 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
     private readonly SemaphoreSlim _connecting = new(8);
 
     public IEnumerable<(string Name, Func<CancellationToken, Task> Run)> Attacks =>
-    [
-        ("silent connections", stop => Task.WhenAll(
-            new[] { _data, _objects, monitor }.Select(
-                at => RunConcurrentlyAsync(connectionCount, s => OpenSilentConnectionAsync(at, s), stop)))),
-        ("idle connections", stop => Task.WhenAll(RunConcurrentlyAsync(connectionCount, s => SendWithoutReadingAsync(null, s), stop),
-            RunConcurrentlyAsync(connectionCount, SubscribeAsync, stop))),
-        ("incomplete requests", stop => Task.WhenAll(
-            RunConcurrentlyAsync(16, s => SendWithoutReadingAsync(CreateIncompleteFrame(header: 2, payload: 90 << 20, sent: 2), s), stop),
-            RunConcurrentlyAsync(
-                32, s => SendWithoutReadingAsync(CreateIncompleteFrame(header: 15 << 20, payload: 0, sent: 14 << 20), s), stop))),
-        ("incomplete calls", stop => Task.WhenAll(
-            SendIncompleteCallsAsync(monitor, "cairn.monitor.MonitorService/Status", stop),
-            SendIncompleteCallsAsync(_objects, $"{ObjectService.Descriptor.FullName}/Operate", stop))),
-        ("unread replies",
-            stop => RunConcurrentlyAsync(4, s => SendWithoutReadingAsync(CreateRequestFrame("large", 30, new ReadOp(0, 0)), s), stop)),
-        ("future epochs", stop => RunConcurrentlyAsync(
-            4, s => SendWithoutReadingAsync(CreateRequestFrame("large", 32, new ReadOp(0, 0), new Epoch(1 << 30)), s), stop)),
-        ("unread rejections",
-            stop => RunConcurrentlyAsync(16, s => FloodAsync(CreateRequestFrame("x", 1, new RemoveOp()), s, reads: false), stop)),
-        ("expensive reads",
-            stop => RunConcurrentlyAsync(1, s => FloodAsync(CreateRequestFrame("omap", 16, new OmapGetRangeOp(null, 1024)), s), stop)),
-        ("many small reads", stop => RunConcurrentlyAsync(1, s => FloodAsync(CreateRequestFrame("large", 1, new ReadOp(0, 1)), s), stop)),
-        ("many calls", CallAsync),
-    ];
+        [
+            ("silent connections", stop =>
+                Task.WhenAll(
+                    new[] { _data, _objects, monitor }.Select(at =>
+                        RunConcurrentlyAsync(connectionCount, s => OpenSilentConnectionAsync(at, s), stop)
+                    )
+                )
+            ),
+            ("idle connections", stop =>
+                Task.WhenAll(
+                    RunConcurrentlyAsync(connectionCount, s => SendWithoutReadingAsync(null, s), stop),
+                    RunConcurrentlyAsync(connectionCount, SubscribeAsync, stop)
+                )
+            ),
+            ("incomplete requests", stop =>
+                Task.WhenAll(
+                    RunConcurrentlyAsync(
+                        16,
+                        s => SendWithoutReadingAsync(CreateIncompleteFrame(header: 2, payload: 90 << 20, sent: 2), s),
+                        stop
+                    ),
+                    RunConcurrentlyAsync(
+                        32,
+                        s =>
+                            SendWithoutReadingAsync(
+                                CreateIncompleteFrame(header: 15 << 20, payload: 0, sent: 14 << 20),
+                                s
+                            ),
+                        stop
+                    )
+                )
+            ),
+            ("incomplete calls", stop =>
+                Task.WhenAll(
+                    SendIncompleteCallsAsync(monitor, "cairn.monitor.MonitorService/Status", stop),
+                    SendIncompleteCallsAsync(_objects, $"{ObjectService.Descriptor.FullName}/Operate", stop)
+                )
+            ),
+            ("unread replies", stop =>
+                RunConcurrentlyAsync(
+                    4,
+                    s => SendWithoutReadingAsync(CreateRequestFrame("large", 30, new ReadOp(0, 0)), s),
+                    stop
+                )
+            ),
+            ("future epochs", stop =>
+                RunConcurrentlyAsync(
+                    4,
+                    s =>
+                        SendWithoutReadingAsync(
+                            CreateRequestFrame("large", 32, new ReadOp(0, 0), new Epoch(1 << 30)),
+                            s
+                        ),
+                    stop
+                )
+            ),
+            ("unread rejections", stop =>
+                RunConcurrentlyAsync(
+                    16,
+                    s => FloodAsync(CreateRequestFrame("x", 1, new RemoveOp()), s, reads: false),
+                    stop
+                )
+            ),
+            ("expensive reads", stop =>
+                RunConcurrentlyAsync(
+                    1,
+                    s => FloodAsync(CreateRequestFrame("omap", 16, new OmapGetRangeOp(null, 1024)), s),
+                    stop
+                )
+            ),
+            ("many small reads", stop =>
+                RunConcurrentlyAsync(1, s => FloodAsync(CreateRequestFrame("large", 1, new ReadOp(0, 1)), s), stop)
+            ),
+            ("many calls", CallAsync),
+        ];
 
     public void Dispose()
     {
@@ -66,25 +118,39 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         _connecting.Dispose();
     }
 
-    /// <summary>Runs the given number of concurrent instances of an attack, restarting each whenever the daemon terminates it.</summary>
+    /// <summary>
+    /// Runs the given number of concurrent instances of an attack, restarting each whenever the daemon terminates it.
+    /// </summary>
     private static Task RunConcurrentlyAsync(int count, Func<CancellationToken, Task> attack, CancellationToken stop) =>
-        Task.WhenAll(Enumerable.Range(0, count).Select(_ => Task.Run(async () =>
-        {
-            while (!stop.IsCancellationRequested)
-            {
-                try
-                {
-                    await attack(stop);
-                }
-                catch (Exception e)
-                    when (e is IOException or SocketException or RpcException or HttpRequestException or OperationCanceledException)
-                {
-                    // The daemon defended itself, or the attack was stopped.
-                }
+        Task.WhenAll(
+            Enumerable
+                .Range(0, count)
+                .Select(_ =>
+                    Task.Run(async () =>
+                    {
+                        while (!stop.IsCancellationRequested)
+                        {
+                            try
+                            {
+                                await attack(stop);
+                            }
+                            catch (Exception e)
+                                when (e
+                                        is IOException
+                                            or SocketException
+                                            or RpcException
+                                            or HttpRequestException
+                                            or OperationCanceledException
+                                )
+                            {
+                                // The daemon defended itself, or the attack was stopped.
+                            }
 
-                await Task.WhenAny(Task.Delay(RetryDelay * (1 + (count / 200.0)), stop));
-            }
-        })));
+                            await Task.WhenAny(Task.Delay(RetryDelay * (1 + (count / 200.0)), stop));
+                        }
+                    })
+                )
+        );
 
     private static async Task OpenSilentConnectionAsync(HostPort at, CancellationToken stop)
     {
@@ -104,7 +170,12 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
     {
         ObjectId id = new(pool.Id, "", name);
         OsdOp op = new(
-            new RequestId(1, 1), map.ObjectToPg(pool.Id, id.Hash), id, epoch ?? map.Epoch, [.. Enumerable.Repeat(step, steps)]);
+            new RequestId(1, 1),
+            map.ObjectToPg(pool.Id, id.Hash),
+            id,
+            epoch ?? map.Epoch,
+            [.. Enumerable.Repeat(step, steps)]
+        );
         ProtoWriter header = new();
         new OsdOpFrame(op).Encode(header, []);
         byte[] frame = new byte[FramePreamble.Bytes + header.Length];
@@ -118,8 +189,11 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         try
         {
             await socket.ConnectAsync(_data.Host, _data.Port, stop);
-            await new Handshaker(new SocketChannel(socket), _data, DataPlaneOptions.From(config, _identity))
-                .InitiateAsync(null, stop);
+            await new Handshaker(
+                new SocketChannel(socket),
+                _data,
+                DataPlaneOptions.From(config, _identity)
+            ).InitiateAsync(null, stop);
         }
         finally
         {
@@ -139,7 +213,9 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         }
     }
 
-    /// <summary>Sends a request repeatedly, as fast as it is accepted, and either discards the replies or leaves them unread.</summary>
+    /// <summary>
+    /// Sends a request repeatedly, as fast as it is accepted, and either discards the replies or leaves them unread.
+    /// </summary>
     private async Task FloodAsync(byte[] request, CancellationToken stop, bool reads = true)
     {
         using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
@@ -155,7 +231,12 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
 
     private async Task SubscribeAsync(CancellationToken stop)
     {
-        using GrpcChannel channel = GrpcChannelFactory.Create(monitor, _identity, EntityType.Monitor, TimeSpan.FromSeconds(30));
+        using GrpcChannel channel = GrpcChannelFactory.Create(
+            monitor,
+            _identity,
+            EntityType.Monitor,
+            TimeSpan.FromSeconds(30)
+        );
         MonitorService.MonitorServiceClient client = new(channel);
         await _connecting.WaitAsync(stop);
         try
@@ -167,7 +248,10 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
             _connecting.Release();
         }
 
-        using AsyncServerStreamingCall<MapUpdate> maps = client.SubscribeMaps(new SubscribeMapsRequest(), cancellationToken: stop);
+        using AsyncServerStreamingCall<MapUpdate> maps = client.SubscribeMaps(
+            new SubscribeMapsRequest(),
+            cancellationToken: stop
+        );
         await Task.Delay(Timeout.Infinite, stop);
     }
 
@@ -184,21 +268,24 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
                     await client.ProbeAsync(new ProbeRequest { Confirm = true }, cancellationToken: s);
                 }
             },
-            stop);
+            stop
+        );
     }
 
     private async Task SendIncompleteCallsAsync(HostPort at, string method, CancellationToken stop)
     {
-        using HttpClient http = new(new SocketsHttpHandler
-        {
-            EnableMultipleHttp2Connections = true,
-            UseProxy = false,
-            SslOptions = new SslClientAuthenticationOptions
+        using HttpClient http = new(
+            new SocketsHttpHandler
             {
-                ClientCertificateContext = _identity.TlsContext,
-                RemoteCertificateValidationCallback = _identity.CreatePeerValidator(static _ => true),
-            },
-        });
+                EnableMultipleHttp2Connections = true,
+                UseProxy = false,
+                SslOptions = new SslClientAuthenticationOptions
+                {
+                    ClientCertificateContext = _identity.TlsContext,
+                    RemoteCertificateValidationCallback = _identity.CreatePeerValidator(static _ => true),
+                },
+            }
+        );
         await RunConcurrentlyAsync(
             Math.Max(connectionCount, 300),
             async s =>
@@ -211,7 +298,8 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
                 };
                 (await http.SendAsync(call, s)).Dispose();
             },
-            stop);
+            stop
+        );
     }
 
     /// <summary>A gRPC message of the maximum size that any peer may send, without its last bytes.</summary>
@@ -224,7 +312,11 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         protected override Task SerializeToStreamAsync(Stream stream, TransportContext? context) =>
             SerializeToStreamAsync(stream, context, CancellationToken.None);
 
-        protected override async Task SerializeToStreamAsync(Stream stream, TransportContext? context, CancellationToken cancellationToken)
+        protected override async Task SerializeToStreamAsync(
+            Stream stream,
+            TransportContext? context,
+            CancellationToken cancellationToken
+        )
         {
             await stream.WriteAsync(Bytes, cancellationToken);
             await Task.Delay(Timeout.Infinite, cancellationToken);

@@ -17,8 +17,9 @@ using Google.Protobuf.Reflection;
 namespace Cairn.Cluster.Tests.Hostile;
 
 /// <summary>
-/// Whatever bytes a peer sends with a correct checksum, a parser must either accept them or report them as malformed, and must not allocate
-/// memory for sizes that they merely declare. <c>scripts/soak hostile</c> tries millions of inputs, with other seeds.
+/// Whatever bytes a peer sends with a correct checksum, a parser must either accept them or report them as malformed,
+/// and must not allocate memory for sizes that they merely declare. <c>scripts/soak hostile</c> tries millions of
+/// inputs, with other seeds.
 /// </summary>
 public sealed class MutatedInputTests
 {
@@ -26,7 +27,22 @@ public sealed class MutatedInputTests
     private const long AllocatedMax = 8 << 20;
 
     private static readonly int Inputs = GetIntSetting("CAIRN_HOSTILE_INPUTS", 3000);
-    private static readonly long[] Numbers = [0, 1, 2, 3, 16, 127, 128, 4096, 1 << 24, int.MaxValue, uint.MaxValue, long.MaxValue, -1];
+    private static readonly long[] Numbers =
+    [
+        0,
+        1,
+        2,
+        3,
+        16,
+        127,
+        128,
+        4096,
+        1 << 24,
+        int.MaxValue,
+        uint.MaxValue,
+        long.MaxValue,
+        -1,
+    ];
     private static readonly byte[] Payload = new byte[16];
 
     private readonly int _seed = GetIntSetting("CAIRN_HOSTILE_SEED", 1);
@@ -36,29 +52,45 @@ public sealed class MutatedInputTests
 
     /// <summary>This includes the handshake frames.</summary>
     [Fact]
-    public void Mutated_frame_headers_are_accepted_or_reported_as_malformed() => Fuzz<FrameFormatException>(
-        Enumerable.Range(0, CorpusMax).Select(_ => CreateRandomMessage(FrameHeader.Descriptor, depth: 0).ToByteArray()),
-        static bytes => FrameDecoder.Decode(bytes, Payload.AsMemory(0, bytes.Length % 2 * Payload.Length)));
+    public void Mutated_frame_headers_are_accepted_or_reported_as_malformed() =>
+        Fuzz<FrameFormatException>(
+            Enumerable
+                .Range(0, CorpusMax)
+                .Select(_ => CreateRandomMessage(FrameHeader.Descriptor, depth: 0).ToByteArray()),
+            static bytes => FrameDecoder.Decode(bytes, Payload.AsMemory(0, bytes.Length % 2 * Payload.Length))
+        );
 
-    /// <summary>For most message types, zeros of the right length are valid. Peering messages end with a version.</summary>
+    /// <summary>
+    /// For most message types, zeros of the right length are valid. Peering messages end with a version.
+    /// </summary>
     [Fact]
-    public void Mutated_messages_between_OSDs_are_accepted_or_reported_as_malformed() => Fuzz<FormatException>(
-        from kind in Enumerable.Range(0, 40)
-        from length in Enumerable.Range(0, 200)
-        from last in new byte[] { 0, (byte)PgProtocol.Newest }
-        select (byte[])[2, (byte)kind, .. new byte[length], last],
-        static bytes => PgMessageCodec.Decode(bytes, default));
+    public void Mutated_messages_between_OSDs_are_accepted_or_reported_as_malformed() =>
+        Fuzz<FormatException>(
+            from kind in Enumerable.Range(0, 40)
+            from length in Enumerable.Range(0, 200)
+            from last in new byte[] { 0, (byte)PgProtocol.Newest }
+            select (byte[])[2, (byte)kind, .. new byte[length], last],
+            static bytes => PgMessageCodec.Decode(bytes, default)
+        );
 
     [Fact]
-    public void Mutated_maps_are_accepted_or_reported_as_malformed() => Fuzz<MapFormatException>(
-        Enumerable.Range(0, CorpusMax).Select(_ => (byte[])
-        [
-            .. new OsdMap { Fsid = Guid.Empty, Crush = Crush.CrushMap.CreateDefault() }.Encode(),
-            .. CreateRandomMessage(Cairn.Maps.Wire.OsdMapFull.Descriptor, depth: 0).ToByteArray(),
-        ]),
-        static bytes => OsdMap.Decode(bytes));
+    public void Mutated_maps_are_accepted_or_reported_as_malformed() =>
+        Fuzz<MapFormatException>(
+            Enumerable
+                .Range(0, CorpusMax)
+                .Select(_ =>
+                    (byte[])
+                        [
+                            .. new OsdMap { Fsid = Guid.Empty, Crush = Crush.CrushMap.CreateDefault() }.Encode(),
+                            .. CreateRandomMessage(Cairn.Maps.Wire.OsdMapFull.Descriptor, depth: 0).ToByteArray(),
+                        ]
+                ),
+            static bytes => OsdMap.Decode(bytes)
+        );
 
-    /// <summary>Any peer can send one before authenticating. Each costs a signature check, so fewer are tested.</summary>
+    /// <summary>
+    /// Any peer can send one before authenticating. Each costs a signature check, so fewer are tested.
+    /// </summary>
     [Fact]
     public void Mutated_certificates_are_rejected_or_keep_their_identity()
     {
@@ -70,15 +102,23 @@ public sealed class MutatedInputTests
             Credential issued = new(EntityName.Osd(3), Generation: 7);
             using ECDsa key = ClusterCa.GenerateKey();
             Fuzz<CryptographicException>(
-                Enumerable.Range(0, 10).Select(i => ca.Sign(issued, new PublicKey(key), [$"host{i}"], TimeProvider.System).RawData),
+                Enumerable
+                    .Range(0, 10)
+                    .Select(i => ca.Sign(issued, new PublicKey(key), [$"host{i}"], TimeProvider.System).RawData),
                 bytes =>
                 {
                     using X509Certificate2 certificate = X509CertificateLoader.LoadCertificate(bytes);
-                    Assert.Null(Record.Exception(() =>
-                        Assert.True(!EntityIdentity.TryVerify(trusted, certificate, out Credential holder, out _)
-                            || (holder.Name, holder.Generation) == (issued.Name, issued.Generation))));
+                    Assert.Null(
+                        Record.Exception(() =>
+                            Assert.True(
+                                !EntityIdentity.TryVerify(trusted, certificate, out Credential holder, out _)
+                                    || (holder.Name, holder.Generation) == (issued.Name, issued.Generation)
+                            )
+                        )
+                    );
                 },
-                Inputs / 10);
+                Inputs / 10
+            );
         }
         finally
         {
@@ -87,7 +127,9 @@ public sealed class MutatedInputTests
     }
 
     private static int GetIntSetting(string variable, int defaultValue) =>
-        Environment.GetEnvironmentVariable(variable) is { } text ? int.Parse(text, CultureInfo.InvariantCulture) : defaultValue;
+        Environment.GetEnvironmentVariable(variable) is { } text
+            ? int.Parse(text, CultureInfo.InvariantCulture)
+            : defaultValue;
 
     /// <summary>Mutates inputs that the parser has accepted. Those that it accepts again are mutated further.</summary>
     private void Fuzz<TMalformed>(IEnumerable<byte[]> seeds, Action<byte[]> parse, int? inputs = null)
@@ -100,7 +142,9 @@ public sealed class MutatedInputTests
             long allocated = GC.GetAllocatedBytesForCurrentThread() - before;
             if (failure is not (null or TMalformed) || allocated > AllocatedMax)
             {
-                Assert.Fail($"seed {_seed}, input {Convert.ToHexString(input)}: {allocated} bytes allocated, {failure}");
+                Assert.Fail(
+                    $"seed {_seed}, input {Convert.ToHexString(input)}: {allocated} bytes allocated, {failure}"
+                );
             }
 
             return failure is null;
@@ -146,7 +190,11 @@ public sealed class MutatedInputTests
     private IMessage CreateRandomMessage(MessageDescriptor type, int depth)
     {
         IMessage message = type.Parser.ParseFrom([]);
-        foreach (FieldDescriptor field in type.Fields.InDeclarationOrder().Where(f => !f.IsMap && _random.Next(depth == 0 ? 8 : 2) == 0))
+        foreach (
+            FieldDescriptor field in type
+                .Fields.InDeclarationOrder()
+                .Where(f => !f.IsMap && _random.Next(depth == 0 ? 8 : 2) == 0)
+        )
         {
             object value = field.FieldType switch
             {

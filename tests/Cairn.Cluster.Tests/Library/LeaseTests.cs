@@ -12,7 +12,10 @@ public sealed class LeaseTests(SharedCluster shared)
     [Theory]
     [InlineData("locks")]
     [InlineData("locks-ec", "--erasure", "2+1")]
-    public async Task A_lock_excludes_others_until_it_is_broken_and_then_its_writes_are_refused(string name, params string[] options)
+    public async Task A_lock_excludes_others_until_it_is_broken_and_then_its_writes_are_refused(
+        string name,
+        params string[] options
+    )
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), name, options);
         ObjectVersion version = await s.Pool.WriteFullAsync("o", "a"u8.ToArray());
@@ -25,11 +28,16 @@ public sealed class LeaseTests(SharedCluster shared)
 
         Task<IObjectLock> waiter = s.Other.LockAsync("o", Exclusive);
         LockInfo holder = Assert.Single(await s.Other.ListLocksAsync("o"));
-        Assert.Equal((first.Id, "first", "client.admin", s.Client.Id), (holder.Id, holder.Description, holder.Entity, holder.ClientId));
+        Assert.Equal(
+            (first.Id, "first", "client.admin", s.Client.Id),
+            (holder.Id, holder.Description, holder.Entity, holder.ClientId)
+        );
         Assert.True(await s.Other.BreakLockAsync("o", holder.Id));
         await using IObjectLock second = await waiter.WaitAsync(Hang.Limit);
         Assert.True(second.FencingToken > first.FencingToken);
-        await Assert.ThrowsAsync<LockLostException>(() => s.Pool.OperateAsync("o", new ObjectOperation().AssertLock(first).Remove()));
+        await Assert.ThrowsAsync<LockLostException>(() =>
+            s.Pool.OperateAsync("o", new ObjectOperation().AssertLock(first).Remove())
+        );
         await Assert.ThrowsAsync<LockLostException>(() => first.RenewAsync());
         Assert.True(first.Lost.IsCancellationRequested);
         Assert.Equal("ab"u8.ToArray(), await s.Pool.ReadAsync("o"));
@@ -39,12 +47,20 @@ public sealed class LeaseTests(SharedCluster shared)
     public async Task The_holders_of_an_object_are_bounded_and_invalid_input_is_rejected()
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), "lock-limits");
-        await Task.WhenAll(Enumerable.Range(0, 256).Select(_ => s.Pool.LockAsync("o", Exclusive with { Shared = true })));
+        await Task.WhenAll(
+            Enumerable.Range(0, 256).Select(_ => s.Pool.LockAsync("o", Exclusive with { Shared = true }))
+        );
         await PoolSession.AssertStatusAsync(CairnStatus.TooLarge, () => s.Pool.WatchAsync("o"));
         await PoolSession.AssertStatusAsync(CairnStatus.NotFound, () => s.Pool.WatchAsync("missing"));
-        await PoolSession.AssertStatusAsync(CairnStatus.InvalidArgument, () => s.Pool.NotifyAsync("o", new byte[65537]));
-        await PoolSession.AssertStatusAsync(CairnStatus.InvalidArgument, () => s.Pool.LockAsync("p", new() { Name = new('x', 101) }));
-        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => s.Pool.LockAsync("p", new() { Lease = TimeSpan.Zero }));
+        await PoolSession.AssertStatusAsync(CairnStatus.InvalidArgument, () =>
+            s.Pool.NotifyAsync("o", new byte[65537])
+        );
+        await PoolSession.AssertStatusAsync(CairnStatus.InvalidArgument, () =>
+            s.Pool.LockAsync("p", new() { Name = new('x', 101) })
+        );
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() =>
+            s.Pool.LockAsync("p", new() { Lease = TimeSpan.Zero })
+        );
     }
 
     [Fact]
@@ -60,14 +76,15 @@ public sealed class LeaseTests(SharedCluster shared)
         Assert.Equal(("ping", s.Client.Id), (Encoding.UTF8.GetString(received.Payload.Span), received.SenderId));
         received.Acknowledge("pong"u8.ToArray());
         Assert.Equal("pong"u8.ToArray(), Assert.Single((await sent.WaitAsync(Hang.Limit)).Replies).Payload.ToArray());
-        Assert.Equal(watch.Id, Assert.Single((await s.Pool.NotifyAsync("o", timeout: TimeSpan.FromMilliseconds(50))).TimedOut).Id);
+        Assert.Equal(
+            watch.Id,
+            Assert.Single((await s.Pool.NotifyAsync("o", timeout: TimeSpan.FromMilliseconds(50))).TimedOut).Id
+        );
 
         await s.Pool.RemoveAsync("o");
         await Assert.ThrowsAsync<ObjectNotFoundException>(async () =>
         {
-            while (await events.MoveNextAsync().AsTask().WaitAsync(Hang.Limit))
-            {
-            }
+            while (await events.MoveNextAsync().AsTask().WaitAsync(Hang.Limit)) { }
         });
     }
 
@@ -83,7 +100,10 @@ public sealed class LeaseTests(SharedCluster shared)
         Task<NotifyResult> sent = s.Pool.NotifyAsync("o", "ping"u8.ToArray(), PoolSession.Long);
         WatchEvent pending = await NextAsync(events, isMissed: false);
 
-        Task kill = cluster.DevAsync("kill", s.Client.Map.MapPg(s.Client.Map.ObjectToPg(s.Pool.PoolId, "", "o")).ActingPrimary.ToString());
+        Task kill = cluster.DevAsync(
+            "kill",
+            s.Client.Map.MapPg(s.Client.Map.ObjectToPg(s.Pool.PoolId, "", "o")).ActingPrimary.ToString()
+        );
         List<long> sums = [];
         while (!kill.IsCompleted)
         {
@@ -102,19 +122,41 @@ public sealed class LeaseTests(SharedCluster shared)
     public async Task The_command_line_locks_watches_and_notifies()
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), "cli-leases");
-        string[] target = ["-p", "cli-leases", "o"], acquire = ["lock", "acquire", .. target, "--lease", "1h"];
+        string[] target = ["-p", "cli-leases", "o"],
+            acquire = ["lock", "acquire", .. target, "--lease", "1h"];
         Assert.Equal(7, (await s.Cluster.TryCairnAsync([.. acquire, "--", "sh", "-c", "exit 7"])).ExitCode);
         await using IObjectLock held = (await s.Pool.TryLockAsync("o", Exclusive))!;
-        Assert.Contains("is locked", (await s.Cluster.TryCairnAsync([.. acquire, "--no-wait"])).Error, StringComparison.Ordinal);
-        Assert.Contains($"{held.Id:x16}", await s.Cluster.CairnAsync(["lock", "ls", .. target]), StringComparison.Ordinal);
+        Assert.Contains(
+            "is locked",
+            (await s.Cluster.TryCairnAsync([.. acquire, "--no-wait"])).Error,
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            $"{held.Id:x16}",
+            await s.Cluster.CairnAsync(["lock", "ls", .. target]),
+            StringComparison.Ordinal
+        );
         await s.Cluster.CairnAsync(["lock", "break", .. target, $"{held.Id:x16}"]);
 
-        Task<ProcessResult> running =
-            s.Cluster.TryCairnAsync(["lock", "acquire", .. target, "--lease", "3s", "--", "tail", "-f", "/dev/null"]);
+        Task<ProcessResult> running = s.Cluster.TryCairnAsync([
+            "lock",
+            "acquire",
+            .. target,
+            "--lease",
+            "3s",
+            "--",
+            "tail",
+            "-f",
+            "/dev/null",
+        ]);
         Task<ProcessResult> watcher = s.Cluster.TryCairnAsync(["watch", .. target, "--reply", "pong"]);
         await Hang.UntilAsync(async () => (await s.Pool.ListWatchersAsync("o")).Count == 1);
         await Hang.UntilAsync(async () => running.IsCompleted || (await s.Pool.ListLocksAsync("o")).Count == 1);
-        Assert.Contains("pong", await s.Cluster.CairnAsync(["notify", .. target, "ping", "--timeout", "1h"]), StringComparison.Ordinal);
+        Assert.Contains(
+            "pong",
+            await s.Cluster.CairnAsync(["notify", .. target, "ping", "--timeout", "1h"]),
+            StringComparison.Ordinal
+        );
         await s.Pool.RemoveAsync("o");
         Assert.Contains("client.admin: ping", (await watcher).Output, StringComparison.Ordinal);
         Assert.Contains("tail was killed", (await running).Error, StringComparison.Ordinal);
@@ -125,8 +167,7 @@ public sealed class LeaseTests(SharedCluster shared)
         do
         {
             Assert.True(await events.MoveNextAsync().AsTask().WaitAsync(Hang.Limit));
-        }
-        while (events.Current.IsMissed != isMissed);
+        } while (events.Current.IsMissed != isMissed);
         return events.Current;
     }
 }

@@ -11,28 +11,48 @@ public sealed class OmapAndListingTests(SharedCluster shared)
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), "omap-queries");
         (Random random, SortedSet<string> model) = (new(49), new(StringComparer.Ordinal));
         string PickHex(int max) =>
-            Convert.ToHexString(random.GetItems<byte>([0x00, 0x61, 0x7f, 0x80, 0xa9, 0xc3, 0xed, 0xf0, 0xff], random.Next(1, max + 1)));
+            Convert.ToHexString(
+                random.GetItems<byte>([0x00, 0x61, 0x7f, 0x80, 0xa9, 0xc3, 0xed, 0xf0, 0xff], random.Next(1, max + 1))
+            );
         static string ToKey(string hex) => OmapKey.FromBytes(Convert.FromHexString(hex));
         for (int round = 0; round < 30; round++)
         {
             string[] added = [.. Enumerable.Range(0, 1000).Select(_ => PickHex(6)).Distinct()];
-            await s.Pool.SetOmapAsync("o", added.Select(static k => KeyValuePair.Create(ToKey(k), (ReadOnlyMemory<byte>)new byte[1])));
+            await s.Pool.SetOmapAsync(
+                "o",
+                added.Select(static k => KeyValuePair.Create(ToKey(k), (ReadOnlyMemory<byte>)new byte[1]))
+            );
             model.UnionWith(added);
-            if (new[] { PickHex(2), PickHex(2) }.Order(StringComparer.Ordinal).ToArray() is [var from, var to] && round % 5 == 4)
+            if (
+                new[] { PickHex(2), PickHex(2) }.Order(StringComparer.Ordinal).ToArray() is [var from, var to]
+                && round % 5 == 4
+            )
             {
                 await s.Pool.RemoveOmapRangeAsync("o", ToKey(from), ToKey(to));
                 model.RemoveWhere(k => string.CompareOrdinal(k, from) >= 0 && string.CompareOrdinal(k, to) < 0);
             }
 
-            (string prefix, bool reverse, bool keysOnly) = (round % 3 == 0 ? "" : PickHex(2), round % 2 == 0, round % 4 < 2);
+            (string prefix, bool reverse, bool keysOnly) = (
+                round % 3 == 0 ? "" : PickHex(2),
+                round % 2 == 0,
+                round % 4 < 2
+            );
             string? after = random.Next(2) == 0 ? null : prefix + PickHex(2);
-            OmapQuery query = new() { Prefix = ToKey(prefix), After = after is null ? null : ToKey(after),
-                Reverse = reverse, KeysOnly = keysOnly };
+            OmapQuery query = new()
+            {
+                Prefix = ToKey(prefix),
+                After = after is null ? null : ToKey(after),
+                Reverse = reverse,
+                KeysOnly = keysOnly,
+            };
             var found = await s.Pool.EnumerateOmapAsync("o", query).ToListAsync();
             Assert.Equal(
-                (reverse ? model.Reverse() : model).Where(k => k.StartsWith(prefix, StringComparison.Ordinal)
-                    && (after is null || string.CompareOrdinal(k, after) * (reverse ? -1 : 1) > 0)),
-                found.Select(static e => Convert.ToHexString(OmapKey.ToBytes(e.Key))));
+                (reverse ? model.Reverse() : model).Where(k =>
+                    k.StartsWith(prefix, StringComparison.Ordinal)
+                    && (after is null || string.CompareOrdinal(k, after) * (reverse ? -1 : 1) > 0)
+                ),
+                found.Select(static e => Convert.ToHexString(OmapKey.ToBytes(e.Key)))
+            );
             Assert.All(found, e => Assert.Equal(keysOnly ? 0 : 1, e.Value.Length));
         }
     }
@@ -43,11 +63,17 @@ public sealed class OmapAndListingTests(SharedCluster shared)
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), "steps");
         await s.Pool.OperateAsync("o", new ObjectOperation().WriteSame(1, 18, "123456789"u8.ToArray()));
-        OperationResult result = await s.Pool.OperateAsync("o", new ObjectOperation()
-            .Checksum(ChecksumAlgorithm.Crc32C, 1, chunkSize: 9).Checksum(ChecksumAlgorithm.XxHash32, 1, 9)
-            .Checksum(ChecksumAlgorithm.XxHash64, 10));
+        OperationResult result = await s.Pool.OperateAsync(
+            "o",
+            new ObjectOperation()
+                .Checksum(ChecksumAlgorithm.Crc32C, 1, chunkSize: 9)
+                .Checksum(ChecksumAlgorithm.XxHash32, 1, 9)
+                .Checksum(ChecksumAlgorithm.XxHash64, 10)
+        );
         Assert.Equal(
-            ["839206E3839206E3", "67AD7B93", "83AEE640DB41B88C"], result.Steps.Select(static r => Convert.ToHexString(r.Data.Span)));
+            ["839206E3839206E3", "67AD7B93", "83AEE640DB41B88C"],
+            result.Steps.Select(static r => Convert.ToHexString(r.Data.Span))
+        );
         Assert.Equal(long.MaxValue, await s.Pool.AddOmapAsync("o", "n", long.MaxValue));
         await Assert.ThrowsAsync<CairnException>(() => s.Pool.AddOmapAsync("o", "n", 1));
         Assert.Equal(-1, await s.Pool.AddOmapAsync("o", "n", long.MinValue));
@@ -68,7 +94,11 @@ public sealed class OmapAndListingTests(SharedCluster shared)
             for (int i = 0; i < cursors.Length; i++)
             {
                 ListCursor cursor = ListCursor.Parse(cursors[i]);
-                await foreach (ListedObject found in (pgs % 2 == 0 ? s.Pool : s.Other).ListObjectsAsync(cursor).Take(pgs > 0 ? 70 : 1000))
+                await foreach (
+                    ListedObject found in (pgs % 2 == 0 ? s.Pool : s.Other)
+                        .ListObjectsAsync(cursor)
+                        .Take(pgs > 0 ? 70 : 1000)
+                )
                 {
                     listed.Add(found.Name);
                     cursors[i] = cursor.After(found).ToString();

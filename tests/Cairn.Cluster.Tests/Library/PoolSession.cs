@@ -4,8 +4,13 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests.Library;
 
 /// <summary>A new pool on a cluster, opened by two clients.</summary>
-internal sealed record PoolSession(TestCluster Cluster, CairnClient Client, PoolContext Pool, CairnClient OtherClient, PoolContext Other)
-    : IAsyncDisposable
+internal sealed record PoolSession(
+    TestCluster Cluster,
+    CairnClient Client,
+    PoolContext Pool,
+    CairnClient OtherClient,
+    PoolContext Other
+) : IAsyncDisposable
 {
     /// <summary>It outlasts any test, so that no lease expires on an overloaded machine.</summary>
     public static readonly TimeSpan Long = TimeSpan.FromHours(1);

@@ -8,7 +8,9 @@ public sealed class SampleTests(SharedCluster shared)
 {
     [Theory]
     [InlineData(
-        "python", "protoc -I protos --python_out=$OUT protos/cairn/*.proto && PYTHONPATH=$OUT /usr/bin/python3 docs/samples/objects.py")]
+        "python",
+        "protoc -I protos --python_out=$OUT protos/cairn/*.proto && PYTHONPATH=$OUT /usr/bin/python3 docs/samples/objects.py"
+    )]
     [InlineData("node", "NODE_PATH=artifacts/node/node_modules node docs/samples/objects.js")]
     public async Task A_sample_completes_its_tour(string language, string command)
     {
@@ -18,14 +20,25 @@ public sealed class SampleTests(SharedCluster shared)
         ProcessResult result = await CairnExecutable.RunAsync(
             "/bin/sh",
             [
-                "-c", $"cd \"$0\"; until [ -e Cluster.sln ]; do cd ..; done; {command} \"$@\"", AppContext.BaseDirectory,
-                s.Client.Config.TlsDirectory, "client.admin", "0", s.Client.Map.GetOsd(new OsdId(0))!.AdminAddress, s.Pool.PoolName,
+                "-c",
+                $"cd \"$0\"; until [ -e Cluster.sln ]; do cd ..; done; {command} \"$@\"",
+                AppContext.BaseDirectory,
+                s.Client.Config.TlsDirectory,
+                "client.admin",
+                "0",
+                s.Client.Map.GetOsd(new OsdId(0))!.AdminAddress,
+                s.Pool.PoolName,
             ],
-            new Dictionary<string, string> { ["OUT"] = Directory.CreateDirectory($"{s.Cluster.DataDirectory}-{language}").FullName });
+            new Dictionary<string, string>
+            {
+                ["OUT"] = Directory.CreateDirectory($"{s.Cluster.DataDirectory}-{language}").FullName,
+            }
+        );
         Assert.Equal(
             "read: hello\ncounter: 5\nafter release: 23\nnotification: ping\nreply: pong\n"
-            + $"objects: counters greeting {string.Join(' ', others)}\n",
-            result.EnsureSuccess().Output);
+                + $"objects: counters greeting {string.Join(' ', others)}\n",
+            result.EnsureSuccess().Output
+        );
         Assert.Equal("hello!"u8.ToArray(), await s.Pool.ReadAsync("greeting"));
     }
 }

@@ -16,8 +16,13 @@ public sealed class StripedWriteTests(SharedCluster shared)
     public async Task Writes_appends_and_truncations_match_a_memory_stream(string name, params string[] options)
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), name, options);
-        (IStripedObject file, MemoryStream model, Random random) = (s.Pool.GetStripedObject("f"), new(), new(name.Length));
-        int PickOffset() => Math.Max(0, (random.Next(4) * Unit) + random.Next(-1, 2) * random.Next(random.Next(2) * 5000 + 2));
+        (IStripedObject file, MemoryStream model, Random random) = (
+            s.Pool.GetStripedObject("f"),
+            new(),
+            new(name.Length)
+        );
+        int PickOffset() =>
+            Math.Max(0, (random.Next(4) * Unit) + random.Next(-1, 2) * random.Next(random.Next(2) * 5000 + 2));
         byte[] source = new byte[2 * Unit];
         random.NextBytes(source);
         await s.Pool.WriteFullAsync("f", source);
@@ -25,7 +30,10 @@ public sealed class StripedWriteTests(SharedCluster shared)
         for (int round = 0; round < 40; round++)
         {
             (int kind, int offset) = (round == 0 ? 1 : random.Next(3), PickOffset());
-            ReadOnlyMemory<byte> data = source.AsMemory(random.Next(Unit / 2), 1 + random.Next(random.Next(3) == 0 ? Unit * 3 / 2 : 6000));
+            ReadOnlyMemory<byte> data = source.AsMemory(
+                random.Next(Unit / 2),
+                1 + random.Next(random.Next(3) == 0 ? Unit * 3 / 2 : 6000)
+            );
             if (kind == 0)
             {
                 model.SetLength(offset);
@@ -49,11 +57,18 @@ public sealed class StripedWriteTests(SharedCluster shared)
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), "appends");
         IStripedObject file = s.Pool.GetStripedObject("f");
         byte[] expected = new byte[24 * 300_000];
-        await Task.WhenAll(Enumerable.Range(1, 24).Select(async i =>
-        {
-            byte[] record = [.. Enumerable.Repeat((byte)i, 300_000)];
-            record.CopyTo(expected, await (i % 2 == 0 ? s.Pool : s.Other).GetStripedObject("f").AppendAsync(record) - record.Length);
-        }));
+        await Task.WhenAll(
+            Enumerable
+                .Range(1, 24)
+                .Select(async i =>
+                {
+                    byte[] record = [.. Enumerable.Repeat((byte)i, 300_000)];
+                    record.CopyTo(
+                        expected,
+                        await (i % 2 == 0 ? s.Pool : s.Other).GetStripedObject("f").AppendAsync(record) - record.Length
+                    );
+                })
+        );
         Assert.DoesNotContain((byte)0, expected);
         await using Stream reader = await file.OpenReadAsync();
         await using (Stream writer = await file.OpenWriteAsync(FileMode.Append))
@@ -95,9 +110,14 @@ public sealed class StripedWriteTests(SharedCluster shared)
         await file.UploadAsync(new MemoryStream(new byte[(2 * Unit) + 1000]));
         string unit = index == 0 ? "f" : (await stripes.ListObjectsAsync().FirstAsync()).Name[..^1] + index;
         StripeLayout? layout = index == 0 ? await StripeLayout.FindAsync(s.Pool, "f", default) : null;
-        await (index == 0 ? s.Pool : stripes).OperateAsync(unit, StripeLayout.AddLayoutAssertion(new(), layout).Truncate(10));
+        await (index == 0 ? s.Pool : stripes).OperateAsync(
+            unit,
+            StripeLayout.AddLayoutAssertion(new(), layout).Truncate(10)
+        );
 
-        await PoolSession.AssertStatusAsync(CairnStatus.IoError, () => file.WriteAsync((index * Unit) + 999, new byte[1]));
+        await PoolSession.AssertStatusAsync(CairnStatus.IoError, () =>
+            file.WriteAsync((index * Unit) + 999, new byte[1])
+        );
         await PoolSession.AssertStatusAsync(CairnStatus.IoError, async () =>
         {
             await file.TruncateAsync((index * Unit) + 1000);
@@ -116,7 +136,10 @@ public sealed class StripedWriteTests(SharedCluster shared)
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CairnAsync("config", "set", "mon", "mon_stripe_cleanup_interval", "1s");
         await using PoolSession s = await PoolSession.CreateAsync(cluster, "data");
-        (PoolContext stripes, PoolContext intents) = (s.Pool.WithNamespace(".stripes"), s.Pool.WithNamespace(".~intent"));
+        (PoolContext stripes, PoolContext intents) = (
+            s.Pool.WithNamespace(".stripes"),
+            s.Pool.WithNamespace(".~intent")
+        );
         (Pipe live, Pipe dead) = (new(), new());
         Task upload = s.Pool.GetStripedObject("live").UploadAsync(live.Reader.AsStream());
         _ = s.Other.GetStripedObject("dead").UploadAsync(dead.Reader.AsStream());
@@ -124,7 +147,9 @@ public sealed class StripedWriteTests(SharedCluster shared)
         await dead.Writer.WriteAsync(new byte[21 * Unit]);
         await Hang.UntilAsync(async () => await stripes.ListObjectsAsync().CountAsync() == 21);
         await cluster.CairnAsync("pool", "set", "data", "quota_max_objects", "10");
-        await Hang.UntilAsync(() => Task.FromResult(s.Client.Map.Pools[s.Pool.PoolId].Flags.HasFlag(Maps.PoolFlags.Full)));
+        await Hang.UntilAsync(() =>
+            Task.FromResult(s.Client.Map.Pools[s.Pool.PoolId].Flags.HasFlag(Maps.PoolFlags.Full))
+        );
 
         await s.OtherClient.DisposeAsync();
         string intent = (await intents.ListObjectsAsync().SingleAsync(static o => o.Name[0] == 'd')).Name;
@@ -135,7 +160,9 @@ public sealed class StripedWriteTests(SharedCluster shared)
 
         await Hang.UntilAsync(async () => await s.Pool.ListAllObjectsAsync().AllAsync(static o => o.Name[0] == 'l'));
         await cluster.CairnAsync("pool", "set", "data", "quota_max_objects", "0");
-        await Hang.UntilAsync(() => Task.FromResult(!s.Client.Map.Pools[s.Pool.PoolId].Flags.HasFlag(Maps.PoolFlags.Full)));
+        await Hang.UntilAsync(() =>
+            Task.FromResult(!s.Client.Map.Pools[s.Pool.PoolId].Flags.HasFlag(Maps.PoolFlags.Full))
+        );
         await live.Writer.CompleteAsync();
         await upload.WaitAsync(Hang.Limit);
         await AssertContentAsync(s.Pool.GetStripedObject("live"), new byte[2 * Unit]);
@@ -160,13 +187,20 @@ public sealed class StripedWriteTests(SharedCluster shared)
     public async Task A_writer_that_has_found_its_lock_lost_creates_no_more_stripe_units()
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), "lost-growth");
-        (PoolContext stripes, PoolContext intents) = (s.Pool.WithNamespace(".stripes"), s.Pool.WithNamespace(".~intent"));
+        (PoolContext stripes, PoolContext intents) = (
+            s.Pool.WithNamespace(".stripes"),
+            s.Pool.WithNamespace(".~intent")
+        );
         await s.Pool.GetStripedObject("f").WriteAsync(Unit, new byte[1]);
         string unit = (await stripes.ListObjectsAsync().SingleAsync()).Name;
         StripeIntent intent = await StripeIntent.BeginAsync(s.Other, "f", Convert.ToUInt64(unit[2..18], 16), default);
         await intents.RemoveAsync(unit[..18]);
-        await Assert.ThrowsAsync<LockLostException>(() => StripeIntent.TryCommitAsync(s.Other, "f", new(), [intent], default));
-        await Assert.ThrowsAsync<LockLostException>(() => intent.WriteUnitAsync(2, new ObjectOperation().Create(false), default));
+        await Assert.ThrowsAsync<LockLostException>(() =>
+            StripeIntent.TryCommitAsync(s.Other, "f", new(), [intent], default)
+        );
+        await Assert.ThrowsAsync<LockLostException>(() =>
+            intent.WriteUnitAsync(2, new ObjectOperation().Create(false), default)
+        );
     }
 
     [Fact]
@@ -191,7 +225,10 @@ public sealed class StripedWriteTests(SharedCluster shared)
     {
         MemoryStream found = new();
         StripedInfo info = await file.DownloadToAsync(found);
-        Assert.Equal((expected.Length, expected.Length), ((int)found.Length, expected.AsSpan().CommonPrefixLength(found.ToArray())));
+        Assert.Equal(
+            (expected.Length, expected.Length),
+            ((int)found.Length, expected.AsSpan().CommonPrefixLength(found.ToArray()))
+        );
         return info.ObjectCount;
     }
 }

@@ -14,7 +14,8 @@ internal sealed record ReleaseManifest(
     Dictionary<string, string> Volumes,
     Dictionary<string, string> Trash,
     ExpectedBackup[] Backups,
-    ExpectedBucket Bucket)
+    ExpectedBucket Bucket
+)
 {
     private static readonly JsonSerializerOptions Options = new()
     {
@@ -22,21 +23,37 @@ internal sealed record ReleaseManifest(
         RespectRequiredConstructorParameters = true,
     };
 
-    public static ReleaseManifest Read(string path) => JsonSerializer.Deserialize<ReleaseManifest>(File.ReadAllText(path), Options)!;
+    public static ReleaseManifest Read(string path) =>
+        JsonSerializer.Deserialize<ReleaseManifest>(File.ReadAllText(path), Options)!;
 }
 
 /// <param name="Snapshot">Null for the current content.</param>
-internal sealed record ExpectedNamespace(string Pool, string Namespace, long? Snapshot, Dictionary<string, ExpectedObject> Objects);
+internal sealed record ExpectedNamespace(
+    string Pool,
+    string Namespace,
+    long? Snapshot,
+    Dictionary<string, ExpectedObject> Objects
+);
 
 /// <param name="Xattrs">The values are in hexadecimal, as are those of the omap.</param>
 /// <param name="Omap">Null in an erasure-coded pool.</param>
-internal sealed record ExpectedObject(string Digest, Dictionary<string, string> Xattrs, Dictionary<string, string>? Omap);
+internal sealed record ExpectedObject(
+    string Digest,
+    Dictionary<string, string> Xattrs,
+    Dictionary<string, string>? Omap
+);
 
 internal sealed record ExpectedBackup(string Target, string Id, string Digest);
 
 /// <param name="Versions">All versions, oldest first.</param>
 /// <param name="Upload">A multipart upload that has not been completed.</param>
-internal sealed record ExpectedBucket(string Name, string AccessKey, string SecretKey, ExpectedVersion[] Versions, ExpectedUpload Upload);
+internal sealed record ExpectedBucket(
+    string Name,
+    string AccessKey,
+    string SecretKey,
+    ExpectedVersion[] Versions,
+    ExpectedUpload Upload
+);
 
 /// <param name="Digest">Null for a delete marker.</param>
 internal sealed record ExpectedVersion(string Key, string Id, string? Digest);

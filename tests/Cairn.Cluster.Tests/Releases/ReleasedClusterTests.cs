@@ -12,8 +12,9 @@ using Cairn.Volumes;
 namespace Cairn.Cluster.Tests.Releases;
 
 /// <summary>
-/// Starts the current executable on the files of a cluster that a release wrote (see the script create-cluster). Its daemons were killed
-/// years ago, while one OSD was down. If this test fails after a format change, add a conversion; never replace the archive.
+/// Starts the current executable on the files of a cluster that a release wrote (see the script create-cluster). Its
+/// daemons were killed years ago, while one OSD was down. If this test fails after a format change, add a conversion;
+/// never replace the archive.
 /// </summary>
 public sealed class ReleasedClusterTests : IAsyncDisposable
 {
@@ -58,7 +59,10 @@ public sealed class ReleasedClusterTests : IAsyncDisposable
         // The framework's tar reader does not support sparse files.
         string archive = Path.Combine(AppContext.BaseDirectory, "Releases", $"{release}.tar.gz");
         Directory.CreateDirectory(_cluster.DataDirectory);
-        ProcessResult result = await CairnExecutable.RunAsync("/usr/bin/env", ["tar", "-xzf", archive, "-C", _cluster.DataDirectory]);
+        ProcessResult result = await CairnExecutable.RunAsync(
+            "/usr/bin/env",
+            ["tar", "-xzf", archive, "-C", _cluster.DataDirectory]
+        );
         result.EnsureSuccess();
         return ReleaseManifest.Read(GetPath("manifest.json"));
     }
@@ -70,11 +74,15 @@ public sealed class ReleasedClusterTests : IAsyncDisposable
         ReplaceInFile("cairn.conf", manifest.Address, _cluster.Address);
         ReplaceInFile("cairn.conf", "[global]", "[global]\n" + string.Join('\n', Timers.With([])));
         ProcessResult result = await CairnExecutable.RunAsync(
-            "cairn-mon", ["set-addresses", "--conf", _cluster.ConfPath, "--id", "a", $"a={_cluster.Address}"]);
+            "cairn-mon",
+            ["set-addresses", "--conf", _cluster.ConfPath, "--id", "a", $"a={_cluster.Address}"]
+        );
         result.EnsureSuccess();
     }
 
-    /// <summary>Extends the validity of all certificates, so that the archive never expires. Their keys and names stay the same.</summary>
+    /// <summary>
+    /// Extends the validity of all certificates, so that the archive never expires. Their keys and names stay the same.
+    /// </summary>
     private void RenewCertificates()
     {
         string directory = GetPath("tls");
@@ -151,17 +159,31 @@ public sealed class ReleasedClusterTests : IAsyncDisposable
     private async Task RestoreBackupsAsync(ReleaseManifest manifest)
     {
         // The targets still refer to the directory in which the cluster was created.
-        Assert.Contains(manifest.Directory, await _cluster.CairnAsync("backup", "target", "ls"), StringComparison.Ordinal);
+        Assert.Contains(
+            manifest.Directory,
+            await _cluster.CairnAsync("backup", "target", "ls"),
+            StringComparison.Ordinal
+        );
         await _cluster.CairnAsync("backup", "target", "add", "--replace", "plain", GetPath("backups/plain"));
         await _cluster.CairnAsync(
-            "backup", "target", "add", "--replace", "encrypted", GetPath("backups/encrypted"), "--key-file", GetPath("backup.key"));
+            "backup",
+            "target",
+            "add",
+            "--replace",
+            "encrypted",
+            GetPath("backups/encrypted"),
+            "--key-file",
+            GetPath("backup.key")
+        );
         foreach (ExpectedBackup backup in manifest.Backups)
         {
             Assert.Equal(backup.Digest, GetDigest(await RestoreAsync(backup.Target, backup.Id)));
         }
     }
 
-    /// <summary>Writes to a volume, and adopts and continues the chain of backups that the release has started.</summary>
+    /// <summary>
+    /// Writes to a volume, and adopts and continues the chain of backups that the release has started.
+    /// </summary>
     private async Task ChangeAndBackUpVolumeAsync(CairnClient client, string pool, string target)
     {
         const int Offset = 1_234_567;
@@ -177,7 +199,9 @@ public sealed class ReleasedClusterTests : IAsyncDisposable
         string code = shown.Split("--confirm")[1].Trim();
         await _cluster.CairnAsync("backup", "adopt", target, "--confirm", code);
 
-        JsonNode result = JsonNode.Parse(await _cluster.CairnAsync("backup", "create", target, $"{pool}/base", "--format", "json"))![0]!;
+        JsonNode result = JsonNode.Parse(
+            await _cluster.CairnAsync("backup", "create", target, $"{pool}/base", "--format", "json")
+        )![0]!;
         Assert.False((bool)result["is_full"]!);
         Assert.Equal(GetDigest(expected), GetDigest(await RestoreAsync(target, (string)result["backup"]!["id"]!)));
     }
@@ -185,32 +209,50 @@ public sealed class ReleasedClusterTests : IAsyncDisposable
     private async Task VerifyAndChangeBucketAsync(ExpectedBucket bucket)
     {
         string url = $"http://{_cluster.Address}:7480";
-        AmazonS3Config config = new() { ServiceURL = url, ForcePathStyle = true, Timeout = Hang.Limit };
+        AmazonS3Config config = new()
+        {
+            ServiceURL = url,
+            ForcePathStyle = true,
+            Timeout = Hang.Limit,
+        };
         config.SetWebProxy(new WebProxy()); // This overrides a proxy in the environment.
         using AmazonS3Client s3 = new(bucket.AccessKey, bucket.SecretKey, config);
 
         // S3 lists the versions of a key newest first.
         ListVersionsResponse listing = await s3.ListVersionsAsync(bucket.Name);
         Assert.Equal(
-            Enumerable.Reverse(bucket.Versions).OrderBy(static v => v.Key).Select(static v => (v.Key, v.Id, v.Digest is null)),
-            listing.Versions.Select(static v => (v.Key, v.VersionId, v.IsDeleteMarker == true)));
+            Enumerable
+                .Reverse(bucket.Versions)
+                .OrderBy(static v => v.Key)
+                .Select(static v => (v.Key, v.Id, v.Digest is null)),
+            listing.Versions.Select(static v => (v.Key, v.VersionId, v.IsDeleteMarker == true))
+        );
         foreach (ExpectedVersion version in bucket.Versions.Where(static v => v.Digest is not null))
         {
             await VerifyVersionAsync(s3, bucket.Name, version);
         }
 
         ExpectedUpload upload = bucket.Upload;
-        CompleteMultipartUploadResponse completed = await s3.CompleteMultipartUploadAsync(new CompleteMultipartUploadRequest
-        {
-            BucketName = bucket.Name,
-            Key = upload.Key,
-            UploadId = upload.Id,
-            PartETags = [.. upload.Etags.Select(static (etag, index) => new PartETag(index + 1, etag))],
-        });
+        CompleteMultipartUploadResponse completed = await s3.CompleteMultipartUploadAsync(
+            new CompleteMultipartUploadRequest
+            {
+                BucketName = bucket.Name,
+                Key = upload.Key,
+                UploadId = upload.Id,
+                PartETags = [.. upload.Etags.Select(static (etag, index) => new PartETag(index + 1, etag))],
+            }
+        );
         await VerifyVersionAsync(s3, bucket.Name, new ExpectedVersion(upload.Key, completed.VersionId, upload.Digest));
 
         // The bucket's policy allows anonymous reads below public/.
-        await s3.PutObjectAsync(new PutObjectRequest { BucketName = bucket.Name, Key = "public/small", ContentBody = "new" });
+        await s3.PutObjectAsync(
+            new PutObjectRequest
+            {
+                BucketName = bucket.Name,
+                Key = "public/small",
+                ContentBody = "new",
+            }
+        );
         using HttpClient anonymous = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = Hang.Limit };
         Assert.Equal("new", await anonymous.GetStringAsync($"{url}/{bucket.Name}/public/small"));
         using HttpResponseMessage refused = await anonymous.GetAsync($"{url}/{bucket.Name}/private/large");
@@ -228,7 +270,8 @@ public sealed class ReleasedClusterTests : IAsyncDisposable
 
     private Task<byte[]> ExportAsync(string volume) => ReadImageAsync("volume", "export", volume);
 
-    private Task<byte[]> RestoreAsync(string target, string backup) => ReadImageAsync("backup", "restore", target, backup, "--file");
+    private Task<byte[]> RestoreAsync(string target, string backup) =>
+        ReadImageAsync("backup", "restore", target, backup, "--file");
 
     /// <summary>Runs a command whose last argument is the file to write, and returns that file's content.</summary>
     private async Task<byte[]> ReadImageAsync(params string[] command)

@@ -7,7 +7,8 @@ namespace Cairn.Cluster.Tests.S3;
 
 /// <summary>A cairn-s3 process that serves HTTP, HTTPS and metrics on consecutive ports.</summary>
 internal sealed class GatewayProcess(TestCluster cluster, int port)
-    : GatewayEndpoint(cluster.Address, port, cluster.DataDirectory), IAsyncDisposable
+    : GatewayEndpoint(cluster.Address, port, cluster.DataDirectory),
+        IAsyncDisposable
 {
     private Process? _process;
 
@@ -22,16 +23,28 @@ internal sealed class GatewayProcess(TestCluster cluster, int port)
         _process = Process.Start(
             "/bin/sh",
             [
-                "-c", "exec \"$@\" >>\"$0\" 2>&1", log, CairnExecutable.GetPath("cairn-s3"), "--conf", cluster.ConfPath, .. ListenOptions,
-                "--metrics", $"{cluster.Address}:{Port + 2}", "--domain", "s3.test",
-            ]);
+                "-c",
+                "exec \"$@\" >>\"$0\" 2>&1",
+                log,
+                CairnExecutable.GetPath("cairn-s3"),
+                "--conf",
+                cluster.ConfPath,
+                .. ListenOptions,
+                "--metrics",
+                $"{cluster.Address}:{Port + 2}",
+                "--domain",
+                "s3.test",
+            ]
+        );
         await ClusterWaits.WaitForLogAsync(log, "serving S3 at https");
     }
 
     /// <summary>Stops it as systemd does, and returns its exit code.</summary>
     public async Task<int> StopAsync()
     {
-        (await CairnExecutable.RunAsync("/bin/sh", ["-c", $"kill {_process!.Id}"], new Dictionary<string, string>())).EnsureSuccess();
+        (
+            await CairnExecutable.RunAsync("/bin/sh", ["-c", $"kill {_process!.Id}"], new Dictionary<string, string>())
+        ).EnsureSuccess();
         await _process.WaitForExitAsync().WaitAsync(Hang.Limit);
         return _process.ExitCode;
     }

@@ -9,13 +9,16 @@ using Cairn.Simulation.Buckets;
 
 namespace Cairn.Cluster.Tests.S3;
 
-/// <summary>Tests what needs processes: another SDK, the log, signals and kills. The logic is tested in Cairn.S3.Tests.</summary>
+/// <summary>
+/// Tests what needs processes: another SDK, the log, signals and kills. The logic is tested in Cairn.S3.Tests.
+/// </summary>
 [Collection(nameof(GatewayFixture))]
 public sealed class GatewayProcessTests(GatewayFixture s3) : IAsyncLifetime
 {
     private string Name { get; } = $"b-{Guid.NewGuid():N}";
 
-    private AmazonS3Client[] Clients { get; } = [s3.Gateways[0].Connect(s3.User), s3.Gateways[1].Connect(s3.User, isHttps: true)];
+    private AmazonS3Client[] Clients { get; } =
+    [s3.Gateways[0].Connect(s3.User), s3.Gateways[1].Connect(s3.User, isHttps: true)];
 
     public async ValueTask InitializeAsync() => await Clients[0].PutBucketAsync(Name);
 
@@ -34,20 +37,31 @@ public sealed class GatewayProcessTests(GatewayFixture s3) : IAsyncLifetime
         const string Command =
             "cd \"$0\"; until [ -e Cluster.sln ]; do cd ..; done; NODE_PATH=artifacts/node/node_modules node docs/samples/s3.js $1";
         ProcessResult result = await CairnExecutable.RunAsync(
-            "/bin/sh", ["-c", Command, AppContext.BaseDirectory, Name],
+            "/bin/sh",
+            ["-c", Command, AppContext.BaseDirectory, Name],
             new Dictionary<string, string>
             {
-                ["AWS_ACCESS_KEY_ID"] = key.AccessKey, ["AWS_SECRET_ACCESS_KEY"] = key.SecretKey, ["AWS_REGION"] = "eu-west-1",
-                ["AWS_ENDPOINT_URL"] = s3.Gateways[0].GetUrl(isHttps), ["NODE_TLS_REJECT_UNAUTHORIZED"] = "0",
-            });
-        Assert.Equal("second creation: PreconditionFailed\ndeleted: stream, two parts\n", result.EnsureSuccess().Output);
+                ["AWS_ACCESS_KEY_ID"] = key.AccessKey,
+                ["AWS_SECRET_ACCESS_KEY"] = key.SecretKey,
+                ["AWS_REGION"] = "eu-west-1",
+                ["AWS_ENDPOINT_URL"] = s3.Gateways[0].GetUrl(isHttps),
+                ["NODE_TLS_REJECT_UNAUTHORIZED"] = "0",
+            }
+        );
+        Assert.Equal(
+            "second creation: PreconditionFailed\ndeleted: stream, two parts\n",
+            result.EnsureSuccess().Output
+        );
     }
 
     [Fact]
     public async Task A_host_name_selects_a_bucket_and_the_request_is_counted_and_logged()
     {
-        await Clients[0].PutBucketPolicyAsync(
-            Name, """{"Statement": [{"Effect": "Allow", "Principal": "*", "Resource": "*", "Action": "s3:*"}]}""");
+        await Clients[0]
+            .PutBucketPolicyAsync(
+                Name,
+                """{"Statement": [{"Effect": "Allow", "Principal": "*", "Resource": "*", "Action": "s3:*"}]}"""
+            );
         await PutAsync("a/b", "x", gateway: 0);
         using HttpClient anonymous = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = Hang.Limit };
         using HttpRequestMessage request = new(HttpMethod.Get, $"{s3.Gateways[0].GetUrl(isHttps: false)}/a/b");
@@ -55,8 +69,14 @@ public sealed class GatewayProcessTests(GatewayFixture s3) : IAsyncLifetime
         using HttpResponseMessage response = await anonymous.SendAsync(request);
         Assert.Equal(HttpStatusCode.OK, response.StatusCode);
 
-        await ClusterWaits.WaitForLogAsync(Path.Combine(s3.Cluster.DataDirectory, "log", "s3-7480.log"), $"GetObject /{Name}/a/b 200");
-        Assert.Matches(@"ceph_rgw_op_get_obj_ops\S* [1-9]", await anonymous.GetStringAsync($"http://{s3.Cluster.Address}:7482/metrics"));
+        await ClusterWaits.WaitForLogAsync(
+            Path.Combine(s3.Cluster.DataDirectory, "log", "s3-7480.log"),
+            $"GetObject /{Name}/a/b 200"
+        );
+        Assert.Matches(
+            @"ceph_rgw_op_get_obj_ops\S* [1-9]",
+            await anonymous.GetStringAsync($"http://{s3.Cluster.Address}:7482/metrics")
+        );
     }
 
     [Fact]
@@ -89,13 +109,16 @@ public sealed class GatewayProcessTests(GatewayFixture s3) : IAsyncLifetime
 
         await stop.CancelAsync();
         await Task.WhenAll(workers);
-        Assert.All(
-            history.GroupBy(static e => e.Key, static e => e.Request), static key => Assert.True(KeyHistory.IsLinearizable(key, false)));
+        Assert.All(history.GroupBy(static e => e.Key, static e => e.Request), static key =>
+            Assert.True(KeyHistory.IsLinearizable(key, false))
+        );
 
         Task MakeProgressAsync()
         {
             int target = history.Count + 100;
-            return Hang.UntilAsync(() => Task.FromResult(history.Count >= target || workers.Any(static w => w.IsFaulted)));
+            return Hang.UntilAsync(() =>
+                Task.FromResult(history.Count >= target || workers.Any(static w => w.IsFaulted))
+            );
         }
 
         async Task WorkAsync(int worker)
@@ -103,21 +126,33 @@ public sealed class GatewayProcessTests(GatewayFixture s3) : IAsyncLifetime
             // Keys change over time, which keeps each history short enough to check.
             for (int step = 1; !stop.IsCancellationRequested; step++)
             {
-                (int key, int value, long started) = (history.Count / 100, (step * 4) + worker, Interlocked.Increment(ref ticks));
+                (int key, int value, long started) = (
+                    history.Count / 100,
+                    (step * 4) + worker,
+                    Interlocked.Increment(ref ticks)
+                );
                 KeyRequest? request = step % 3 == 0 ? null : new(KeyAction.Write, value, started);
                 try
                 {
-                    await (request is null ? Task.CompletedTask : PutAsync($"{key}", $"{value}".PadRight(value % 8 * 1000), worker % 2));
+                    await (
+                        request is null
+                            ? Task.CompletedTask
+                            : PutAsync($"{key}", $"{value}".PadRight(value % 8 * 1000), worker % 2)
+                    );
                     request ??= new(KeyAction.Read, await ReadValueAsync(Clients[worker % 2], $"{key}"), started);
                     request.Ended = Interlocked.Increment(ref ticks);
                 }
-                catch (HttpRequestException e) when (e.HttpRequestError == HttpRequestError.ConnectionError
-                    && e.InnerException is SocketException)
+                catch (HttpRequestException e)
+                    when (e.HttpRequestError == HttpRequestError.ConnectionError && e.InnerException is SocketException)
                 {
                     await Hang.UntilAsync(async () => await IsServingAsync(worker % 2) || stop.IsCancellationRequested);
                 }
-                catch (Exception e) when (e is HttpRequestException or IOException
-                    or AmazonS3Exception { StatusCode: HttpStatusCode.ServiceUnavailable })
+                catch (Exception e)
+                    when (e
+                            is HttpRequestException
+                                or IOException
+                                or AmazonS3Exception { StatusCode: HttpStatusCode.ServiceUnavailable }
+                    )
                 {
                     // The outcome is unknown.
                 }
@@ -134,7 +169,15 @@ public sealed class GatewayProcessTests(GatewayFixture s3) : IAsyncLifetime
         await Record.ExceptionAsync(() => Clients[gateway].ListBucketsAsync()) is null;
 
     private Task<PutObjectResponse> PutAsync(string key, string body, int gateway) =>
-        Clients[gateway].PutObjectAsync(new() { BucketName = Name, Key = key, ContentBody = body });
+        Clients[gateway]
+            .PutObjectAsync(
+                new()
+                {
+                    BucketName = Name,
+                    Key = key,
+                    ContentBody = body,
+                }
+            );
 
     private async Task<int> ReadValueAsync(AmazonS3Client client, string key)
     {

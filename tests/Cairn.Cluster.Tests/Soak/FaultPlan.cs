@@ -5,8 +5,8 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Cluster.Tests.Soak;
 
 /// <summary>
-/// Injects faults into daemons one after another, and heals each after a while. The faults are chosen from a seed, and only a few are
-/// active at a time.
+/// Injects faults into daemons one after another, and heals each after a while. The faults are chosen from a seed, and
+/// only a few are active at a time.
 /// </summary>
 public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons, int osds, Action<string> log)
 {
@@ -83,41 +83,54 @@ public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons
         }
     }
 
-    private Task KillAsync(IReadOnlyList<string> victims, long durationMs) => InjectAsync(
-        victims,
-        durationMs,
-        "kill",
-        names => cluster.DevAsync("kill", [.. names]),
-        names => StartAsync(names));
+    private Task KillAsync(IReadOnlyList<string> victims, long durationMs) =>
+        InjectAsync(
+            victims,
+            durationMs,
+            "kill",
+            names => cluster.DevAsync("kill", [.. names]),
+            names => StartAsync(names)
+        );
 
-    private Task StopAsync(string victim, long durationMs) => InjectAsync(
-        [victim],
-        durationMs,
-        "stop",
-        names => cluster.DevAsync("stop", [.. names]),
-        names => StartAsync(names));
+    private Task StopAsync(string victim, long durationMs) =>
+        InjectAsync(
+            [victim],
+            durationMs,
+            "stop",
+            names => cluster.DevAsync("stop", [.. names]),
+            names => StartAsync(names)
+        );
 
-    private Task FreezeAsync(string victim, long durationMs) => InjectAsync(
-        [victim],
-        durationMs,
-        "freeze",
-        names => cluster.DevAsync("freeze", [.. names]),
-        // A daemon that was killed with all the others in the meantime is started instead of thawed.
-        async names => await cluster.TryCairnAsync(["dev", "thaw", .. names, "--dir", cluster.DataDirectory]));
+    private Task FreezeAsync(string victim, long durationMs) =>
+        InjectAsync(
+            [victim],
+            durationMs,
+            "freeze",
+            names => cluster.DevAsync("freeze", [.. names]),
+            // A daemon that was killed with all the others in the meantime is started instead of thawed.
+            async names =>
+                await cluster.TryCairnAsync(["dev", "thaw", .. names, "--dir", cluster.DataDirectory])
+        );
 
-    private Task OutAsync(string victim, long durationMs) => InjectAsync(
-        [victim],
-        durationMs,
-        "out",
-        names => cluster.TryCairnAsync(["osd", "out", .. names]),
-        names => cluster.TryCairnAsync(["osd", "in", .. names]));
+    private Task OutAsync(string victim, long durationMs) =>
+        InjectAsync(
+            [victim],
+            durationMs,
+            "out",
+            names => cluster.TryCairnAsync(["osd", "out", .. names]),
+            names => cluster.TryCairnAsync(["osd", "in", .. names])
+        );
 
     private Task StartAsync(IEnumerable<string> names) =>
         cluster.CairnAsync(["dev", "start", .. names, "--no-wait", "--dir", cluster.DataDirectory]);
 
     private async Task InjectAsync(
-        IReadOnlyList<string> victims, long durationMs, string verb,
-        Func<IReadOnlyList<string>, Task> inject, Func<IReadOnlyList<string>, Task> heal)
+        IReadOnlyList<string> victims,
+        long durationMs,
+        string verb,
+        Func<IReadOnlyList<string>, Task> inject,
+        Func<IReadOnlyList<string>, Task> heal
+    )
     {
         string[] fresh = [.. victims.Distinct().Where(v => !_affected.Contains(v))];
         bool takesAll = fresh.Length > 2 || fresh.Contains("all");
@@ -131,15 +144,20 @@ public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons
         log($"{what} for {durationMs} ms");
         await inject(fresh);
         _heals.Add((_clock.Elapsed + TimeSpan.FromMilliseconds(durationMs), what, async () =>
-        {
-            await heal(fresh);
-            _affected.ExceptWith(fresh);
-        }));
+            {
+                await heal(fresh);
+                _affected.ExceptWith(fresh);
+            }));
     }
 
     private async Task HealDueAsync(TimeSpan now)
     {
-        foreach ((TimeSpan At, string What, Func<Task> Heal) due in _heals.Where(h => h.At <= now).OrderBy(static h => h.At).ToList())
+        foreach (
+            (TimeSpan At, string What, Func<Task> Heal) due in _heals
+                .Where(h => h.At <= now)
+                .OrderBy(static h => h.At)
+                .ToList()
+        )
         {
             log($"healed: {due.What}");
             await due.Heal();
@@ -151,8 +169,10 @@ public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons
 
     private string PickMonitor() => $"mon.{(char)('a' + random.NextBelow(mons))}";
 
-    // Most faults are short, because a daemon that returns before it is missed exercises different paths from one that returns late.
-    private long PickDurationMs(long max) => random.NextBool(0.4) ? random.NextInRange(100, 1_500) : random.NextInRange(100, max);
+    // Most faults are short, because a daemon that returns before it is missed exercises different paths from one that
+    // returns late.
+    private long PickDurationMs(long max) =>
+        random.NextBool(0.4) ? random.NextInRange(100, 1_500) : random.NextInRange(100, max);
 
     private TimeSpan PickGap(TimeSpan mean) => mean * (0.2 + (1.6 * random.NextInRange(0, 1000) / 1000.0));
 }

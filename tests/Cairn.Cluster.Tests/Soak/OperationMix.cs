@@ -6,8 +6,8 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Cluster.Tests.Soak;
 
 /// <summary>
-/// The simulator's mix of operations for one client, on objects that other clients also modify. Every value is unique, so that a lost,
-/// repeated or stale one is detectable.
+/// The simulator's mix of operations for one client, on objects that other clients also modify. Every value is unique,
+/// so that a lost, repeated or stale one is detectable.
 /// </summary>
 public sealed class OperationMix(SeededRandom random, string client, int largeBytes)
 {
@@ -15,21 +15,23 @@ public sealed class OperationMix(SeededRandom random, string client, int largeBy
 
     /// <param name="isLarge">Whether the object spans several recovery chunks.</param>
     /// <param name="lastRead">
-    /// What this client last read from the object. A comparison with it succeeds or fails depending on what the other clients did.
+    /// What this client last read from the object. A comparison with it succeeds or fails depending on what the other
+    /// clients did.
     /// </param>
-    public IReadOnlyList<ObjectOp> Next(bool isLarge, ReadOnlyMemory<byte> lastRead) => random.NextBelow(20) switch
-    {
-        < 6 => [new ReadOp(0, 0)],
-        < 9 => [new WriteFullOp(Value(isLarge))],
-        < 12 => [new AppendOp(Value(false))],
-        < 14 => [new WriteOp((ulong)random.NextBelow(isLarge ? largeBytes : 24), Value(false))],
-        14 => [new TruncateOp((ulong)random.NextBelow(isLarge ? largeBytes : 24))],
-        15 => [new RemoveOp()],
-        16 => [new SetXattrOp("mark", Value(false)), new AppendOp(Value(false))],
-        17 => [new GetXattrOp("mark")],
-        18 => [new CreateOp(Exclusive: true), new WriteFullOp(Value(isLarge))],
-        _ => [new CompareExtentOp(0, lastRead), new WriteFullOp(Value(isLarge))],
-    };
+    public IReadOnlyList<ObjectOp> Next(bool isLarge, ReadOnlyMemory<byte> lastRead) =>
+        random.NextBelow(20) switch
+        {
+            < 6 => [new ReadOp(0, 0)],
+            < 9 => [new WriteFullOp(Value(isLarge))],
+            < 12 => [new AppendOp(Value(false))],
+            < 14 => [new WriteOp((ulong)random.NextBelow(isLarge ? largeBytes : 24), Value(false))],
+            14 => [new TruncateOp((ulong)random.NextBelow(isLarge ? largeBytes : 24))],
+            15 => [new RemoveOp()],
+            16 => [new SetXattrOp("mark", Value(false)), new AppendOp(Value(false))],
+            17 => [new GetXattrOp("mark")],
+            18 => [new CreateOp(Exclusive: true), new WriteFullOp(Value(isLarge))],
+            _ => [new CompareExtentOp(0, lastRead), new WriteFullOp(Value(isLarge))],
+        };
 
     private byte[] Value(bool large)
     {

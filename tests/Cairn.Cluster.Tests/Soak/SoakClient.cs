@@ -8,7 +8,8 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Cluster.Tests.Soak;
 
 /// <summary>
-/// A client with its own connection and a few concurrent operations, each on an object that it shares with the other clients.
+/// A client with its own connection and a few concurrent operations, each on an object that it shares with the other
+/// clients.
 /// </summary>
 public sealed class SoakClient : IAsyncDisposable
 {
@@ -30,7 +31,14 @@ public sealed class SoakClient : IAsyncDisposable
     private volatile bool _closing;
 
     private SoakClient(
-        int number, CairnClient connection, PoolContext pool, SoakHistory history, string prefix, SeededRandom random, int outstanding)
+        int number,
+        CairnClient connection,
+        PoolContext pool,
+        SoakHistory history,
+        string prefix,
+        SeededRandom random,
+        int outstanding
+    )
     {
         _number = number;
         _connection = connection;
@@ -42,12 +50,29 @@ public sealed class SoakClient : IAsyncDisposable
         _loops = Task.WhenAll(Enumerable.Range(0, outstanding).Select(_ => Task.Run(LoopAsync)));
     }
 
-    /// <param name="outstanding">The number of concurrent random operations, or 0 for a client that runs only explicit ones.</param>
+    /// <param name="outstanding">
+    /// The number of concurrent random operations, or 0 for a client that runs only explicit ones.
+    /// </param>
     public static async Task<SoakClient> StartAsync(
-        int number, CairnClientOptions options, string pool, SoakHistory history, string prefix, SeededRandom random, int outstanding)
+        int number,
+        CairnClientOptions options,
+        string pool,
+        SoakHistory history,
+        string prefix,
+        SeededRandom random,
+        int outstanding
+    )
     {
         CairnClient connection = await CairnClient.ConnectAsync(options);
-        return new SoakClient(number, connection, await connection.OpenPoolAsync(pool), history, prefix, random, outstanding);
+        return new SoakClient(
+            number,
+            connection,
+            await connection.OpenPoolAsync(pool),
+            history,
+            prefix,
+            random,
+            outstanding
+        );
     }
 
     /// <summary>Waits for the operations in flight to complete.</summary>

@@ -30,7 +30,11 @@ public sealed class SoakHistory
         {
             var operation = new Operation
             {
-                Client = client, Id = new RequestId((ulong)client, ++_sequence), Object = target, Steps = steps, InvokedUs = NowUs,
+                Client = client,
+                Id = new RequestId((ulong)client, ++_sequence),
+                Object = target,
+                Steps = steps,
+                InvokedUs = NowUs,
             };
             if (!_byObject.TryGetValue(target, out List<Operation>? operations))
             {
@@ -66,7 +70,9 @@ public sealed class SoakHistory
         {
             if (operations.Find(static o => o.Reply is { Status: OpStatus.IoError }) is { } damaged)
             {
-                violations.Add($"{id}: a replica is unreadable although no disk fault was injected: {OperationFormatter.Format(damaged)}");
+                violations.Add(
+                    $"{id}: a replica is unreadable although no disk fault was injected: {OperationFormatter.Format(damaged)}"
+                );
             }
 
             var search = new LinearizabilitySearch(operations);
@@ -87,10 +93,14 @@ public sealed class SoakHistory
     private static string Explain(ObjectId id, List<Operation> operations, int explained)
     {
         var text = new StringBuilder(
-            $"object {id}: its {operations.Count} operations are not linearizable (the longest valid prefix has {explained}):\n");
+            $"object {id}: its {operations.Count} operations are not linearizable (the longest valid prefix has {explained}):\n"
+        );
         foreach (Operation operation in operations.OrderBy(static o => o.AnsweredUs))
         {
-            text.Append("    client.").Append(operation.Client).Append(' ').AppendLine(OperationFormatter.Format(operation));
+            text.Append("    client.")
+                .Append(operation.Client)
+                .Append(' ')
+                .AppendLine(OperationFormatter.Format(operation));
         }
 
         return text.ToString();

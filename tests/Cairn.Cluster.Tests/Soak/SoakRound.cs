@@ -6,8 +6,9 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Cluster.Tests.Soak;
 
 /// <summary>
-/// Runs clients on shared objects while faults are injected, then heals everything and checks the result: all operations complete and all
-/// PGs become clean within a bounded time, the history is linearizable, and all replicas are identical.
+/// Runs clients on shared objects while faults are injected, then heals everything and checks the result: all
+/// operations complete and all PGs become clean within a bounded time, the history is linearizable, and all replicas
+/// are identical.
 /// </summary>
 public sealed class SoakRound(TestCluster cluster, SeededRandom random, string prefix, Action<string> log)
 {
@@ -46,9 +47,17 @@ public sealed class SoakRound(TestCluster cluster, SeededRandom random, string p
             string.Create(
                 CultureInfo.InvariantCulture,
                 $"{history.Count} operations, {history.Unanswered} unanswered, {violations.Count} violations, "
-                + $"{history.AbandonedSearches} searches abandoned"));
+                    + $"{history.AbandonedSearches} searches abandoned"
+            )
+        );
         Assert.True(violations.Count == 0, string.Join("\n", violations));
-        ProcessResult scrub = await cluster.TryCairnAsync("scrub", "--deep", Pool, "--timeout", $"{Hang.Limit.TotalSeconds}s");
+        ProcessResult scrub = await cluster.TryCairnAsync(
+            "scrub",
+            "--deep",
+            Pool,
+            "--timeout",
+            $"{Hang.Limit.TotalSeconds}s"
+        );
         Assert.True(scrub.ExitCode == 0, $"replicas differ: {scrub.Output}{scrub.Error}");
     }
 
@@ -69,6 +78,14 @@ public sealed class SoakRound(TestCluster cluster, SeededRandom random, string p
         }
     }
 
-    private Task<SoakClient> CreateClientAsync(SoakHistory history, int outstanding) => SoakClient.StartAsync(
-        ++_clients, CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"), Pool, history, prefix, random.Fork(), outstanding);
+    private Task<SoakClient> CreateClientAsync(SoakHistory history, int outstanding) =>
+        SoakClient.StartAsync(
+            ++_clients,
+            CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"),
+            Pool,
+            history,
+            prefix,
+            random.Fork(),
+            outstanding
+        );
 }

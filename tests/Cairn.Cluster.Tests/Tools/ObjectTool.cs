@@ -6,7 +6,9 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Cluster.Tests.Tools;
 
-/// <summary>One way to store and fetch objects. Any failure other than the file being striped or too large fails the test.</summary>
+/// <summary>
+/// One way to store and fetch objects. Any failure other than the file being striped or too large fails the test.
+/// </summary>
 /// <param name="canStripe">Whether it supports striped files.</param>
 public abstract class ObjectTool(string name, bool canStripe)
 {
@@ -120,12 +122,15 @@ internal sealed class ServiceTool(ObjectServiceClients services, long pool) : Ob
 
     public override Task<byte[]?> ReadAsync(string name) => OperateAsync(name, OpStep.Types.Code.Read, []);
 
-    public override async Task<bool> RemoveAsync(string name) => await OperateAsync(name, OpStep.Types.Code.Remove, []) is not null;
+    public override async Task<bool> RemoveAsync(string name) =>
+        await OperateAsync(name, OpStep.Types.Code.Remove, []) is not null;
 
     private async Task<byte[]?> OperateAsync(string name, OpStep.Types.Code code, byte[] data)
     {
         ulong sequence = (ulong)Interlocked.Increment(ref _sequence);
-        OperateReply reply = await services.OperateAsync(ObjectServiceClients.CreateRequest(pool, name, sequence, code, data));
+        OperateReply reply = await services.OperateAsync(
+            ObjectServiceClients.CreateRequest(pool, name, sequence, code, data)
+        );
         return (OpStatus)reply.Reply.Status switch
         {
             OpStatus.Ok => reply.Payload.ToByteArray(),

@@ -8,8 +8,8 @@ using Cairn.Security;
 namespace Cairn.Cluster.Tests.Tools;
 
 /// <summary>
-/// Every way to store and fetch objects, on one pool with one OSD. The maximum operation size is low, so that files that exceed it are
-/// still small.
+/// Every way to store and fetch objects, on one pool with one OSD. The maximum operation size is low, so that files
+/// that exceed it are still small.
 /// </summary>
 public sealed class ObjectToolsFixture : IAsyncLifetime
 {
@@ -36,12 +36,13 @@ public sealed class ObjectToolsFixture : IAsyncLifetime
     public ObjectTool this[string name] => _tools.Single(t => t.Name == name);
 
     /// <summary>Whether this writer stripes a file of this size across several objects.</summary>
-    public bool IsStriped(string writer, int size) => writer switch
-    {
-        "striper" or "put --striped" => size > StripedObject.ObjectSize,
-        "put" => size > OperationBytesMax,
-        _ => false,
-    };
+    public bool IsStriped(string writer, int size) =>
+        writer switch
+        {
+            "striper" or "put --striped" => size > StripedObject.ObjectSize,
+            "put" => size > OperationBytesMax,
+            _ => false,
+        };
 
     public async ValueTask InitializeAsync()
     {
@@ -52,10 +53,12 @@ public sealed class ObjectToolsFixture : IAsyncLifetime
         CairnConfig config = CairnConfig.Load(_cluster.ConfPath, "client.admin");
         _identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
         _services = new ObjectServiceClients(_identity, _client.Map.GetOsd(new OsdId(0))!.AdminAddress);
-        _tools.AddRange(
-        [
-            new LibraryTool(_pool), new StriperTool(_pool), new CommandTool("put", _cluster, PoolName),
-            new CommandTool("put --striped", _cluster, PoolName, "--striped"), new ServiceTool(_services, _pool.PoolId),
+        _tools.AddRange([
+            new LibraryTool(_pool),
+            new StriperTool(_pool),
+            new CommandTool("put", _cluster, PoolName),
+            new CommandTool("put --striped", _cluster, PoolName, "--striped"),
+            new ServiceTool(_services, _pool.PoolId),
         ]);
     }
 

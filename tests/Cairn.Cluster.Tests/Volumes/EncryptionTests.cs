@@ -27,8 +27,19 @@ public sealed class EncryptionTests(EncryptionTests.Fixture volumes) : IClassFix
             for (int round = 0; !changing.IsCancellationRequested; round++)
             {
                 await VolumeCluster.RunAsync(
-                    "fio", "--name=v", "--ioengine=nbd", $"--uri={uri}", "--rw=randwrite", "--bsrange=512-256k", "--iodepth=16",
-                    "--size=16m", "--verify=crc32c", "--verify_state_save=0", $"--randseed={round}", "--output-format=terse");
+                    "fio",
+                    "--name=v",
+                    "--ioengine=nbd",
+                    $"--uri={uri}",
+                    "--rw=randwrite",
+                    "--bsrange=512-256k",
+                    "--iodepth=16",
+                    "--size=16m",
+                    "--verify=crc32c",
+                    "--verify_state_save=0",
+                    $"--randseed={round}",
+                    "--output-format=terse"
+                );
             }
         });
         await volumes.WaitUntilWrittenAsync("switched");
@@ -88,10 +99,12 @@ public sealed class EncryptionTests(EncryptionTests.Fixture volumes) : IClassFix
     public async Task QEMU_encrypts_a_volume_and_its_clone_opens_with_the_same_key()
     {
         string[] Open(string volume, string key) =>
-        [
-            "--object", $"secret,id=key,data={key}", "--image-opts",
-            $"driver=luks,key-secret=key,file.driver=nbd,file.path={volumes.Socket},file.export=vms/{volume}",
-        ];
+            [
+                "--object",
+                $"secret,id=key,data={key}",
+                "--image-opts",
+                $"driver=luks,key-secret=key,file.driver=nbd,file.path={volumes.Socket},file.export=vms/{volume}",
+            ];
         string header = Path.Combine(Cluster.DataDirectory, "header");
         string key = Path.Combine(Cluster.DataDirectory, "key");
         await File.WriteAllTextAsync(key, "right");
@@ -105,23 +118,46 @@ public sealed class EncryptionTests(EncryptionTests.Fixture volumes) : IClassFix
         await Cluster.CairnAsync("volume", "clone", "vms/qemu@first", "vms/qemu-clone");
 
         await VolumeCluster.RunAsync("qemu-io", [.. Open("qemu-clone", "right"), "-c", "read -P 65 8M 1M"]);
-        Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("qemu-io", [.. Open("qemu", "wrong"), "-c", "length"])).ExitCode);
-        Assert.DoesNotContain("AAAAAAAA", await Cluster.CairnAsync("volume", "export", "vms/qemu", "-"), StringComparison.Ordinal);
+        Assert.NotEqual(
+            0,
+            (await VolumeCluster.TryRunAsync("qemu-io", [.. Open("qemu", "wrong"), "-c", "length"])).ExitCode
+        );
+        Assert.DoesNotContain(
+            "AAAAAAAA",
+            await Cluster.CairnAsync("volume", "export", "vms/qemu", "-"),
+            StringComparison.Ordinal
+        );
     }
 
     private async Task<bool> IsMarkerCapturedAsync(PoolContext pool)
     {
-        (string marker, string end, string file) = ($"{Guid.NewGuid()}", $"{Guid.NewGuid()}", Path.Combine(Cluster.DataDirectory, "pcap"));
+        (string marker, string end, string file) = (
+            $"{Guid.NewGuid()}",
+            $"{Guid.NewGuid()}",
+            Path.Combine(Cluster.DataDirectory, "pcap")
+        );
         using Process tcpdump = VolumeCluster.Start(
-            "tcpdump", "-ilo", "-U", "--immediate-mode", "-B65536", "-Zroot", $"-w{file}", "host", Cluster.Address);
+            "tcpdump",
+            "-ilo",
+            "-U",
+            "--immediate-mode",
+            "-B65536",
+            "-Zroot",
+            $"-w{file}",
+            "host",
+            Cluster.Address
+        );
         try
         {
             // Packets are captured in order, so everything between two datagrams that are in the file is there too.
             async Task WaitUntilCapturedAsync(string text)
             {
                 using UdpClient udp = new();
-                await Hang.UntilAsync(async () => await udp.SendAsync(Encoding.ASCII.GetBytes(text), Cluster.Address, 9) > 0
-                    && File.Exists(file) && (await File.ReadAllTextAsync(file, Encoding.Latin1)).Contains(text, StringComparison.Ordinal));
+                await Hang.UntilAsync(async () =>
+                    await udp.SendAsync(Encoding.ASCII.GetBytes(text), Cluster.Address, 9) > 0
+                    && File.Exists(file)
+                    && (await File.ReadAllTextAsync(file, Encoding.Latin1)).Contains(text, StringComparison.Ordinal)
+                );
             }
 
             await WaitUntilCapturedAsync($"{Guid.NewGuid()}");

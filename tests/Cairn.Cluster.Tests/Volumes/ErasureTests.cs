@@ -23,9 +23,20 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
             for (int round = 0; !faults.IsCancellationRequested; round++)
             {
                 await VolumeCluster.RunAsync(
-                    "fio", "--name=v", "--ioengine=nbd", $"--uri={uri}", "--rw=randwrite", "--bsrange=512-256k", "--iodepth=16",
-                    "--size=8m", "--rate=,2m", "--verify=crc32c", "--verify_state_save=0", $"--randseed={round}",
-                    "--output-format=terse");
+                    "fio",
+                    "--name=v",
+                    "--ioengine=nbd",
+                    $"--uri={uri}",
+                    "--rw=randwrite",
+                    "--bsrange=512-256k",
+                    "--iodepth=16",
+                    "--size=8m",
+                    "--rate=,2m",
+                    "--verify=crc32c",
+                    "--verify_state_save=0",
+                    $"--randseed={round}",
+                    "--output-format=terse"
+                );
             }
         });
         await volumes.WaitUntilWrittenAsync("killed");
@@ -64,10 +75,31 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
         await Cluster.CairnAsync("osd", "in", "4");
 
         await VolumeCluster.RunAsync(
-            "qemu-io", "-f", "raw", uri, "-c", "read -P 1 0 5k", "-c", "read -P 2 5k 100k", "-c", "read -P 0 4M 4M", "-c",
-            "read -P 1 8M 1M");
+            "qemu-io",
+            "-f",
+            "raw",
+            uri,
+            "-c",
+            "read -P 1 0 5k",
+            "-c",
+            "read -P 2 5k 100k",
+            "-c",
+            "read -P 0 4M 4M",
+            "-c",
+            "read -P 1 8M 1M"
+        );
         await VolumeCluster.RunAsync(
-            "qemu-io", "-f", "raw", volumes.GetUri("child"), "-c", "read -P 1 0 1M", "-c", "read -P 3 1M 512", "-c", "read -P 1 2M 7M");
+            "qemu-io",
+            "-f",
+            "raw",
+            volumes.GetUri("child"),
+            "-c",
+            "read -P 1 0 1M",
+            "-c",
+            "read -P 3 1M 512",
+            "-c",
+            "read -P 1 2M 7M"
+        );
         await Cluster.CairnAsync("wait", "clean");
         await Cluster.CairnAsync("scrub", "--deep", "vms");
     }
@@ -89,11 +121,17 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
             await pool.ReadAsync(name); // Some reads fill the page cache, which later ones may send from.
         }
 
-        using JsonDocument map = JsonDocument.Parse(await Cluster.CairnAsync("osd", "map", "vms", name, "--format", "json"));
+        using JsonDocument map = JsonDocument.Parse(
+            await Cluster.CairnAsync("osd", "map", "vms", name, "--format", "json")
+        );
         int[] acting = [.. map.RootElement.GetProperty("acting").EnumerateArray().Select(static osd => osd.GetInt32())];
-        await ScrubTests.CorruptAsync(Path.Combine(Cluster.DataDirectory, $"osd.{acting[shard]}"), data[(shard << 14)..][..4096]);
+        await ScrubTests.CorruptAsync(
+            Path.Combine(Cluster.DataDirectory, $"osd.{acting[shard]}"),
+            data[(shard << 14)..][..4096]
+        );
 
-        // If the shard is slow, a read decodes from the others and never sees the corruption. Every read must return the right data.
+        // If the shard is slow, a read decodes from the others and never sees the corruption. Every read must return
+        // the right data.
         string log = Path.Combine(Cluster.DataDirectory, "log", $"osd.{acting[0]}.log");
         await Hang.UntilAsync(async () =>
         {

@@ -12,7 +12,8 @@ namespace Cairn.Cluster.Tests.Volumes;
 public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeCluster>
 {
     /// <summary>Writes, then stays connected until its standard input is closed.</summary>
-    private const string HoldScript = "h.pwrite(b'n' * 4096, 0)\nprint('written', flush=True)\nimport sys\nsys.stdin.read()";
+    private const string HoldScript =
+        "h.pwrite(b'n' * 4096, 0)\nprint('written', flush=True)\nimport sys\nsys.stdin.read()";
 
     [Fact]
     public async Task A_virtual_machine_continues_when_the_server_is_killed_and_restarted()
@@ -21,14 +22,26 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await using (VirtualDisk disk = await VirtualDisk.StartAsync(volumes, "restart"))
         {
             Task<string> verifying = VolumeCluster.RunAsync(
-                "fio", "--name=v", "--ioengine=nbd", $"--uri={disk.Uri}", "--rw=randwrite", "--bs=4k", "--iodepth=16",
-                "--size=16m", "--rate_iops=2000", "--verify=crc32c", "--do_verify=1", "--output-format=terse");
+                "fio",
+                "--name=v",
+                "--ioengine=nbd",
+                $"--uri={disk.Uri}",
+                "--rw=randwrite",
+                "--bs=4k",
+                "--iodepth=16",
+                "--size=16m",
+                "--rate_iops=2000",
+                "--verify=crc32c",
+                "--do_verify=1",
+                "--output-format=terse"
+            );
             await volumes.WaitUntilWrittenAsync("restart");
             for (int i = 0; i < 3; i++)
             {
                 if (i == 1)
                 {
-                    await VolumeCluster.RunAsync("kill", "-TERM", $"{volumes.Server.Id}"); // A graceful stop, as during an upgrade.
+                    // A graceful stop, as during an upgrade.
+                    await VolumeCluster.RunAsync("kill", "-TERM", $"{volumes.Server.Id}");
                     await volumes.Server.WaitForExitAsync();
                 }
 
@@ -43,8 +56,8 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
     }
 
     /// <summary>
-    /// A host's server dies, another host takes over the volume, and the original virtual machine then reconnects. It is unaware of what
-    /// was written since and must not overwrite it, even if the other client has exited by then.
+    /// A host's server dies, another host takes over the volume, and the original virtual machine then reconnects. It
+    /// is unaware of what was written since and must not overwrite it, even if the other client has exited by then.
     /// </summary>
     [Theory]
     [InlineData("held")]
@@ -57,7 +70,9 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 1 0 4k");
         await volumes.KillServerAsync();
         await using NbdServerProcess other = await NbdServerProcess.StartAsync(
-            volumes.Cluster.ConfPath, Path.Combine(volumes.DataDirectory, $"{volume}.sock"));
+            volumes.Cluster.ConfPath,
+            Path.Combine(volumes.DataDirectory, $"{volume}.sock")
+        );
         string otherUri = $"nbd+unix:///vms/{volume}?socket={other.Socket}";
         using Process newOwner = VolumeCluster.Start("nbdsh", "-u", otherUri, "-c", HoldScript);
         Assert.Equal("written", await newOwner.StandardOutput.ReadLineAsync());
@@ -78,8 +93,8 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         newOwner.StandardInput.Close();
         await newOwner.WaitForExitAsync();
 
-        // Once the lock is free, a restarted virtual machine may write here. If this server has acquired it again, it keeps it for as
-        // long as any of its clients has the volume open, including the stale one.
+        // Once the lock is free, a restarted virtual machine may write here. If this server has acquired it again, it
+        // keeps it for as long as any of its clients has the volume open, including the stale one.
         await (volume == "returned" ? Task.CompletedTask : volumes.WaitUntilReleasedAsync(volume));
         await VolumeCluster.RunAsync("nbdsh", "-u", uri, "-c", "h.pwrite(b'o' * 4096, 0)");
     }
@@ -97,7 +112,10 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await volumes.KillServerAsync();
         await volumes.StartServerAsync();
 
-        Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 1 0 4k")).ExitCode);
+        Assert.NotEqual(
+            0,
+            (await VolumeCluster.TryRunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 1 0 4k")).ExitCode
+        );
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "read -P 2 0 4k");
     }
 
@@ -112,7 +130,16 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await volumes.StartServerAsync();
 
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 2 4k 4k");
-        await VolumeCluster.RunAsync("qemu-io", "-f", "raw", volumes.GetUri("latter"), "-c", "read -P 1 0 4k", "-c", "read -P 2 4k 4k");
+        await VolumeCluster.RunAsync(
+            "qemu-io",
+            "-f",
+            "raw",
+            volumes.GetUri("latter"),
+            "-c",
+            "read -P 1 0 4k",
+            "-c",
+            "read -P 2 4k 4k"
+        );
     }
 
     [Fact]
@@ -125,10 +152,17 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
             await VolumeCluster.RunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 1 0 4k");
             await volumes.KillServerAsync();
             await volumes.StartServerAsync();
-            await Hang.UntilAsync(async () => (await volumes.Cluster.CairnAsync("volume", "status", "vms/strict", "-f", "json"))
-                .Contains($"[{volumes.Server.Id}]", StringComparison.Ordinal));
+            await Hang.UntilAsync(async () =>
+                (await volumes.Cluster.CairnAsync("volume", "status", "vms/strict", "-f", "json")).Contains(
+                    $"[{volumes.Server.Id}]",
+                    StringComparison.Ordinal
+                )
+            );
             await VolumeCluster.RunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 2 0 4k");
-            Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 3 0 4k")).ExitCode);
+            Assert.NotEqual(
+                0,
+                (await VolumeCluster.TryRunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 3 0 4k")).ExitCode
+            );
         }
 
         await volumes.WaitUntilClosedAsync("strict");
@@ -144,9 +178,17 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await volumes.KillServerAsync();
         crashed.Kill();
         await using NbdServerProcess other = await NbdServerProcess.StartAsync(
-            volumes.Cluster.ConfPath, Path.Combine(volumes.DataDirectory, "returns.sock"));
+            volumes.Cluster.ConfPath,
+            Path.Combine(volumes.DataDirectory, "returns.sock")
+        );
         string otherUri = $"nbd+unix:///vms/returns?socket={other.Socket}";
-        using Process moved = VolumeCluster.Start("nbdsh", "-u", otherUri, "-c", HoldScript + "\nh.pwrite(b'n' * 4096, 0)");
+        using Process moved = VolumeCluster.Start(
+            "nbdsh",
+            "-u",
+            otherUri,
+            "-c",
+            HoldScript + "\nh.pwrite(b'n' * 4096, 0)"
+        );
         Assert.Equal("written", await moved.StandardOutput.ReadLineAsync());
         await volumes.StartServerAsync();
 
@@ -175,8 +217,18 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await cluster.CairnAsync("auth", "issue", "client.rekeyed");
         await cluster.CairnAsync("auth", "add", "client.rekeyed", "mon", Profile, "osd", Profile);
         await using NbdServerProcess server = await NbdServerProcess.StartAsync(
-            cluster.ConfPath, Path.Combine(volumes.DataDirectory, "rekeyed.sock"), "--id", "rekeyed");
-        using Process guest = VolumeCluster.Start("nbdsh", "-u", $"nbd+unix:///vms/rekeyed?socket={server.Socket}", "-c", Script);
+            cluster.ConfPath,
+            Path.Combine(volumes.DataDirectory, "rekeyed.sock"),
+            "--id",
+            "rekeyed"
+        );
+        using Process guest = VolumeCluster.Start(
+            "nbdsh",
+            "-u",
+            $"nbd+unix:///vms/rekeyed?socket={server.Socket}",
+            "-c",
+            Script
+        );
         Assert.Equal("written", await guest.StandardOutput.ReadLineAsync());
 
         string issued = Path.Combine(volumes.DataDirectory, "issued");
@@ -184,7 +236,9 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         ErrorAssert.Printed(ErrorCode.ConfirmationRequired, (await cluster.TryCairnAsync(issue)).Error, "vms/rekeyed");
         await cluster.CairnAsync([.. issue, "--yes-i-really-mean-it"]);
         ProcessResult health = await Hang.UntilAsync(
-            () => cluster.TryCairnAsync("health", "detail"), static h => h.Output.Contains("VOLUME_IO_BLOCKED", StringComparison.Ordinal));
+            () => cluster.TryCairnAsync("health", "detail"),
+            static h => h.Output.Contains("VOLUME_IO_BLOCKED", StringComparison.Ordinal)
+        );
         ErrorAssert.Mentions(health.Output, "vms/rekeyed");
 
         foreach (string file in Directory.GetFiles(issued, "client.rekeyed.*"))
@@ -202,7 +256,12 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
     {
         string uri = await volumes.CreateAsync("released", "4M");
         using Process writer = VolumeCluster.Start(
-            "nbdsh", "-u", uri, "-c", HoldScript + "\ntry:\n  while True: h.pwrite(b'n' * 4096, 0)\nexcept nbd.Error:\n  print('fenced')");
+            "nbdsh",
+            "-u",
+            uri,
+            "-c",
+            HoldScript + "\ntry:\n  while True: h.pwrite(b'n' * 4096, 0)\nexcept nbd.Error:\n  print('fenced')"
+        );
         Assert.Equal("written", await writer.StandardOutput.ReadLineAsync());
         await volumes.Cluster.CairnAsync("volume", "break-lock", "vms/released");
         writer.StandardInput.Close();
@@ -210,10 +269,16 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await writer.WaitForExitAsync();
 
         await using NbdServerProcess other = await NbdServerProcess.StartAsync(
-            volumes.Cluster.ConfPath, Path.Combine(volumes.DataDirectory, "released.sock"));
+            volumes.Cluster.ConfPath,
+            Path.Combine(volumes.DataDirectory, "released.sock")
+        );
         await VolumeCluster.RunAsync(
-            "nbdsh", "-u", $"nbd+unix:///vms/released?socket={other.Socket}",
-            "-c", "assert h.pread(4096, 0) == b'n' * 4096\nh.pwrite(b'o' * 4096, 0)");
+            "nbdsh",
+            "-u",
+            $"nbd+unix:///vms/released?socket={other.Socket}",
+            "-c",
+            "assert h.pread(4096, 0) == b'n' * 4096\nh.pwrite(b'o' * 4096, 0)"
+        );
     }
 
     [Fact]
@@ -221,14 +286,26 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
     {
         await volumes.CreateAsync("both", "16M");
         await using NbdServerProcess other = await NbdServerProcess.StartAsync(
-            volumes.Cluster.ConfPath, Path.Combine(volumes.DataDirectory, "both.sock"));
+            volumes.Cluster.ConfPath,
+            Path.Combine(volumes.DataDirectory, "both.sock")
+        );
         string otherUri = $"nbd+unix:///vms/both:shared?socket={other.Socket}";
         using Process first = VolumeCluster.Start(
-            "nbdsh", "-u", volumes.GetUri("both:shared"), "-c",
-            HoldScript + "\nassert h.pread(4096, 8 << 20) == b'b' * 4096\nh.pwrite(b'm' * 4096, 4096)\nprint('still', flush=True)");
+            "nbdsh",
+            "-u",
+            volumes.GetUri("both:shared"),
+            "-c",
+            HoldScript
+                + "\nassert h.pread(4096, 8 << 20) == b'b' * 4096\nh.pwrite(b'm' * 4096, 4096)\nprint('still', flush=True)"
+        );
         Assert.Equal("written", await first.StandardOutput.ReadLineAsync());
         await VolumeCluster.RunAsync(
-            "nbdsh", "-u", otherUri, "-c", "h.pwrite(b'b' * 4096, 8 << 20)\nassert h.pread(4096, 0) == b'n' * 4096");
+            "nbdsh",
+            "-u",
+            otherUri,
+            "-c",
+            "h.pwrite(b'b' * 4096, 8 << 20)\nassert h.pread(4096, 0) == b'n' * 4096"
+        );
         first.StandardInput.Close();
         Assert.Equal("still", await first.StandardOutput.ReadLineAsync());
         await first.WaitForExitAsync();
@@ -239,24 +316,34 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
     {
         Assert.SkipUnless(
             Environment.UserName == "root" && File.Exists("/dev/fuse") && File.Exists("/dev/loop-control"),
-            "requires root, FUSE and loop devices");
+            "requires root, FUSE and loop devices"
+        );
         string files = await volumes.CreateAsync("ext4", "1T");
         string database = await volumes.CreateAsync("xfs", "1T");
         string cairn = $"{CairnExecutable.GetPath("cairn")} dev";
         await VolumeCluster.RunAsync(
-            Path.Combine(AppContext.BaseDirectory, "Volumes", "file-system"), Path.Combine(volumes.DataDirectory, "fs"),
-            $"{cairn} kill osd.0 osd.1 osd.2 osd.3 --dir {volumes.DataDirectory}", $"{cairn} start all --dir {volumes.DataDirectory}",
-            files, database);
-        // mkfs discards and zeroes the whole volume, which must not write data. 'scripts/bench limits' checks how long it takes.
+            Path.Combine(AppContext.BaseDirectory, "Volumes", "file-system"),
+            Path.Combine(volumes.DataDirectory, "fs"),
+            $"{cairn} kill osd.0 osd.1 osd.2 osd.3 --dir {volumes.DataDirectory}",
+            $"{cairn} start all --dir {volumes.DataDirectory}",
+            files,
+            database
+        );
+        // mkfs discards and zeroes the whole volume, which must not write data. 'scripts/bench limits' checks how long
+        // it takes.
         Assert.InRange(await volumes.BytesWrittenAsync("ext4"), 1, 1L << 30);
         Assert.InRange(await volumes.BytesWrittenAsync("xfs"), 1, 1L << 30);
     }
 
-    /// <summary>On a busy cluster, the query for the object map can time out in the same way, which made mkfs take minutes.</summary>
+    /// <summary>
+    /// On a busy cluster, the query for the object map can time out in the same way, which made mkfs take minutes.
+    /// </summary>
     [Theory]
     [InlineData("v")]
     [InlineData("clone")]
-    public async Task A_discard_does_not_modify_each_absent_object_of_a_PG_that_was_down_when_the_volume_was_opened(string name)
+    public async Task A_discard_does_not_modify_each_absent_object_of_a_PG_that_was_down_when_the_volume_was_opened(
+        string name
+    )
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);
         await cluster.CreatePoolAsync("vms", size: 1, pgs: 8);
@@ -267,7 +354,9 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         VolumePool volumePool = await VolumePool.OpenAsync(client, "vms");
         await using Volume volume = await volumePool.OpenAsync(name);
         IEnumerable<int> FindOn(int osd, string nspace) =>
-            Enumerable.Range(0, 4096).Where(n => client.Map.MapPg(client.Map.ObjectToPg(1, nspace, $"{n:x16}")).ActingPrimary.Value == osd);
+            Enumerable
+                .Range(0, 4096)
+                .Where(n => client.Map.MapPg(client.Map.ObjectToPg(1, nspace, $"{n:x16}")).ActingPrimary.Value == osd);
         string parent = $"volume:{(await volumePool.GetAsync("v")).Id}";
         long offset = (long)FindOn(0, $"volume:{volume.Info.Id}").Intersect(FindOn(0, parent)).First() << 22;
         string probe = $"{FindOn(1, "").First():x16}";
@@ -291,13 +380,17 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         Assert.Equal(new byte[4], read);
     }
 
-    /// <summary>An OSD restores an object in one operation only up to a number of ranges. The larger count exceeds it.</summary>
+    /// <summary>
+    /// An OSD restores an object in one operation only up to a number of ranges. The larger count exceeds it.
+    /// </summary>
     [Theory]
     [InlineData(600)]
     [InlineData(2100)]
     public async Task Restoring_scattered_changes_in_a_large_object_keeps_its_holes(int blocks)
     {
-        const int Block = 4096, Stride = 3 * Block, Size = 32 << 20;
+        const int Block = 4096,
+            Stride = 3 * Block,
+            Size = 32 << 20;
         await using CairnClient client = await volumes.Cluster.ConnectAsync();
         VolumePool pool = await VolumePool.OpenAsync(client, "vms");
         string name = (await pool.CreateAsync($"scattered{blocks}", Size, objectSize: Size)).Name;
@@ -305,8 +398,9 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         {
             await using Volume writer = await pool.OpenAsync(name);
             byte[] data = [.. Enumerable.Repeat(value, Block)];
-            await Parallel.ForAsync(
-                0, blocks, new ParallelOptions { MaxDegreeOfParallelism = 32 }, async (i, _) => await writer.WriteAsync(i * Stride, data));
+            await Parallel.ForAsync(0, blocks, new ParallelOptions { MaxDegreeOfParallelism = 32 }, async (i, _) =>
+                await writer.WriteAsync(i * Stride, data)
+            );
         }
 
         await FillAsync(1);
@@ -340,28 +434,47 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         // OSDs reject writes once the map has the full flag, which is shortly after health reports it.
         await using (CairnClient client = await cluster.ConnectAsync())
         {
-            await client.WaitForAsync(
-                "a full pool", _ => client.Map.Pools.Values.Any(static p => p.Name == "small" && p.Flags.HasFlag(PoolFlags.Full)));
+            await client.WaitForAsync("a full pool", _ =>
+                client.Map.Pools.Values.Any(static p => p.Name == "small" && p.Flags.HasFlag(PoolFlags.Full))
+            );
         }
 
-        Task<string> writing = VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 2 16M 16M", "-c", "read -P 2 16M 16M");
+        Task<string> writing = VolumeCluster.RunAsync(
+            "qemu-io",
+            "-f",
+            "raw",
+            uri,
+            "-c",
+            "write -P 2 16M 16M",
+            "-c",
+            "read -P 2 16M 16M"
+        );
         await ClusterWaits.WaitForLogAsync(Path.Combine(volumes.DataDirectory, "nbd.log"), "volume small/v is blocked");
-        Assert.Contains("the pool is full", await cluster.CairnAsync("volume", "ls", "small"), StringComparison.Ordinal);
+        Assert.Contains(
+            "the pool is full",
+            await cluster.CairnAsync("volume", "ls", "small"),
+            StringComparison.Ordinal
+        );
         Assert.False(writing.IsCompleted);
         await cluster.CairnAsync("pool", "set", "small", "quota_max_bytes", "0");
         await writing;
     }
 
-    /// <summary>A host hangs while writing, another takes over its volume and writes, and then the first one resumes.</summary>
+    /// <summary>
+    /// A host hangs while writing, another takes over its volume and writes, and then the first one resumes.
+    /// </summary>
     [Fact]
     public async Task A_server_that_hangs_during_a_takeover_changes_nothing_afterwards()
     {
         string uri = await volumes.CreateAsync("taken", "4M");
         await using NbdServerProcess other = await NbdServerProcess.StartAsync(
-            volumes.Cluster.ConfPath, Path.Combine(volumes.DataDirectory, "other.sock"));
+            volumes.Cluster.ConfPath,
+            Path.Combine(volumes.DataDirectory, "other.sock")
+        );
         string otherUri = $"nbd+unix:///vms/taken?socket={other.Socket}";
 
-        // A client that keeps writing through the server that lost the volume does not regain it, however often it reconnects.
+        // A client that keeps writing through the server that lost the volume does not regain it, however often it
+        // reconnects.
         string script = $"""
             import contextlib
             with contextlib.suppress(nbd.Error):
@@ -373,15 +486,22 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
                     again.pwrite(b'o' * 4096, 0)
                     assert False, 'it regained the volume'
             """;
-        int rounds = int.Parse(Environment.GetEnvironmentVariable("CAIRN_TAKE_OVERS") ?? "2", CultureInfo.InvariantCulture);
+        int rounds = int.Parse(
+            Environment.GetEnvironmentVariable("CAIRN_TAKE_OVERS") ?? "2",
+            CultureInfo.InvariantCulture
+        );
         for (int round = 1; round <= rounds; round++)
         {
             await volumes.WaitUntilReleasedAsync("taken");
             Task<string> writing = VolumeCluster.RunAsync("nbdsh", "-u", uri, "-c", script);
             using (PeriodicTimer timer = new(TimeSpan.FromMilliseconds(20)))
             {
-                while (!(await VolumeCluster.RunAsync("nbdsh", "-u", otherUri, "-c", "print(h.pread(1, 0))"))
-                    .Contains('o', StringComparison.Ordinal))
+                while (
+                    !(await VolumeCluster.RunAsync("nbdsh", "-u", otherUri, "-c", "print(h.pread(1, 0))")).Contains(
+                        'o',
+                        StringComparison.Ordinal
+                    )
+                )
                 {
                     await timer.WaitForNextTickAsync();
                 }

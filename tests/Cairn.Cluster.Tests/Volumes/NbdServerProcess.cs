@@ -3,7 +3,9 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests.Volumes;
 
-/// <summary>A <c>cairn-nbd</c> process whose log is stored next to its socket. Disposing it kills it, as in a crash.</summary>
+/// <summary>
+/// A <c>cairn-nbd</c> process whose log is stored next to its socket. Disposing it kills it, as in a crash.
+/// </summary>
 public sealed class NbdServerProcess : IAsyncDisposable
 {
     private readonly StreamWriter _log;
@@ -12,10 +14,12 @@ public sealed class NbdServerProcess : IAsyncDisposable
     {
         Socket = socket;
         _log = new StreamWriter(Path.ChangeExtension(socket, ".log"), append: true) { AutoFlush = true };
-        Process = Process.Start(new ProcessStartInfo(CairnExecutable.GetPath("cairn-nbd"), ["--conf", conf, "--socket", socket, .. options])
-        {
-            RedirectStandardError = true,
-        })!;
+        Process = Process.Start(
+            new ProcessStartInfo(CairnExecutable.GetPath("cairn-nbd"), ["--conf", conf, "--socket", socket, .. options])
+            {
+                RedirectStandardError = true,
+            }
+        )!;
         Process.ErrorDataReceived += (_, line) => _log.WriteLine(line.Data);
         Process.BeginErrorReadLine();
     }

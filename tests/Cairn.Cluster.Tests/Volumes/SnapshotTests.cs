@@ -16,7 +16,8 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
     {
         Assert.SkipUnless(
             Environment.UserName == "root" && File.Exists("/dev/fuse") && File.Exists("/dev/loop-control"),
-            "requires root, FUSE and loop devices");
+            "requires root, FUSE and loop devices"
+        );
         await volumes.CreateAsync("tables", "512M");
         await volumes.CreateAsync("log", "512M");
         await volumes.CreateAsync("files", "128M");
@@ -25,8 +26,15 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         try
         {
             string output = await VolumeCluster.RunAsync(
-                "bash", Path.Combine(AppContext.BaseDirectory, "Volumes", "database"), volumes.Socket, directory.FullName, snapshots,
-                CairnExecutable.GetPath("cairn"), "--conf", Cluster.ConfPath);
+                "bash",
+                Path.Combine(AppContext.BaseDirectory, "Volumes", "database"),
+                volumes.Socket,
+                directory.FullName,
+                snapshots,
+                CairnExecutable.GetPath("cairn"),
+                "--conf",
+                Cluster.ConfPath
+            );
             Assert.StartsWith($"{snapshots} snapshots", output, StringComparison.Ordinal);
         }
         finally
@@ -35,13 +43,16 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         }
     }
 
-    /// <summary>Two hosts take turns incrementing a counter, each on its own volume. Only this test orders their writes.</summary>
+    /// <summary>
+    /// Two hosts take turns incrementing a counter, each on its own volume. Only this test orders their writes.
+    /// </summary>
     [Fact]
     public async Task Volumes_on_several_hosts_are_snapshotted_at_the_same_instant()
     {
         await volumes.CreateAsync("first", "4M");
         await volumes.CreateAsync("second", "4M");
-        await using CairnClient admin = await Cluster.ConnectAsync(), one = await Cluster.ConnectAsync(),
+        await using CairnClient admin = await Cluster.ConnectAsync(),
+            one = await Cluster.ConnectAsync(),
             two = await Cluster.ConnectAsync();
         await using Volume first = await (await VolumePool.OpenAsync(one, "vms")).OpenAsync("first");
         await using Volume second = await (await VolumePool.OpenAsync(two, "vms")).OpenAsync("second");
@@ -95,9 +106,29 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         for (int i = 0; i < 4; i++)
         {
             await VolumeCluster.RunAsync(
-                "fio", "--name=v", "--ioengine=nbd", $"--uri={uri}", "--rw=randwrite", "--bssplit=4k/60:64k/30:1m/10", "--iodepth=8",
-                "--size=48m", "--io_size=6m", $"--randseed={i}", "--randrepeat=0", "--output-format=terse");
-            await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", $"discard {4 * i}M 5M", "-c", $"write -z {i}M 100k");
+                "fio",
+                "--name=v",
+                "--ioengine=nbd",
+                $"--uri={uri}",
+                "--rw=randwrite",
+                "--bssplit=4k/60:64k/30:1m/10",
+                "--iodepth=8",
+                "--size=48m",
+                "--io_size=6m",
+                $"--randseed={i}",
+                "--randrepeat=0",
+                "--output-format=terse"
+            );
+            await VolumeCluster.RunAsync(
+                "qemu-io",
+                "-f",
+                "raw",
+                uri,
+                "-c",
+                $"discard {4 * i}M 5M",
+                "-c",
+                $"write -z {i}M 100k"
+            );
             await Cluster.CairnAsync("volume", "snapshot", "create", $"vms/source@s{i}");
             if (i == 2)
             {
@@ -109,11 +140,23 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
             await Cluster.CairnAsync("volume", "import-diff", file, "vms/copy");
         }
 
-        ErrorAssert.Printed(ErrorCode.SnapshotExists, (await Cluster.TryCairnAsync("volume", "import-diff", file, "vms/copy")).Error);
+        ErrorAssert.Printed(
+            ErrorCode.SnapshotExists,
+            (await Cluster.TryCairnAsync("volume", "import-diff", file, "vms/copy")).Error
+        );
         for (int i = 0; i < 4; i++)
         {
             await VolumeCluster.RunAsync(
-                "qemu-img", "compare", "-s", "-f", "raw", "-F", "raw", volumes.GetUri($"source@s{i}"), volumes.GetUri($"copy@s{i}"));
+                "qemu-img",
+                "compare",
+                "-s",
+                "-f",
+                "raw",
+                "-F",
+                "raw",
+                volumes.GetUri($"source@s{i}"),
+                volumes.GetUri($"copy@s{i}")
+            );
         }
 
         // If the copy was written to, it must be restored before the next diff is applied.
@@ -138,18 +181,34 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         await VolumeCluster.RunAsync("qemu-io", ["-f", "raw", uri, .. ForEachObject(0, "write -P 2 {0}k 4k")]);
         await Cluster.DevAsync("kill", "osd.0");
         await VolumeCluster.RunAsync(
-            "qemu-io", ["-f", "raw", uri, .. ForEachObject(8, "discard {0}k 48k"), .. ForEachObject(16, "write -P 3 {0}k 4k")]);
+            "qemu-io",
+            ["-f", "raw", uri, .. ForEachObject(8, "discard {0}k 48k"), .. ForEachObject(16, "write -P 3 {0}k 4k")]
+        );
         await Cluster.DevAsync("start", "osd.0");
         await Cluster.WaitForCleanAsync();
 
         string map = await VolumeCluster.RunAsync("nbdinfo", "--json", "--map", uri);
-        Assert.Equal(GetObjectOffsets().SelectMany(static o => new[] { (o, 8L), (o + 16, 4L), (o + 56, 8L) }), GetExtents(map, type: 0));
+        Assert.Equal(
+            GetObjectOffsets().SelectMany(static o => new[] { (o, 8L), (o + 16, 4L), (o + 56, 8L) }),
+            GetExtents(map, type: 0)
+        );
         await Cluster.CairnAsync("volume", "snapshot", "create", "vms/missed@after");
-        map = await VolumeCluster.RunAsync("nbdinfo", "--json", "--map=qemu:dirty-bitmap:before", volumes.GetUri("missed@after"));
-        Assert.Equal(GetObjectOffsets().SelectMany(static o => new[] { (o, 4L), (o + 8, 48L) }), GetExtents(map, type: 1));
+        map = await VolumeCluster.RunAsync(
+            "nbdinfo",
+            "--json",
+            "--map=qemu:dirty-bitmap:before",
+            volumes.GetUri("missed@after")
+        );
+        Assert.Equal(
+            GetObjectOffsets().SelectMany(static o => new[] { (o, 4L), (o + 8, 48L) }),
+            GetExtents(map, type: 1)
+        );
 
-        static IEnumerable<string> ForEachObject(int kib, string command) => GetObjectOffsets().SelectMany(
-            start => new[] { "-c", command.Replace("{0}", $"{start + kib}", StringComparison.Ordinal) });
+        static IEnumerable<string> ForEachObject(int kib, string command) =>
+            GetObjectOffsets()
+                .SelectMany(start =>
+                    new[] { "-c", command.Replace("{0}", $"{start + kib}", StringComparison.Ordinal) }
+                );
 
         // The offsets of the objects, in KiB like everything else here.
         static IEnumerable<long> GetObjectOffsets() => Enumerable.Range(0, 64).Select(static i => i * 64L);
@@ -158,7 +217,11 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         static IEnumerable<(long, long)> GetExtents(string map, int type)
         {
             using JsonDocument extents = JsonDocument.Parse(map);
-            foreach (JsonElement extent in extents.RootElement.EnumerateArray().Where(e => e.GetProperty("type").GetInt32() == type))
+            foreach (
+                JsonElement extent in extents
+                    .RootElement.EnumerateArray()
+                    .Where(e => e.GetProperty("type").GetInt32() == type)
+            )
             {
                 long at = extent.GetProperty("offset").GetInt64() >> 10;
                 for (long end = at + (extent.GetProperty("length").GetInt64() >> 10), next; at < end; at = next)
@@ -177,30 +240,72 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 1 0 16M");
         await Cluster.CairnAsync("volume", "snapshot", "create", "vms/backed@monday");
         await VolumeCluster.RunAsync(
-            "qemu-io", "-f", "raw", uri, "-c", "write -P 2 8k 4k", "-c", "write -P 3 20M 64k", "-c", "discard 8M 4M");
+            "qemu-io",
+            "-f",
+            "raw",
+            uri,
+            "-c",
+            "write -P 2 8k 4k",
+            "-c",
+            "write -P 3 20M 64k",
+            "-c",
+            "discard 8M 4M"
+        );
         await Cluster.CairnAsync("volume", "snapshot", "create", "vms/backed@tuesday");
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 4 0 32M");
 
         string tuesday = volumes.GetUri("backed@tuesday");
-        Assert.Contains("qemu:dirty-bitmap:monday", await VolumeCluster.RunAsync("nbdinfo", tuesday), StringComparison.Ordinal);
+        Assert.Contains(
+            "qemu:dirty-bitmap:monday",
+            await VolumeCluster.RunAsync("nbdinfo", tuesday),
+            StringComparison.Ordinal
+        );
         using JsonDocument map = JsonDocument.Parse(
-            await VolumeCluster.RunAsync("nbdinfo", "--json", "--map=qemu:dirty-bitmap:monday", tuesday));
+            await VolumeCluster.RunAsync("nbdinfo", "--json", "--map=qemu:dirty-bitmap:monday", tuesday)
+        );
         Assert.Equal(
             [(8192L, 4096L), (8L << 20, 4L << 20), (20L << 20, 65536L)],
-            map.RootElement.EnumerateArray().Where(static e => e.GetProperty("type").GetInt32() == 1)
-                .Select(static e => (e.GetProperty("offset").GetInt64(), e.GetProperty("length").GetInt64())));
+            map.RootElement.EnumerateArray()
+                .Where(static e => e.GetProperty("type").GetInt32() == 1)
+                .Select(static e => (e.GetProperty("offset").GetInt64(), e.GetProperty("length").GetInt64()))
+        );
         await VolumeCluster.RunAsync(
-            "qemu-io", "-r", "-f", "raw", tuesday, "-c", "read -P 1 0 8k", "-c", "read -P 2 8k 4k", "-c", "read -P 0 8M 4M",
-            "-c", "read -P 3 20M 64k");
-        Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("qemu-io", "-f", "raw", tuesday, "-c", "write 0 4k")).ExitCode);
+            "qemu-io",
+            "-r",
+            "-f",
+            "raw",
+            tuesday,
+            "-c",
+            "read -P 1 0 8k",
+            "-c",
+            "read -P 2 8k 4k",
+            "-c",
+            "read -P 0 8M 4M",
+            "-c",
+            "read -P 3 20M 64k"
+        );
+        Assert.NotEqual(
+            0,
+            (await VolumeCluster.TryRunAsync("qemu-io", "-f", "raw", tuesday, "-c", "write 0 4k")).ExitCode
+        );
 
         using JsonDocument diff = JsonDocument.Parse(
-            await Cluster.CairnAsync("volume", "diff", "vms/backed@monday", "vms/backed@tuesday", "--format", "json"));
-        Assert.Equal(["data", "zero", "data"], diff.RootElement.EnumerateArray().Select(static e => e.GetProperty("type").GetString()));
-        using JsonDocument info = JsonDocument.Parse(await Cluster.CairnAsync("volume", "info", "vms/backed", "--format", "json"));
+            await Cluster.CairnAsync("volume", "diff", "vms/backed@monday", "vms/backed@tuesday", "--format", "json")
+        );
         Assert.Equal(
-            [(4L << 20) + 4096, 4096L + 65536], // The data overwritten or discarded before the next snapshot. Everything else is shared.
-            info.RootElement.GetProperty("snapshots").EnumerateArray().Select(static s => s.GetProperty("held").GetInt64()));
+            ["data", "zero", "data"],
+            diff.RootElement.EnumerateArray().Select(static e => e.GetProperty("type").GetString())
+        );
+        using JsonDocument info = JsonDocument.Parse(
+            await Cluster.CairnAsync("volume", "info", "vms/backed", "--format", "json")
+        );
+        Assert.Equal(
+            // The data overwritten or discarded before the next snapshot. Everything else is shared.
+            [(4L << 20) + 4096, 4096L + 65536],
+            info.RootElement.GetProperty("snapshots")
+                .EnumerateArray()
+                .Select(static s => s.GetProperty("held").GetInt64())
+        );
     }
 
     [Fact]
@@ -212,16 +317,48 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         await Cluster.CairnAsync("volume", "clone", "vms/golden@v1", "vms/test");
         string test = volumes.GetUri("test");
         await VolumeCluster.RunAsync(
-            "qemu-io", "-f", "raw", test, "-c", "read -P 5 0 64M", "-c", "write -P 7 1M 4k", "-c", "discard 8M 8M", "-c", "read -P 0 8M 8M",
-            "-c", "read -P 7 1M 4k", "-c", "read -P 5 16M 48M", "-c", "read -P 6 200M 4M");
-        ErrorAssert.Printed(ErrorCode.VolumeHasClones, (await Cluster.TryCairnAsync("volume", "rm", "vms/golden")).Error, "flatten");
+            "qemu-io",
+            "-f",
+            "raw",
+            test,
+            "-c",
+            "read -P 5 0 64M",
+            "-c",
+            "write -P 7 1M 4k",
+            "-c",
+            "discard 8M 8M",
+            "-c",
+            "read -P 0 8M 8M",
+            "-c",
+            "read -P 7 1M 4k",
+            "-c",
+            "read -P 5 16M 48M",
+            "-c",
+            "read -P 6 200M 4M"
+        );
+        ErrorAssert.Printed(
+            ErrorCode.VolumeHasClones,
+            (await Cluster.TryCairnAsync("volume", "rm", "vms/golden")).Error,
+            "flatten"
+        );
         await volumes.WaitUntilClosedAsync("test");
         await volumes.WaitUntilClosedAsync("golden");
         await Cluster.CairnAsync("volume", "flatten", "vms/test");
         await Cluster.CairnAsync("volume", "rm", "vms/golden", "--retention", "0s");
         await VolumeCluster.RunAsync(
-            "qemu-io", "-f", "raw", test, "-c", "read -P 5 0 1M", "-c", "read -P 7 1M 4k", "-c", "read -P 0 8M 8M",
-            "-c", "read -P 6 200M 4M");
+            "qemu-io",
+            "-f",
+            "raw",
+            test,
+            "-c",
+            "read -P 5 0 1M",
+            "-c",
+            "read -P 7 1M 4k",
+            "-c",
+            "read -P 0 8M 8M",
+            "-c",
+            "read -P 6 200M 4M"
+        );
     }
 
     [Fact]
@@ -237,7 +374,8 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         {
             await timer.WaitForNextTickAsync(limit.Token);
             using JsonDocument all = JsonDocument.Parse(
-                await Cluster.CairnAsync("volume", "snapshot", "ls", "vms/kept", "--format", "json"));
+                await Cluster.CairnAsync("volume", "snapshot", "ls", "vms/kept", "--format", "json")
+            );
             numbers = [.. all.RootElement.EnumerateArray().Select(static s => s.GetProperty("number").GetInt64())];
             first = first == 0 && numbers.Length > 0 ? numbers[0] : first;
             Assert.InRange(numbers.Length, 0, 2);

@@ -9,7 +9,8 @@ namespace Cairn.Cluster.Tests.Volumes;
 public class VolumeCluster : IAsyncLifetime
 {
     /// <summary>
-    /// Debian's executable directories. The user's PATH is ignored, because its Python would lack the modules from the packages.
+    /// Debian's executable directories. The user's PATH is ignored, because its Python would lack the modules from the
+    /// packages.
     /// </summary>
     private const string SearchPath = "/usr/bin:/usr/sbin:/bin:/sbin";
 
@@ -52,21 +53,32 @@ public class VolumeCluster : IAsyncLifetime
     }
 
     /// <summary>Waits until a client that was started in the background has begun to write.</summary>
-    public Task WaitUntilWrittenAsync(string volume) => Hang.UntilAsync(async () => await BytesWrittenAsync(volume) > 0);
+    public Task WaitUntilWrittenAsync(string volume) =>
+        Hang.UntilAsync(async () => await BytesWrittenAsync(volume) > 0);
 
-    /// <summary>Waits until a volume's lock is free. A server releases it only after its last client has exited.</summary>
-    public Task WaitUntilReleasedAsync(string volume) => Hang.UntilAsync(
-        () => Cluster.CairnAsync("volume", "info", $"vms/{volume}", "--format", "json"),
-        static info => info.Contains("\"writer\":\"\"", StringComparison.Ordinal));
+    /// <summary>
+    /// Waits until a volume's lock is free. A server releases it only after its last client has exited.
+    /// </summary>
+    public Task WaitUntilReleasedAsync(string volume) =>
+        Hang.UntilAsync(
+            () => Cluster.CairnAsync("volume", "info", $"vms/{volume}", "--format", "json"),
+            static info => info.Contains("\"writer\":\"\"", StringComparison.Ordinal)
+        );
 
-    /// <summary>Waits until nobody has a volume open. A server closes it only after its last client has exited.</summary>
-    public Task WaitUntilClosedAsync(string volume) => Hang.UntilAsync(
-        () => Cluster.CairnAsync("volume", "status", $"vms/{volume}", "--format", "json"),
-        static status => status.Contains("\"users\":[]", StringComparison.Ordinal));
+    /// <summary>
+    /// Waits until nobody has a volume open. A server closes it only after its last client has exited.
+    /// </summary>
+    public Task WaitUntilClosedAsync(string volume) =>
+        Hang.UntilAsync(
+            () => Cluster.CairnAsync("volume", "status", $"vms/{volume}", "--format", "json"),
+            static status => status.Contains("\"users\":[]", StringComparison.Ordinal)
+        );
 
     public async Task<long> BytesWrittenAsync(string volume)
     {
-        using JsonDocument info = JsonDocument.Parse(await Cluster.CairnAsync("volume", "info", $"vms/{volume}", "--format", "json"));
+        using JsonDocument info = JsonDocument.Parse(
+            await Cluster.CairnAsync("volume", "info", $"vms/{volume}", "--format", "json")
+        );
         return info.RootElement.GetProperty("written").GetInt64();
     }
 
@@ -75,7 +87,12 @@ public class VolumeCluster : IAsyncLifetime
 
     public async Task StartServerAsync() =>
         _server = await NbdServerProcess.StartAsync(
-            Cluster.ConfPath, Socket, "--listen", $"{Cluster.Address}:{Port}", "--allow-all-local-users");
+            Cluster.ConfPath,
+            Socket,
+            "--listen",
+            $"{Cluster.Address}:{Port}",
+            "--allow-all-local-users"
+        );
 
     /// <summary>Runs an executable, and fails the test if it fails.</summary>
     public static async Task<string> RunAsync(string program, params string[] arguments) =>
@@ -85,14 +102,18 @@ public class VolumeCluster : IAsyncLifetime
         CairnExecutable.RunAsync(Find(program), arguments, new Dictionary<string, string> { ["PATH"] = SearchPath });
 
     /// <summary>Starts a process that runs until it is killed.</summary>
-    public static Process Start(string program, params string[] arguments) => Process.Start(new ProcessStartInfo(Find(program), arguments)
-    {
-        RedirectStandardInput = true,
-        RedirectStandardOutput = true,
-        Environment = { ["PATH"] = SearchPath },
-    })!;
+    public static Process Start(string program, params string[] arguments) =>
+        Process.Start(
+            new ProcessStartInfo(Find(program), arguments)
+            {
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+                Environment = { ["PATH"] = SearchPath },
+            }
+        )!;
 
-    public static Task WaitForSocketAsync(string path) => Hang.UntilAsync(() => Task.FromResult(IsListening(path)), path);
+    public static Task WaitForSocketAsync(string path) =>
+        Hang.UntilAsync(() => Task.FromResult(IsListening(path)), path);
 
     public async ValueTask DisposeAsync()
     {
@@ -103,7 +124,10 @@ public class VolumeCluster : IAsyncLifetime
 
     private static string Find(string program)
     {
-        string? path = SearchPath.Split(':').Select(directory => Path.Combine(directory, program)).FirstOrDefault(File.Exists);
+        string? path = SearchPath
+            .Split(':')
+            .Select(directory => Path.Combine(directory, program))
+            .FirstOrDefault(File.Exists);
         Assert.True(path is not null, $"{program} is not installed; scripts/test installs it");
         return path;
     }

@@ -24,18 +24,32 @@ public sealed class VolumeCommandLineTests(VolumeCluster volumes) : IClassFixtur
         await using CairnClient client = await Cluster.ConnectAsync();
         await using Volume reader = await (await VolumePool.OpenAsync(client, "vms")).Snapshots.OpenAsync("idle", "s");
 
-        using JsonDocument status = JsonDocument.Parse(await Cluster.CairnAsync("volume", "status", "vms/idle", "-f", "json"));
+        using JsonDocument status = JsonDocument.Parse(
+            await Cluster.CairnAsync("volume", "status", "vms/idle", "-f", "json")
+        );
         JsonElement user = Assert.Single(status.RootElement.GetProperty("users").EnumerateArray());
-        Assert.Equal(("s", "read-only"), (user.GetProperty("snapshot").GetString(), user.GetProperty("mode").GetString()));
-        ErrorAssert.Printed(ErrorCode.VolumeInUse, (await Cluster.TryCairnAsync("volume", "rm", "vms/idle")).Error, "--force");
+        Assert.Equal(
+            ("s", "read-only"),
+            (user.GetProperty("snapshot").GetString(), user.GetProperty("mode").GetString())
+        );
+        ErrorAssert.Printed(
+            ErrorCode.VolumeInUse,
+            (await Cluster.TryCairnAsync("volume", "rm", "vms/idle")).Error,
+            "--force"
+        );
         string[][] commands =
         [
-            ["snapshot", "rm", "vms/idle@s", "--force"], ["break-lock", "vms/idle"], ["break-lock", "vms/idle", "--host", "other"],
-            ["rm", "vms/idle"], ["trash", "purge", "vms/idle"],
+            ["snapshot", "rm", "vms/idle@s", "--force"],
+            ["break-lock", "vms/idle"],
+            ["break-lock", "vms/idle", "--host", "other"],
+            ["rm", "vms/idle"],
+            ["trash", "purge", "vms/idle"],
         ];
         foreach (string[] command in commands)
         {
-            using JsonDocument result = JsonDocument.Parse(await Cluster.CairnAsync(["volume", .. command, "-f", "json"]));
+            using JsonDocument result = JsonDocument.Parse(
+                await Cluster.CairnAsync(["volume", .. command, "-f", "json"])
+            );
             ErrorAssert.Mentions(result.RootElement.GetProperty("message").GetString(), "vms/idle");
         }
     }
@@ -61,8 +75,17 @@ public sealed class VolumeCommandLineTests(VolumeCluster volumes) : IClassFixtur
         using Process idle = VolumeCluster.Start("nbdsh", "-u", uri, "-c", Script);
         Assert.Equal("connected", await idle.StandardOutput.ReadLineAsync());
 
-        ErrorAssert.Mentions(await Cluster.CairnAsync("volume", "status", "vms/guarded"), $"[{volumes.Server.Id}]", "read-write");
-        string[][] commands = [["rm", "vms/guarded"], ["restore", "vms/guarded@empty"], ["resize", "vms/guarded", "4M", "--allow-shrink"]];
+        ErrorAssert.Mentions(
+            await Cluster.CairnAsync("volume", "status", "vms/guarded"),
+            $"[{volumes.Server.Id}]",
+            "read-write"
+        );
+        string[][] commands =
+        [
+            ["rm", "vms/guarded"],
+            ["restore", "vms/guarded@empty"],
+            ["resize", "vms/guarded", "4M", "--allow-shrink"],
+        ];
         foreach (string[] command in commands)
         {
             ProcessResult refused = await Cluster.TryCairnAsync(["volume", .. command]);
@@ -82,12 +105,26 @@ public sealed class VolumeCommandLineTests(VolumeCluster volumes) : IClassFixtur
         byte[] image = new byte[8192];
         "rbd diff v1\ns\0\u0010\0\0\0\0\0\0e"u8.CopyTo(image);
         await File.WriteAllBytesAsync(file, image);
-        ErrorAssert.Printed(ErrorCode.WrongFileType, (await Cluster.TryCairnAsync("volume", "import", file, "vms/guest")).Error, "--raw");
-        ErrorAssert.Printed(ErrorCode.FileCorrupt, (await Cluster.TryCairnAsync("volume", "import-diff", file, "vms/guest")).Error);
-        Assert.DoesNotContain("1 file", await Cluster.CairnAsync("volume", "import", file, "vms/guest", "--raw"), StringComparison.Ordinal);
+        ErrorAssert.Printed(
+            ErrorCode.WrongFileType,
+            (await Cluster.TryCairnAsync("volume", "import", file, "vms/guest")).Error,
+            "--raw"
+        );
+        ErrorAssert.Printed(
+            ErrorCode.FileCorrupt,
+            (await Cluster.TryCairnAsync("volume", "import-diff", file, "vms/guest")).Error
+        );
+        Assert.DoesNotContain(
+            "1 file",
+            await Cluster.CairnAsync("volume", "import", file, "vms/guest", "--raw"),
+            StringComparison.Ordinal
+        );
         ErrorAssert.Mentions(await Cluster.CairnAsync("volume", "export", "vms/guest", file), "replaced");
         Assert.Equal(image, await File.ReadAllBytesAsync(file));
-        Assert.Equal(Encoding.ASCII.GetString(image), await Cluster.CairnAsync("volume", "export", "vms/guest", "/dev/stdout"));
+        Assert.Equal(
+            Encoding.ASCII.GetString(image),
+            await Cluster.CairnAsync("volume", "export", "vms/guest", "/dev/stdout")
+        );
     }
 
     [Fact]
@@ -104,11 +141,20 @@ public sealed class VolumeCommandLineTests(VolumeCluster volumes) : IClassFixtur
         await Cluster.CairnAsync("pool", "rm", "empty", "empty");
         await Cluster.CreatePoolAsync("used", pgs: 1);
         await Cluster.CairnAsync("put", "-p", "used", Cluster.ConfPath, "object");
-        ErrorAssert.Printed(ErrorCode.ConfirmationRequired, (await Cluster.TryCairnAsync("pool", "rm", "used", "used")).Error, "object");
+        ErrorAssert.Printed(
+            ErrorCode.ConfirmationRequired,
+            (await Cluster.TryCairnAsync("pool", "rm", "used", "used")).Error,
+            "object"
+        );
         await Hang.UntilAsync(
             () => Cluster.CairnAsync("pg", "dump", "-p", "used", "-f", "json"),
-            static pgs => pgs.Contains("\"objects\":1", StringComparison.Ordinal));
-        ErrorAssert.Printed(ErrorCode.ConfirmationRequired, (await Cluster.TryCairnAsync("pool", "rm", "used", "used")).Error, "1 object");
+            static pgs => pgs.Contains("\"objects\":1", StringComparison.Ordinal)
+        );
+        ErrorAssert.Printed(
+            ErrorCode.ConfirmationRequired,
+            (await Cluster.TryCairnAsync("pool", "rm", "used", "used")).Error,
+            "1 object"
+        );
         await Cluster.CairnAsync("pool", "rm", "used", "used", "--yes-i-really-mean-it");
     }
 }

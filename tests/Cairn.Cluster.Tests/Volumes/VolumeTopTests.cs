@@ -22,9 +22,13 @@ public sealed class VolumeTopTests(GatewayFixture fixture)
         {
             await volume.WriteAsync(0, new byte[8192]);
             await volume.ReadAsync(0, new byte[512]);
-            JsonNode? row = JsonNode.Parse(await fixture.Cluster.CairnAsync("top", "--rows", "1", "--format", "json"))!["volumes"]!
-                .AsArray().FirstOrDefault();
-            double GetSize(string kind) => Math.Round((double)row![kind]!["bytes_per_second"]! / (double)row![kind]!["ops_per_second"]!);
+            JsonNode? row = JsonNode.Parse(await fixture.Cluster.CairnAsync("top", "--rows", "1", "--format", "json"))![
+                "volumes"
+            ]!
+                .AsArray()
+                .FirstOrDefault();
+            double GetSize(string kind) =>
+                Math.Round((double)row![kind]!["bytes_per_second"]! / (double)row![kind]!["ops_per_second"]!);
             return $"{row?["name"]}" == "vms/busy" && (GetSize("reads"), GetSize("writes")) == (512, 8192);
         });
     }

@@ -6,7 +6,9 @@ using Microsoft.Playwright;
 
 namespace Cairn.Cluster.Tests.Web;
 
-/// <summary>Headless Chromium with one tab. A script error, or a violation of the content security policy, fails the test.</summary>
+/// <summary>
+/// Headless Chromium with one tab. A script error, or a violation of the content security policy, fails the test.
+/// </summary>
 internal sealed class ConsoleBrowser(IPlaywright playwright, IBrowser browser, IPage page) : IAsyncDisposable
 {
     private static readonly string? Screenshots = Environment.GetEnvironmentVariable("CAIRN_SCREENSHOTS");
@@ -22,9 +24,14 @@ internal sealed class ConsoleBrowser(IPlaywright playwright, IBrowser browser, I
     {
         IPlaywright playwright = await Playwright.CreateAsync();
         float limit = (float)Hang.Limit.TotalMilliseconds;
-        IBrowser browser =
-            await playwright.Chromium.LaunchAsync(
-                new() { ExecutablePath = "/usr/bin/chromium", Args = ["--no-proxy-server"], Timeout = limit });
+        IBrowser browser = await playwright.Chromium.LaunchAsync(
+            new()
+            {
+                ExecutablePath = "/usr/bin/chromium",
+                Args = ["--no-proxy-server"],
+                Timeout = limit,
+            }
+        );
         IPage page = await browser.NewPageAsync(new() { IgnoreHTTPSErrors = true });
         ConsoleBrowser opened = new(playwright, browser, page);
         page.SetDefaultTimeout(limit);
@@ -46,11 +53,13 @@ internal sealed class ConsoleBrowser(IPlaywright playwright, IBrowser browser, I
         await page.Locator(".console").WaitForAsync();
         await page.EvaluateAsync(
             "to => location.hash === to || new Promise(done => { onhashchange = () => requestAnimationFrame(done); location.hash = to })",
-            $"#/{path}");
+            $"#/{path}"
+        );
         await page.Locator("[aria-busy]").First.WaitForAsync(new() { State = WaitForSelectorState.Detached });
     }
 
-    public Task SeeAsync(string text, string within = "main") => page.Locator(within).GetByText(text).First.WaitForAsync();
+    public Task SeeAsync(string text, string within = "main") =>
+        page.Locator(within).GetByText(text).First.WaitForAsync();
 
     /// <summary>Selects rows of a table, and no others.</summary>
     public async Task SelectAsync(string table, params string[] rows)
@@ -79,7 +88,8 @@ internal sealed class ConsoleBrowser(IPlaywright playwright, IBrowser browser, I
     /// <summary>Runs an action from its button, and returns the dialog's text before and after.</summary>
     public async Task<string> RunAsync(string action, params string[] fields)
     {
-        ILocator submit = page.Locator("dialog [type=submit]"), confirmation = page.Locator("dialog [name=confirmation]");
+        ILocator submit = page.Locator("dialog [type=submit]"),
+            confirmation = page.Locator("dialog [name=confirmation]");
         await OpenDialogAsync(action, fields);
         await page.Locator("dialog :is([type=submit]:enabled, [name=confirmation], .note.bad)").First.WaitForAsync();
         string preview = await page.Locator("dialog").InnerTextAsync();
@@ -105,21 +115,41 @@ internal sealed class ConsoleBrowser(IPlaywright playwright, IBrowser browser, I
         await page.Locator("dialog").WaitForAsync(new() { State = WaitForSelectorState.Detached });
     }
 
-    /// <summary>Checks accessibility and the layout. Without screenshots, each theme is checked at only one width.</summary>
+    /// <summary>
+    /// Checks accessibility and the layout. Without screenshots, each theme is checked at only one width.
+    /// </summary>
     public async Task InspectAsync(string name)
     {
         (ColorScheme, int)[] views = [(ColorScheme.Dark, 390), (ColorScheme.Light, 1280)];
-        foreach ((ColorScheme theme, int width) in
-            Screenshots is null ? views : [(ColorScheme.Light, 390), (ColorScheme.Dark, 1280), .. views])
+        foreach (
+            (ColorScheme theme, int width) in Screenshots is null
+                ? views
+                : [(ColorScheme.Light, 390), (ColorScheme.Dark, 1280), .. views]
+        )
         {
             await page.EmulateMediaAsync(new() { ColorScheme = theme });
             await page.SetViewportSizeAsync(width, 800);
-            AxeResult found = await page.RunAxe(new AxeRunOptions { ResultTypes = [ResultType.Violations], Iframes = false });
-            Assert.Empty(found.Violations.Where(static v => v.Impact is "serious" or "critical")
-                .Select(v => $"{name} {theme} {width}: {v.Id}: {v.Nodes[0].Html} {v.Nodes[0].Any.FirstOrDefault()?.Message}"));
-            Assert.True(await page.EvaluateAsync<bool>("document.documentElement.scrollWidth <= innerWidth"), $"{name} is too wide");
-            await (Screenshots is null ? Task.CompletedTask
-                : page.ScreenshotAsync(new() { Path = $"{Screenshots}/{name.Replace('/', '-')}-{theme}-{width}.png", FullPage = true }));
+            AxeResult found = await page.RunAxe(
+                new AxeRunOptions { ResultTypes = [ResultType.Violations], Iframes = false }
+            );
+            Assert.Empty(
+                found
+                    .Violations.Where(static v => v.Impact is "serious" or "critical")
+                    .Select(v =>
+                        $"{name} {theme} {width}: {v.Id}: {v.Nodes[0].Html} {v.Nodes[0].Any.FirstOrDefault()?.Message}"
+                    )
+            );
+            Assert.True(
+                await page.EvaluateAsync<bool>("document.documentElement.scrollWidth <= innerWidth"),
+                $"{name} is too wide"
+            );
+            await (
+                Screenshots is null
+                    ? Task.CompletedTask
+                    : page.ScreenshotAsync(
+                        new() { Path = $"{Screenshots}/{name.Replace('/', '-')}-{theme}-{width}.png", FullPage = true }
+                    )
+            );
         }
     }
 

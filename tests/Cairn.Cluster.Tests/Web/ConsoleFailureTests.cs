@@ -15,8 +15,11 @@ public sealed class ConsoleFailureTests(ConsoleFixture fixture) : IClassFixture<
         await browser.GoAsync("");
         await cluster.DevAsync("kill", "osd.2");
         await browser.SeeAsync("1 of 5 OSDs is down; all data is available, but with less redundancy.");
-        foreach (string page in
-            Environment.GetEnvironmentVariable("CAIRN_SCREENSHOTS") is null ? ["", "hosts", "pgs"] : ConsolePageTests.Pages)
+        foreach (
+            string page in Environment.GetEnvironmentVariable("CAIRN_SCREENSHOTS") is null
+                ? ["", "hosts", "pgs"]
+                : ConsolePageTests.Pages
+        )
         {
             await browser.GoAsync(page);
             await (page == "pgs" ? browser.SeeAsync("Only 2 of 3 replicas are running") : Task.CompletedTask);
@@ -28,9 +31,13 @@ public sealed class ConsoleFailureTests(ConsoleFixture fixture) : IClassFixture<
         await browser.InspectAsync("broken-replace");
         await browser.CloseDialogAsync();
         string dialog = await browser.RunAsync("osd-replace");
-        Assert.All(["find this safe", "PGs moves", "cairn osd replace osd.2", "is then lost"], text => Assert.Contains(text, dialog));
+        Assert.All(["find this safe", "PGs moves", "cairn osd replace osd.2", "is then lost"], text =>
+            Assert.Contains(text, dialog)
+        );
         await browser.SeeAsync("osd.2: awaiting a new disk");
-        await browser.Page.GetByText("Replace osd.2").WaitForAsync(new() { State = Microsoft.Playwright.WaitForSelectorState.Detached });
+        await browser
+            .Page.GetByText("Replace osd.2")
+            .WaitForAsync(new() { State = Microsoft.Playwright.WaitForSelectorState.Detached });
         await browser.GoAsync("operations");
         await browser.SeeAsync("cairn-bootstrap-osd --id 2");
         Assert.Matches(@"osd\.2 +destroyed", await cluster.CairnAsync("osd", "tree"));

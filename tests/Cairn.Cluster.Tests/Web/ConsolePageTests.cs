@@ -19,8 +19,20 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
 {
     internal static readonly string[] Pages =
     [
-        "", "hosts", "hosts/host0", "pools", "volumes", "volumes/vms%2Fdb", "backups", "s3", "s3/photos", "pgs", "operations", "clients",
-        "options", "log",
+        "",
+        "hosts",
+        "hosts/host0",
+        "pools",
+        "volumes",
+        "volumes/vms%2Fdb",
+        "backups",
+        "s3",
+        "s3/photos",
+        "pgs",
+        "operations",
+        "clients",
+        "options",
+        "log",
     ];
 
     private TestCluster Cluster => fixture.Cluster;
@@ -29,17 +41,22 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
     public async Task Every_page_is_accessible_and_shows_hostile_names_as_text()
     {
         using ApiClient api = await fixture.Console.LogInAsync();
-        await api.PostAsync("actions/s3-user-suspend", new System.Text.Json.Nodes.JsonObject
-        {
-            ["arguments"] = new System.Text.Json.Nodes.JsonObject { ["user"] = ConsoleFixture.Hostile },
-        });
+        await api.PostAsync(
+            "actions/s3-user-suspend",
+            new System.Text.Json.Nodes.JsonObject
+            {
+                ["arguments"] = new System.Text.Json.Nodes.JsonObject { ["user"] = ConsoleFixture.Hostile },
+            }
+        );
         await using ConsoleBrowser browser = await ConsoleBrowser.OpenAsync(await fixture.Console.CreateLinkAsync());
         foreach (string page in Pages)
         {
             await browser.GoAsync(page);
-            await (page is "volumes/vms%2Fdb" or "backups" or "s3" or "s3/photos" or "log"
-                ? browser.SeeAsync("<img src=x onerror=alert(1)>")
-                : Task.CompletedTask);
+            await (
+                page is "volumes/vms%2Fdb" or "backups" or "s3" or "s3/photos" or "log"
+                    ? browser.SeeAsync("<img src=x onerror=alert(1)>")
+                    : Task.CompletedTask
+            );
             Assert.Equal(0, await browser.Page.Locator("main :is(img, script)").CountAsync());
             await browser.InspectAsync($"healthy-{page}");
         }
@@ -62,8 +79,9 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
     public async Task A_viewer_has_no_buttons_and_is_logged_out_when_removed()
     {
         await Cluster.CairnAsync("auth", "add", "client.web-guest", "mon", "profile viewer");
-        await using ConsoleBrowser browser =
-            await ConsoleBrowser.OpenAsync(await fixture.Console.CreateLinkAsync("--user", "client.web-guest"));
+        await using ConsoleBrowser browser = await ConsoleBrowser.OpenAsync(
+            await fixture.Console.CreateLinkAsync("--user", "client.web-guest")
+        );
         await browser.GoAsync("volumes");
         await browser.SeeAsync("vms/db");
         Assert.Equal(0, await browser.Page.Locator("[data-action]").CountAsync());
@@ -86,11 +104,23 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         using ApiClient api = await fixture.Console.LogInAsync();
         Assert.Equal(
             ["osd-replace"],
-            (await api.GetAsync("session")).Body["actions"]!.AsArray().Select(static a => (string)a!["id"]!).Except(browser.Done));
+            (await api.GetAsync("session")).Body["actions"]!
+                .AsArray()
+                .Select(static a => (string)a!["id"]!)
+                .Except(browser.Done)
+        );
         string log = await Cluster.CairnAsync("log", "--entity", "client.cairn-web");
         Assert.All(
-            ["s3 user rm bob", "backup policy rm nightly", "volume rm vms/a", "pool rm scratch scratch", "osd drain osd.4", "scrub vms"],
-            command => Assert.Matches($"client.admin via client.cairn-web .*: {command}", log));
+            [
+                "s3 user rm bob",
+                "backup policy rm nightly",
+                "volume rm vms/a",
+                "pool rm scratch scratch",
+                "osd drain osd.4",
+                "scrub vms",
+            ],
+            command => Assert.Matches($"client.admin via client.cairn-web .*: {command}", log)
+        );
     }
 
     private async Task ChangeVolumesAsync(ConsoleBrowser browser)
@@ -116,7 +146,9 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         await browser.SelectAsync("backups in nas", fixture.Backup);
         await browser.RunAsync("backup-restore", "volume=vms/restored");
         await Hang.UntilAsync(
-            () => Cluster.TryCairnAsync("volume", "export", "vms/restored", "-"), static run => run.Output.StartsWith("\a\a\a"));
+            () => Cluster.TryCairnAsync("volume", "export", "vms/restored", "-"),
+            static run => run.Output.StartsWith("\a\a\a")
+        );
         await browser.GoAsync("backups");
         await browser.RunAsync("backup-policy-add", "policy=nightly", "rules=daily=7", "from=vms/db");
         await browser.SelectAsync("policies", "nightly");
@@ -162,7 +194,9 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         await browser.InspectAsync("refused-pool");
         await browser.CloseDialogAsync();
         string created = await browser.RunAsync("pool-create", "erasure=2+2", "pool=scratch");
-        Assert.All(["survives 2 failed hosts", "continues with 1 failed host", "takes 2 GiB"], text => Assert.Contains(text, created));
+        Assert.All(["survives 2 failed hosts", "continues with 1 failed host", "takes 2 GiB"], text =>
+            Assert.Contains(text, created)
+        );
         await browser.SelectAsync("pools", "scratch");
         await browser.RunAsync("pool-set", "setting=quota_max_bytes", "value=1GiB");
         await browser.RunAsync("pool-rm");
@@ -193,14 +227,24 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         await browser.GoAsync("hosts/host1");
         Assert.Matches(
             "(?s)^(?:(?!is in maintenance).)*No data moves(?:(?!is in maintenance).)*Command line",
-            await browser.RunAsync("host-maintenance-enter"));
+            await browser.RunAsync("host-maintenance-enter")
+        );
         await browser.GoAsync("hosts/host2");
         await browser.OpenDialogAsync("host-maintenance-enter");
         await browser.SeeAsync("already in maintenance mode: host1", "dialog .note.bad");
         await browser.CloseDialogAsync();
 
         await browser.GoAsync("");
-        foreach (string fix in new[] { "health-mute", "health-unmute", "host-maintenance-exit", "osd-unset", "osd-unset-group-noout" })
+        foreach (
+            string fix in new[]
+            {
+                "health-mute",
+                "health-unmute",
+                "host-maintenance-exit",
+                "osd-unset",
+                "osd-unset-group-noout",
+            }
+        )
         {
             await browser.RunAsync(fix);
         }
@@ -230,36 +274,55 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         await browser.GoAsync("");
         await browser.SeeAsync("osd.0 crashed recently");
         await browser.RunAsync("crash-archive");
-        await Cluster.WaitForAsync("no crash warning", static s => s.Health.Checks.All(static c => c.Code != "RECENT_CRASH"));
+        await Cluster.WaitForAsync("no crash warning", static s =>
+            s.Health.Checks.All(static c => c.Code != "RECENT_CRASH")
+        );
 
         await BootRemoteOsdAsync(10);
         await BootRemoteOsdAsync(11);
         await Cluster.CairnAsync("osd", "down", "10", "11");
         await browser.SeeAsync("data is sent between hosts without encryption");
         await browser.RunAsync("encryption-set-mode-secure");
-        await Cluster.WaitForAsync("encryption", static s => s.Health.Checks.All(static c => c.Code != "NETWORK_UNENCRYPTED"));
+        await Cluster.WaitForAsync("encryption", static s =>
+            s.Health.Checks.All(static c => c.Code != "NETWORK_UNENCRYPTED")
+        );
         await Cluster.CairnAsync("osd", "rm", "10", "11", "--yes-i-really-mean-it");
     }
 
     /// <summary>
-    /// Only traffic between hosts raises a warning, so this boots an OSD without a process or a weight at an address that is reserved
-    /// for documentation. A monitor's certificate can forward a call for any daemon.
+    /// Only traffic between hosts raises a warning, so this boots an OSD without a process or a weight at an address
+    /// that is reserved for documentation. A monitor's certificate can forward a call for any daemon.
     /// </summary>
     private async Task BootRemoteOsdAsync(int osd)
     {
         CairnConfig config = CairnConfig.Load(Cluster.ConfPath, "client.admin");
         using GrpcChannel channel = GrpcChannelFactory.Create(
-            config.MonitorHosts[0], EntityIdentity.Load(config.TlsDirectory, EntityName.Parse("mon.a")), EntityType.Monitor);
+            config.MonitorHosts[0],
+            EntityIdentity.Load(config.TlsDirectory, EntityName.Parse("mon.a")),
+            EntityType.Monitor
+        );
         MonitorService.MonitorServiceClient monitor = new(channel);
         (ByteString uuid, string address) = (ByteString.CopyFrom(Guid.NewGuid().ToByteArray()), $"192.0.2.{osd}:6800");
-        await monitor.SubmitCommandAsync(new Command { Id = uuid, OsdCreate = new() { Id = osd, Uuid = uuid } });
+        await monitor.SubmitCommandAsync(
+            new Command
+            {
+                Id = uuid,
+                OsdCreate = new() { Id = osd, Uuid = uuid },
+            }
+        );
         await monitor.OsdBootAsync(
             new()
             {
-                Osd = osd, Uuid = uuid, DataAddress = address, HeartbeatAddress = address, AdminAddress = address, Incarnation = 1,
+                Osd = osd,
+                Uuid = uuid,
+                DataAddress = address,
+                HeartbeatAddress = address,
+                AdminAddress = address,
+                Incarnation = 1,
                 FeatureLevel = FeatureLevel.Latest,
             },
-            new Grpc.Core.Metadata { { "cairn-on-behalf-of", $"osd.{osd}" } });
+            new Grpc.Core.Metadata { { "cairn-on-behalf-of", $"osd.{osd}" } }
+        );
     }
 
     private Task WaitForAsync(string text, params string[] command) =>

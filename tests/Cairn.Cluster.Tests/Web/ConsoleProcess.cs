@@ -9,7 +9,8 @@ internal sealed class ConsoleProcess(TestCluster cluster, int port = 7443, param
 {
     private Process? _process;
 
-    public static string FrontEnd { get; } = Path.GetFullPath("../../../../../src/daemons/Cairn.Web/ui", AppContext.BaseDirectory);
+    public static string FrontEnd { get; } =
+        Path.GetFullPath("../../../../../src/daemons/Cairn.Web/ui", AppContext.BaseDirectory);
 
     public string Url => $"https://{cluster.Address}:{port}";
 
@@ -22,9 +23,17 @@ internal sealed class ConsoleProcess(TestCluster cluster, int port = 7443, param
         _process = Process.Start(
             "/bin/sh",
             [
-                "-c", "exec \"$@\" >>\"$0\" 2>&1", log, CairnExecutable.GetPath("cairn-web"), "--conf", cluster.ConfPath,
-                "--https", $"{cluster.Address}:{port}", .. options,
-            ]);
+                "-c",
+                "exec \"$@\" >>\"$0\" 2>&1",
+                log,
+                CairnExecutable.GetPath("cairn-web"),
+                "--conf",
+                cluster.ConfPath,
+                "--https",
+                $"{cluster.Address}:{port}",
+                .. options,
+            ]
+        );
         await ClusterWaits.WaitForLogAsync(log, "serving the console");
         return this;
     }

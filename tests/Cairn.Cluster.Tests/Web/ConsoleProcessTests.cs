@@ -18,7 +18,9 @@ public sealed class ConsoleProcessTests(SharedCluster shared)
         void Admit(string users)
         {
             File.WriteAllText(
-                $"{settings}.new", $$"""{"issuer": "{{issuer}}", "client_id": "c", "client_secret": "s", "users": { {{users}} } }""");
+                $"{settings}.new",
+                $$"""{"issuer": "{{issuer}}", "client_id": "c", "client_secret": "s", "users": { {{users}} } }"""
+            );
             File.Move($"{settings}.new", settings, overwrite: true);
         }
 
@@ -38,19 +40,28 @@ public sealed class ConsoleProcessTests(SharedCluster shared)
             }).listen(7000, '{{cluster.Address}}', () => console.log('listening'))
             process.stdin.on('end', process.exit).resume()
             """;
-        using Process provider = Process.Start(new ProcessStartInfo("node", ["--no-warnings", "--input-type=module", "-e", script])
-        {
-            WorkingDirectory = ConsoleProcess.FrontEnd, RedirectStandardInput = true, RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
+        using Process provider = Process.Start(
+            new ProcessStartInfo("node", ["--no-warnings", "--input-type=module", "-e", script])
+            {
+                WorkingDirectory = ConsoleProcess.FrontEnd,
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+            }
+        )!;
         using StreamWriter keepsItRunning = provider.StandardInput;
         await Hang.UntilAsync(provider.StandardOutput.ReadLineAsync, static line => line is "listening" or null);
         await using ConsoleBrowser browser = await ConsoleBrowser.OpenAsync(console.Url);
-        foreach ((string user, string result) in new[]
-        {
-            ("mallory", "is not among the console's users"), ("unverified", "has not verified"), ("split", "without the address"),
-            ("split-array", "without the address"), ("alice", "client.web-viewer"),
-        })
+        foreach (
+            (string user, string result) in new[]
+            {
+                ("mallory", "is not among the console's users"),
+                ("unverified", "has not verified"),
+                ("split", "without the address"),
+                ("split-array", "without the address"),
+                ("alice", "client.web-viewer"),
+            }
+        )
         {
             await browser.Page.Context.ClearCookiesAsync();
             await browser.Page.GetByText("Log in with single sign-on").ClickAsync();

@@ -69,7 +69,12 @@ public sealed class CapsTests
     [InlineData("allow rw object_prefix log.", "a", "", null, false)]
     [InlineData("allow r", "a", "", "o", false)]
     public void OSD_capabilities_allow_reads_and_writes_only_where_the_grants_apply(
-        string text, string pool, string? ns, string? name, bool allowed)
+        string text,
+        string pool,
+        string? ns,
+        string? name,
+        bool allowed
+    )
     {
         Assert.True(OsdCaps.TryParse(text, out OsdCaps caps, out string error), error);
         Assert.Equal(allowed, caps.Allows(Access.Read | Access.Write, pool, ns, name));
@@ -86,7 +91,12 @@ public sealed class CapsTests
     [InlineData("vms", "other", "volumes", false)]
     [InlineData("vms", null, null, false)]
     [InlineData("others", "volume:db", "0000000000000001", false)]
-    public void The_volumes_profile_grants_access_only_to_the_volumes_of_its_pool(string pool, string? ns, string? name, bool allowed)
+    public void The_volumes_profile_grants_access_only_to_the_volumes_of_its_pool(
+        string pool,
+        string? ns,
+        string? name,
+        bool allowed
+    )
     {
         const string Profile = "profile volumes pool=vms";
         Assert.Equal(allowed, OsdCaps.Parse(Profile).Allows(Access.Read | Access.Write, pool, ns, name));
@@ -94,7 +104,10 @@ public sealed class CapsTests
         MonCaps mon = MonCaps.Parse(Profile);
         Assert.True(mon.CanReadMaps);
         Assert.False(mon.Allows(Access.Read));
-        Assert.Equal((VolumeAccess.Use, VolumeAccess.None), (mon.GetVolumeAccess("vms", null), mon.GetVolumeAccess("other", null)));
+        Assert.Equal(
+            (VolumeAccess.Use, VolumeAccess.None),
+            (mon.GetVolumeAccess("vms", null), mon.GetVolumeAccess("other", null))
+        );
     }
 
     [Fact]
@@ -105,7 +118,9 @@ public sealed class CapsTests
         Assert.Equal(new ClientCaps("allow *", "allow *"), ClientCaps.Get(map, "client.admin"));
         map = map with
         {
-            Auth = map.Auth.Add("client.admin", new ClientCaps("allow *", "")).Add("client.backup", new ClientCaps("allow r", "")),
+            Auth = map
+                .Auth.Add("client.admin", new ClientCaps("allow *", ""))
+                .Add("client.backup", new ClientCaps("allow r", "")),
         };
         Assert.Equal("", ClientCaps.Get(map, "client.admin").Osd);
         Assert.Equal("allow r", ClientCaps.Get(map, "client.backup").Mon);

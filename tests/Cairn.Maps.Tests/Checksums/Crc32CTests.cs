@@ -74,12 +74,16 @@ public sealed class Crc32CTests
         {
             uint[] sums =
             [
-                .. Enumerable.Range(0, blocks).Select(
-                    static b => Crc32C.Compute(Data.AsSpan(100 + (b * Crc32CCombiner.BlockBytes), Crc32CCombiner.BlockBytes))),
+                .. Enumerable
+                    .Range(0, blocks)
+                    .Select(static b =>
+                        Crc32C.Compute(Data.AsSpan(100 + (b * Crc32CCombiner.BlockBytes), Crc32CCombiner.BlockBytes))
+                    ),
             ];
             Assert.Equal(
                 Crc32C.Compute(Data.AsSpan(0, 100 + (blocks * Crc32CCombiner.BlockBytes))),
-                Crc32CCombiner.Append(Crc32C.Compute(Data.AsSpan(0, 100)), sums));
+                Crc32CCombiner.Append(Crc32C.Compute(Data.AsSpan(0, 100)), sums)
+            );
         }
     }
 

@@ -32,7 +32,12 @@ public class CairnConfigTests
     {
         CairnConfig config = CairnConfig.Parse(
             KnownOptions.Catalog,
-            "[global]\nosd_max_backfills = 2", Path, EntityName.Osd(0), [new("osd_max_backfills", "3")], [new("osd_max_backfills", "5")]);
+            "[global]\nosd_max_backfills = 2",
+            Path,
+            EntityName.Osd(0),
+            [new("osd_max_backfills", "3")],
+            [new("osd_max_backfills", "5")]
+        );
         Assert.Equal(5, config.GetInt("osd_max_backfills"));
         Assert.Equal(7, config.WithCentralOptions([new("osd_max_backfills", "7")]).GetInt("osd_max_backfills"));
     }
@@ -49,16 +54,38 @@ public class CairnConfigTests
     public void Monitor_sections_define_the_initial_members()
     {
         CairnConfig config = Parse(
-            "[mon.b]\nmon_addr=h2:1\nmon_raft_addr=h2:2\n[mon.a]\nmon_addr = [::1]:1\nmon_raft_addr = h1:2", "client.admin");
+            "[mon.b]\nmon_addr=h2:1\nmon_raft_addr=h2:2\n[mon.a]\nmon_addr = [::1]:1\nmon_raft_addr = h1:2",
+            "client.admin"
+        );
         Assert.Equal(["a", "b"], config.InitialMembers.Select(m => m.Name));
         Assert.Equal(new HostPort("::1", 1), config.InitialMembers[0].Address);
         Assert.Equal("h2:2", config.InitialMembers[1].RaftAddress.ToString());
     }
 
     [Theory]
-    [InlineData("[global]\nosd_hartbeat_grace = 3s", ErrorCode.OptionUnknown, ":2:", "'osd_hartbeat_grace'", "'osd_heartbeat_grace'")]
-    [InlineData("[global]\n\nosd_heartbeat_grace = 3 parsecs", ErrorCode.OptionInvalid, ":3:", "osd_heartbeat_grace", "3 parsecs")]
-    [InlineData("[osd.9]\nosd_heartbeat_grace = 0s", ErrorCode.OptionInvalid, ":2:", "osd_heartbeat_grace", "0s", "0.2", "1h")]
+    [InlineData(
+        "[global]\nosd_hartbeat_grace = 3s",
+        ErrorCode.OptionUnknown,
+        ":2:",
+        "'osd_hartbeat_grace'",
+        "'osd_heartbeat_grace'"
+    )]
+    [InlineData(
+        "[global]\n\nosd_heartbeat_grace = 3 parsecs",
+        ErrorCode.OptionInvalid,
+        ":3:",
+        "osd_heartbeat_grace",
+        "3 parsecs"
+    )]
+    [InlineData(
+        "[osd.9]\nosd_heartbeat_grace = 0s",
+        ErrorCode.OptionInvalid,
+        ":2:",
+        "osd_heartbeat_grace",
+        "0s",
+        "0.2",
+        "1h"
+    )]
     [InlineData("[osd]\nosd_store_size = 10 apples", ErrorCode.OptionInvalid, "osd_store_size", "10 apples")]
     [InlineData("[osd]\nosd_max_backfills = many", ErrorCode.OptionInvalid, "osd_max_backfills", "many")]
     [InlineData("[global]\nms_mode = none", ErrorCode.OptionInvalid, "crc, secure")]
@@ -67,7 +94,14 @@ public class CairnConfigTests
     [InlineData("[globl]\n", ErrorCode.ConfigSyntax, ":1:", "[globl]")]
     [InlineData("osd_max_backfills = 1", ErrorCode.ConfigSyntax, ":1:", "osd_max_backfills", "[global]")]
     [InlineData("[global]\nosd_max_backfills", ErrorCode.ConfigSyntax, ":2:", "option = value")]
-    [InlineData("[osd]\nosd_max_backfills = 1\nosd_max_backfills = 2", ErrorCode.ConfigSyntax, ":3:", "osd_max_backfills", "[osd]", "2")]
+    [InlineData(
+        "[osd]\nosd_max_backfills = 1\nosd_max_backfills = 2",
+        ErrorCode.ConfigSyntax,
+        ":3:",
+        "osd_max_backfills",
+        "[osd]",
+        "2"
+    )]
     [InlineData("[global]\nmon_addr = a:1", ErrorCode.OptionMisplaced, "mon_addr")]
     [InlineData("[mon.a]\nmon_addr = a:1", ErrorCode.OptionMissing, "[mon.a]", "mon_raft_addr")]
     public void A_configuration_error_reports_its_file_and_line(string text, ErrorCode code, params string[] mentions)
@@ -96,7 +130,8 @@ public class CairnConfigTests
     [InlineData("64KiB", 65536)]
     [InlineData("1.5G", 3L << 29)]
     [InlineData("10GB", 10_000_000_000)]
-    public void Sizes_are_parsed_with_units(string text, long bytes) => Assert.Equal(bytes, OptionValueParser.ParseBytes(text));
+    public void Sizes_are_parsed_with_units(string text, long bytes) =>
+        Assert.Equal(bytes, OptionValueParser.ParseBytes(text));
 
     [Fact]
     public void An_option_without_a_default_must_be_set()
@@ -111,7 +146,10 @@ public class CairnConfigTests
         var daemonOptions = KnownOptions.All.Where(static o => OptionCatalog.ForClients.Find(o.Name) is null).ToList();
         Assert.NotEmpty(daemonOptions);
         string text = string.Concat(daemonOptions.Select(static o => $"{o.Name} = x\n"));
-        Assert.Equal(5, ParseAsClient($"[mon.a]\n{text}[global]\nobjecter_inflight_ops = 5").GetInt("objecter_inflight_ops"));
+        Assert.Equal(
+            5,
+            ParseAsClient($"[mon.a]\n{text}[global]\nobjecter_inflight_ops = 5").GetInt("objecter_inflight_ops")
+        );
     }
 
     [Theory]

@@ -30,5 +30,8 @@ public sealed class KnownOptionsTests
 
     [Fact]
     public void The_nearest_option_is_suggested() =>
-        Assert.Equal(" (did you mean 'osd_max_backfills'?)", KnownOptions.Catalog.FormatSuggestion("max_backfill", maxEdits: 5));
+        Assert.Equal(
+            " (did you mean 'osd_max_backfills'?)",
+            KnownOptions.Catalog.FormatSuggestion("max_backfill", maxEdits: 5)
+        );
 }

@@ -31,7 +31,9 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
         builder.WebHost.UseKestrelHttpsConfiguration();
-        builder.WebHost.ConfigureKestrel(kestrel => kestrel.ListenGrpc(new IPEndPoint(IPAddress.Loopback, port), identity));
+        builder.WebHost.ConfigureKestrel(kestrel =>
+            kestrel.ListenGrpc(new IPEndPoint(IPAddress.Loopback, port), identity)
+        );
         builder.Services.AddGrpc();
         builder.Services.AddSingleton(this);
         _app = builder.Build();
@@ -58,13 +60,15 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
 
     public ConcurrentQueue<(EntityName From, Command Command)> Commands { get; } = [];
 
-    public Func<CommandResult> CreateResult { get; set; } = static () => new CommandResult { Status = CommandStatus.Ok, Message = "done" };
+    public Func<CommandResult> CreateResult { get; set; } =
+        static () => new CommandResult { Status = CommandStatus.Ok, Message = "done" };
 
     /// <summary>Awaited before replying to a command or subscription.</summary>
     public Func<CancellationToken, Task> BeforeReply { get; set; } = static _ => Task.CompletedTask;
 
     /// <summary>Writes the events for a watch call.</summary>
-    public Func<WatchRequest, IServerStreamWriter<ClusterEvent>, Task> OnWatch { get; set; } = static (_, _) => Task.CompletedTask;
+    public Func<WatchRequest, IServerStreamWriter<ClusterEvent>, Task> OnWatch { get; set; } =
+        static (_, _) => Task.CompletedTask;
 
     /// <summary>The cluster log entries, which are returned regardless of the filter.</summary>
     public List<ClusterRecord> Log { get; } = [];
@@ -73,7 +77,8 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     public RecordFilter? Filter { get; private set; }
 
     /// <summary>
-    /// The evidence of lost map history that it reports as the leader, or null to act as a release that does not support the probe.
+    /// The evidence of lost map history that it reports as the leader, or null to act as a release that does not
+    /// support the probe.
     /// </summary>
     public string? HistoryLoss { get; set; }
 
@@ -89,9 +94,14 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     /// <summary>Produces the reply to a query about whether daemons are safe to stop or destroy.</summary>
     public Func<SafetyRequest, SafetyReply> Safety { get; set; } = static _ => new SafetyReply { Safe = true };
 
-    public override Task<SafetyReply> AskSafety(SafetyRequest request, ServerCallContext context) => Task.FromResult(Safety(request));
+    public override Task<SafetyReply> AskSafety(SafetyRequest request, ServerCallContext context) =>
+        Task.FromResult(Safety(request));
 
-    public override async Task PgDump(PgDumpRequest request, IServerStreamWriter<PgStat> responseStream, ServerCallContext context)
+    public override async Task PgDump(
+        PgDumpRequest request,
+        IServerStreamWriter<PgStat> responseStream,
+        ServerCallContext context
+    )
     {
         await context.WriteResponseHeadersAsync([]);
         foreach (PgStat pg in Pgs)
@@ -106,13 +116,21 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     public override Task<MonStatReply> MonStat(MonStatRequest request, ServerCallContext context) =>
         Task.FromResult(new MonStatReply { Epoch = Map?.Epoch.Value ?? 0 });
 
-    public override async Task Watch(WatchRequest request, IServerStreamWriter<ClusterEvent> responseStream, ServerCallContext context)
+    public override async Task Watch(
+        WatchRequest request,
+        IServerStreamWriter<ClusterEvent> responseStream,
+        ServerCallContext context
+    )
     {
         await context.WriteResponseHeadersAsync([]);
         await OnWatch(request, responseStream);
     }
 
-    public override async Task ReadLog(RecordFilter request, IServerStreamWriter<ClusterRecord> responseStream, ServerCallContext context)
+    public override async Task ReadLog(
+        RecordFilter request,
+        IServerStreamWriter<ClusterRecord> responseStream,
+        ServerCallContext context
+    )
     {
         Filter = request;
         foreach (ClusterRecord record in Log)
@@ -121,9 +139,11 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
         }
     }
 
-    public override Task<MapUpdate> GetMaps(GetMapsRequest request, ServerCallContext context) => Task.FromResult(ToUpdate(Map!));
+    public override Task<MapUpdate> GetMaps(GetMapsRequest request, ServerCallContext context) =>
+        Task.FromResult(ToUpdate(Map!));
 
-    public override Task<GetConfigReply> GetConfig(GetConfigRequest request, ServerCallContext context) => Task.FromResult(Config);
+    public override Task<GetConfigReply> GetConfig(GetConfigRequest request, ServerCallContext context) =>
+        Task.FromResult(Config);
 
     public override async Task<CommandResult> SubmitCommand(Command request, ServerCallContext context)
     {
@@ -133,7 +153,10 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     }
 
     public override async Task SubscribeMaps(
-        SubscribeMapsRequest request, IServerStreamWriter<MapUpdate> responseStream, ServerCallContext context)
+        SubscribeMapsRequest request,
+        IServerStreamWriter<MapUpdate> responseStream,
+        ServerCallContext context
+    )
     {
         await BeforeReply(context.CancellationToken);
         if (EnforcesRevocations && context.GetPeerCredential().GetRevocationReason(Map) is { } reason)
@@ -142,8 +165,9 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
         }
 
         await context.WriteResponseHeadersAsync([]);
-        using CancellationTokenRegistration registration = context.CancellationToken.Register(
-            () => EndedSubscriptions.Writer.TryWrite(true));
+        using CancellationTokenRegistration registration = context.CancellationToken.Register(() =>
+            EndedSubscriptions.Writer.TryWrite(true)
+        );
         await Subscriptions.Writer.WriteAsync(request.HaveEpoch);
         if (Map is { } first && first.Epoch.Value >= request.HaveEpoch)
         {
@@ -178,16 +202,18 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     /// <summary>Breaks the subscription, as a monitor does when it stops.</summary>
     public void BreakSubscription() => Updates.Writer.TryWrite(new MapUpdate { LastEpoch = uint.MaxValue });
 
-    private ProbeReply CreateProbeReply((OsdMap? Map, bool IsMajority) confirmed) => new()
-    {
-        Epoch = Map?.Epoch.Value ?? 0,
-        HasLeader = true,
-        HistoryLoss = HistoryLoss,
-        LatestConfirmedMap = confirmed.Map.ToWire(),
-        HistoryConfirmed = confirmed.IsMajority,
-    };
+    private ProbeReply CreateProbeReply((OsdMap? Map, bool IsMajority) confirmed) =>
+        new()
+        {
+            Epoch = Map?.Epoch.Value ?? 0,
+            HasLeader = true,
+            HistoryLoss = HistoryLoss,
+            LatestConfirmedMap = confirmed.Map.ToWire(),
+            HistoryConfirmed = confirmed.IsMajority,
+        };
 
-    private static MapUpdate ToUpdate(OsdMap full) => new() { Full = ByteString.CopyFrom(full.Encode()), FullEpoch = full.Epoch.Value };
+    private static MapUpdate ToUpdate(OsdMap full) =>
+        new() { Full = ByteString.CopyFrom(full.Encode()), FullEpoch = full.Epoch.Value };
 
     public async ValueTask DisposeAsync()
     {

@@ -26,13 +26,23 @@ public sealed class GrpcChannelFactoryTests : IDisposable
         int port = ((IPEndPoint)unreachable.LocalEndPoint!).Port;
         EntityIdentity client = _cluster.IssueIdentity(EntityName.Client("admin"));
         GrpcChannel[] channels =
-            [
-                .. Enumerable.Range(0, 20).Select(
-                    _ => GrpcChannelFactory.Create(
-                        new HostPort("127.0.0.1", port), client, EntityType.Monitor, TimeSpan.FromMilliseconds(200))),
-            ];
+        [
+            .. Enumerable
+                .Range(0, 20)
+                .Select(_ =>
+                    GrpcChannelFactory.Create(
+                        new HostPort("127.0.0.1", port),
+                        client,
+                        EntityType.Monitor,
+                        TimeSpan.FromMilliseconds(200)
+                    )
+                ),
+        ];
         using CancellationTokenSource outage = new(TimeSpan.FromSeconds(2));
-        Task<bool>[] callers = [.. channels.Select(channel => Task.Run(() => CallUntilAnsweredAsync(channel, outage.Token)))];
+        Task<bool>[] callers =
+        [
+            .. channels.Select(channel => Task.Run(() => CallUntilAnsweredAsync(channel, outage.Token))),
+        ];
 
         await Task.WhenAny([Task.Delay(Timeout.Infinite, outage.Token), .. callers]);
         await using FakeMonitor restarted = new(_cluster.IssueIdentity(EntityName.Monitor("a")), port);
@@ -55,10 +65,15 @@ public sealed class GrpcChannelFactoryTests : IDisposable
         frozen.Start();
         HostPort address = new("127.0.0.1", ((IPEndPoint)frozen.LocalEndpoint).Port);
         using GrpcChannel channel = GrpcChannelFactory.Create(
-            address, _cluster.IssueIdentity(EntityName.Client("admin")), EntityType.Monitor, TimeSpan.FromMilliseconds(50));
+            address,
+            _cluster.IssueIdentity(EntityName.Client("admin")),
+            EntityType.Monitor,
+            TimeSpan.FromMilliseconds(50)
+        );
 
-        RpcException failure = await Assert.ThrowsAsync<RpcException>(
-            async () => await new MonitorService.MonitorServiceClient(channel).ProbeAsync(new ProbeRequest(), new CallOptions()));
+        RpcException failure = await Assert.ThrowsAsync<RpcException>(async () =>
+            await new MonitorService.MonitorServiceClient(channel).ProbeAsync(new ProbeRequest(), new CallOptions())
+        );
 
         Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
         Assert.Contains(address.ToString(), failure.Status.Detail, StringComparison.Ordinal);
@@ -74,11 +89,16 @@ public sealed class GrpcChannelFactoryTests : IDisposable
         using TcpClient queued = new();
         await queued.ConnectAsync(endpoint);
         EntityIdentity client = _cluster.IssueIdentity(EntityName.Client("admin"));
-        using GrpcChannel channel =
-            GrpcChannelFactory.Create(new HostPort("127.0.0.1", endpoint.Port), client, EntityType.Monitor, TimeSpan.FromMilliseconds(50));
+        using GrpcChannel channel = GrpcChannelFactory.Create(
+            new HostPort("127.0.0.1", endpoint.Port),
+            client,
+            EntityType.Monitor,
+            TimeSpan.FromMilliseconds(50)
+        );
 
-        RpcException failure = await Assert.ThrowsAsync<RpcException>(
-            async () => await new MonitorService.MonitorServiceClient(channel).ProbeAsync(new ProbeRequest(), new CallOptions()));
+        RpcException failure = await Assert.ThrowsAsync<RpcException>(async () =>
+            await new MonitorService.MonitorServiceClient(channel).ProbeAsync(new ProbeRequest(), new CallOptions())
+        );
 
         Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
     }
@@ -90,12 +110,15 @@ public sealed class GrpcChannelFactoryTests : IDisposable
         using TcpListener slow = new(IPAddress.Loopback, 0);
         slow.Start();
         HostPort address = new("127.0.0.1", ((IPEndPoint)slow.LocalEndpoint).Port);
-        using GrpcChannel channel =
-            GrpcChannelFactory.Create(address, _cluster.IssueIdentity(EntityName.Client("admin")), EntityType.Monitor);
+        using GrpcChannel channel = GrpcChannelFactory.Create(
+            address,
+            _cluster.IssueIdentity(EntityName.Client("admin")),
+            EntityType.Monitor
+        );
         using CancellationTokenSource limit = new(Hang.Limit);
 
         Task<bool> call = CallUntilAnsweredAsync(channel, limit.Token);
-        for (Task<TcpClient> next; await Task.WhenAny(call, next = slow.AcceptTcpClientAsync()) == next;)
+        for (Task<TcpClient> next; await Task.WhenAny(call, next = slow.AcceptTcpClientAsync()) == next; )
         {
             _ = ForwardAsync(await next);
         }
@@ -104,10 +127,14 @@ public sealed class GrpcChannelFactoryTests : IDisposable
 
         async Task ForwardAsync(TcpClient accepted)
         {
-            using TcpClient client = accepted, server = new();
+            using TcpClient client = accepted,
+                server = new();
             await Task.Delay(TimeSpan.FromSeconds(2.5));
             await server.ConnectAsync(IPAddress.Loopback, monitor.Address.Port);
-            await Task.WhenAny(client.GetStream().CopyToAsync(server.GetStream()), server.GetStream().CopyToAsync(client.GetStream()));
+            await Task.WhenAny(
+                client.GetStream().CopyToAsync(server.GetStream()),
+                server.GetStream().CopyToAsync(client.GetStream())
+            );
         }
     }
 
@@ -118,9 +145,12 @@ public sealed class GrpcChannelFactoryTests : IDisposable
         {
             try
             {
-                // A wait-for-ready call makes the channel reconnect immediately after an attempt fails, which is when it could hang.
+                // A wait-for-ready call makes the channel reconnect immediately after an attempt fails, which is when
+                // it could hang.
                 await monitor.SubmitCommandAsync(
-                    new Command(), new CallOptions(deadline: DateTime.UtcNow + Hang.Limit).WithWaitForReady());
+                    new Command(),
+                    new CallOptions(deadline: DateTime.UtcNow + Hang.Limit).WithWaitForReady()
+                );
                 return true;
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable)

@@ -6,7 +6,9 @@ namespace Cairn.Messaging.Tests.ControlPlane;
 
 public sealed class MonitorAddressCacheTests : IDisposable
 {
-    private static readonly MonitorMap Replaced = MonitorMap.Create([new MonitorEntry("d", "10.0.0.4:3300", "10.0.0.4:3301")]);
+    private static readonly MonitorMap Replaced = MonitorMap.Create([
+        new MonitorEntry("d", "10.0.0.4:3300", "10.0.0.4:3301"),
+    ]);
 
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("cairn-mon-addrs-");
 
@@ -14,7 +16,10 @@ public sealed class MonitorAddressCacheTests : IDisposable
     public void The_next_client_knows_the_current_monitors_until_mon_host_is_edited()
     {
         Create("10.0.0.1:3300", _directory.FullName).Save(Replaced);
-        Assert.Equal(HostPort.ParseList("10.0.0.1:3300,10.0.0.4:3300"), Create("10.0.0.1:3300", _directory.FullName).GetAddresses());
+        Assert.Equal(
+            HostPort.ParseList("10.0.0.1:3300,10.0.0.4:3300"),
+            Create("10.0.0.1:3300", _directory.FullName).GetAddresses()
+        );
         Assert.Single(Create("10.0.0.2:3300", _directory.FullName).GetAddresses());
     }
 
@@ -29,5 +34,6 @@ public sealed class MonitorAddressCacheTests : IDisposable
 
     public void Dispose() => _directory.Delete(recursive: true);
 
-    private static MonitorAddressCache Create(string hosts, string directory) => new(Guid.Empty, HostPort.ParseList(hosts), [directory]);
+    private static MonitorAddressCache Create(string hosts, string directory) =>
+        new(Guid.Empty, HostPort.ParseList(hosts), [directory]);
 }

@@ -25,7 +25,9 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     {
         await using FakeMonitor monitor = Monitor();
         await using MonitorSession session = Session(monitor);
-        OsdMap first = Map(5), second = CreateNextMap(first), third = CreateNextMap(second);
+        OsdMap first = Map(5),
+            second = CreateNextMap(first),
+            third = CreateNextMap(second);
         session.Subscribe(null, this);
         monitor.Send(first, OsdMapIncremental.FromDiff(first, second));
         monitor.Send(null, OsdMapIncremental.FromDiff(second, third));
@@ -35,9 +37,11 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     [Fact]
     public async Task A_broken_subscription_resumes_on_another_monitor_from_the_last_epoch()
     {
-        await using FakeMonitor a = Monitor(), b = Monitor();
+        await using FakeMonitor a = Monitor(),
+            b = Monitor();
         await using MonitorSession session = Session(a, b);
-        OsdMap first = Map(5), second = CreateNextMap(first);
+        OsdMap first = Map(5),
+            second = CreateNextMap(first);
         a.Map = b.Map = first;
         session.Subscribe(null, this);
         await ExpectAsync(5u);
@@ -62,13 +66,19 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
         FakeMonitor configured = Monitor();
         await using FakeMonitor now = Monitor();
         await using MonitorSession session = Session(configured);
-        OsdMap first = Map(5) with { Monitors = MonitorMap.Create([new MonitorEntry("d", now.Address.ToString(), "127.0.0.1:1")]) };
+        OsdMap first = Map(5) with
+        {
+            Monitors = MonitorMap.Create([new MonitorEntry("d", now.Address.ToString(), "127.0.0.1:1")]),
+        };
         session.Subscribe(null, this);
         configured.Send(first);
         await ExpectAsync(5u);
         await configured.DisposeAsync();
         Assert.Equal(5u, await now.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout));
-        Assert.Equal("done", (await session.SubmitCommandAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None)).Message);
+        Assert.Equal(
+            "done",
+            (await session.SubmitCommandAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None)).Message
+        );
         Assert.Single(now.Commands);
     }
 
@@ -77,14 +87,16 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     {
         await using FakeMonitor monitor = Monitor();
         await using MonitorSession session = Session(monitor);
-        OsdMap first = Map(5), second = CreateNextMap(first);
+        OsdMap first = Map(5),
+            second = CreateNextMap(first);
         session.Subscribe(null, this);
         monitor.Send(first);
         await ExpectAsync(5u);
         int refused = 0;
-        monitor.BeforeReply =
-            _ => refused++ == 0 ? throw new RpcException(new Status(StatusCode.PermissionDenied, "its capabilities were taken away"))
-            : Task.CompletedTask;
+        monitor.BeforeReply = _ =>
+            refused++ == 0
+                ? throw new RpcException(new Status(StatusCode.PermissionDenied, "its capabilities were taken away"))
+                : Task.CompletedTask;
         monitor.BreakSubscription();
         monitor.Send(null, OsdMapIncremental.FromDiff(first, second));
         await ExpectAsync(6u);
@@ -96,10 +108,14 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     {
         await using FakeMonitor monitor = Monitor();
         await using MonitorSession session = Session(monitor);
-        OsdMap first = Map(5), divergent = CreateNextMap(Map(5) with { Flags = OsdMapFlags.Pause });
+        OsdMap first = Map(5),
+            divergent = CreateNextMap(Map(5) with { Flags = OsdMapFlags.Pause });
         session.Subscribe(null, this);
         await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout);
-        monitor.Send(first, OsdMapIncremental.FromDiff(Map(5) with { Flags = OsdMapFlags.Pause }, divergent with { MaxPoolId = 9 }));
+        monitor.Send(
+            first,
+            OsdMapIncremental.FromDiff(Map(5) with { Flags = OsdMapFlags.Pause }, divergent with { MaxPoolId = 9 })
+        );
         await ExpectAsync(5u);
         Assert.Equal(0u, await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout));
         monitor.Send(divergent);
@@ -111,7 +127,9 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     {
         await using FakeMonitor monitor = Monitor();
         await using MonitorSession session = Session(monitor);
-        OsdMap first = Map(5), second = CreateSuccessor(first), third = CreateSuccessor(second);
+        OsdMap first = Map(5),
+            second = CreateSuccessor(first),
+            third = CreateSuccessor(second);
         OsdMap other = (first with { Flags = OsdMapFlags.Pause }).AsSuccessorOf(first);
         session.Subscribe(null, this);
         monitor.Send(second);
@@ -179,16 +197,21 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     [Fact]
     public async Task A_command_is_retried_with_the_same_ID_until_it_succeeds()
     {
-        await using FakeMonitor a = Monitor(), b = Monitor();
+        await using FakeMonitor a = Monitor(),
+            b = Monitor();
         await using MonitorSession session = Session(a, b);
         int left = 3;
-        a.CreateResult = b.CreateResult = () => Interlocked.Decrement(ref left) >= 0
-            ? throw new RpcException(new Status(StatusCode.Unavailable, "no leader"))
-            : new CommandResult { Status = CommandStatus.Ok, Message = "done" };
-        CommandResult result = await session.SubmitCommandAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None).WaitAsync(
-            WaitTimeout);
+        a.CreateResult = b.CreateResult = () =>
+            Interlocked.Decrement(ref left) >= 0
+                ? throw new RpcException(new Status(StatusCode.Unavailable, "no leader"))
+                : new CommandResult { Status = CommandStatus.Ok, Message = "done" };
+        CommandResult result = await session
+            .SubmitCommandAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None)
+            .WaitAsync(WaitTimeout);
         Assert.Equal("done", result.Message);
-        Assert.InRange(a.Commands.Count + b.Commands.Count, 4, 5); // If the fourth call is slow, it is also sent to the other monitor.
+
+        // If the fourth call is slow, it is also sent to the other monitor.
+        Assert.InRange(a.Commands.Count + b.Commands.Count, 4, 5);
         Assert.Single(a.Commands.Concat(b.Commands).Distinct());
         Assert.Equal(EntityName.Client("admin"), a.Commands.Concat(b.Commands).First().From);
     }
@@ -209,7 +232,8 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     [InlineData(2)]
     public async Task A_slow_request_is_also_sent_to_another_monitor_and_the_first_reply_wins(int answering)
     {
-        await using FakeMonitor a = Monitor(), b = Monitor();
+        await using FakeMonitor a = Monitor(),
+            b = Monitor();
         await using MonitorSession session = Session(a, b);
         int callCount = 0;
         TaskCompletionSource both = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -225,8 +249,9 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
             await (number == answering ? both.Task : new TaskCompletionSource().Task.WaitAsync(canceled));
         };
 
-        CommandResult result = await session.SubmitCommandAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None).WaitAsync(
-            WaitTimeout);
+        CommandResult result = await session
+            .SubmitCommandAsync(new Command { OsdIn = new OsdIn() }, CancellationToken.None)
+            .WaitAsync(WaitTimeout);
 
         Assert.Equal("done", result.Message);
         Assert.Equal((1, 1), (a.Commands.Count, b.Commands.Count));
@@ -236,12 +261,14 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     [Fact]
     public async Task A_subscription_fails_over_from_an_unresponsive_monitor()
     {
-        await using FakeMonitor a = Monitor(), b = Monitor();
+        await using FakeMonitor a = Monitor(),
+            b = Monitor();
         await using MonitorSession session = Session(a, b);
         int callCount = 0;
         a.BeforeReply = b.BeforeReply = canceled =>
-            Interlocked.Increment(ref callCount) == 1 ? new TaskCompletionSource().Task.WaitAsync(canceled)
-            : Task.CompletedTask;
+            Interlocked.Increment(ref callCount) == 1
+                ? new TaskCompletionSource().Task.WaitAsync(canceled)
+                : Task.CompletedTask;
         a.Map = b.Map = Map(5);
         session.Subscribe(null, this);
         await ExpectAsync(5u);
@@ -253,8 +280,9 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
         FakeMonitor gone = Monitor();
         await gone.DisposeAsync();
         await using MonitorSession session = Session(TimeSpan.FromSeconds(3), gone);
-        MonitorException e = await Assert.ThrowsAsync<MonitorException>(
-            () => session.SubmitCommandAsync(new Command(), CancellationToken.None).WaitAsync(WaitTimeout));
+        MonitorException e = await Assert.ThrowsAsync<MonitorException>(() =>
+            session.SubmitCommandAsync(new Command(), CancellationToken.None).WaitAsync(WaitTimeout)
+        );
         Assert.Equal(StatusCode.Unavailable, e.Status);
         ErrorAssert.Is(ErrorCode.MonitorUnreachable, e, "3", $"{gone.Address}");
     }
@@ -264,9 +292,11 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     {
         await using FakeMonitor monitor = Monitor();
         await using MonitorSession session = Session(monitor);
-        monitor.CreateResult = () => throw new RpcException(new Status(StatusCode.PermissionDenied, "client.admin may not"));
-        MonitorException e = await Assert.ThrowsAsync<MonitorException>(
-            () => session.SubmitCommandAsync(new Command(), CancellationToken.None).WaitAsync(WaitTimeout));
+        monitor.CreateResult = () =>
+            throw new RpcException(new Status(StatusCode.PermissionDenied, "client.admin may not"));
+        MonitorException e = await Assert.ThrowsAsync<MonitorException>(() =>
+            session.SubmitCommandAsync(new Command(), CancellationToken.None).WaitAsync(WaitTimeout)
+        );
         Assert.Equal((StatusCode.PermissionDenied, "client.admin may not"), (e.Status, e.Message));
         Assert.Single(monitor.Commands);
     }
@@ -276,18 +306,25 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     {
         await using FakeMonitor impostor = new(_cluster.IssueIdentity(EntityName.Osd(1)));
         await using MonitorSession session = Session(TimeSpan.FromSeconds(3), impostor);
-        await Assert.ThrowsAsync<MonitorException>(
-            () => session.SubmitCommandAsync(new Command(), CancellationToken.None).WaitAsync(WaitTimeout));
+        await Assert.ThrowsAsync<MonitorException>(() =>
+            session.SubmitCommandAsync(new Command(), CancellationToken.None).WaitAsync(WaitTimeout)
+        );
         Assert.Empty(impostor.Commands);
     }
 
-    /// <summary>If the first reply was slow, both monitors were contacted, and one of the calls has been canceled.</summary>
-    private static async Task<(FakeMonitor Followed, FakeMonitor Other)> FindSubscribedMonitorAsync(FakeMonitor a, FakeMonitor b)
+    /// <summary>
+    /// If the first reply was slow, both monitors were contacted, and one of the calls has been canceled.
+    /// </summary>
+    private static async Task<(FakeMonitor Followed, FakeMonitor Other)> FindSubscribedMonitorAsync(
+        FakeMonitor a,
+        FakeMonitor b
+    )
     {
         bool isA = a.Subscriptions.Reader.TryRead(out _);
         if (isA && b.Subscriptions.Reader.TryRead(out _))
         {
-            Task leftA = a.EndedSubscriptions.Reader.ReadAsync().AsTask(), leftB = b.EndedSubscriptions.Reader.ReadAsync().AsTask();
+            Task leftA = a.EndedSubscriptions.Reader.ReadAsync().AsTask(),
+                leftB = b.EndedSubscriptions.Reader.ReadAsync().AsTask();
             isA = await Task.WhenAny(leftA, leftB).WaitAsync(WaitTimeout) == leftB;
         }
 
@@ -298,15 +335,31 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
 
     private MonitorSession Session(params FakeMonitor[] monitors) => Session(WaitTimeout, monitors);
 
-    private MonitorSession Session(TimeSpan limit, params FakeMonitor[] monitors) => new(
-        [.. monitors.Select(m => m.Address)], _cluster.IssueIdentity(EntityName.Client("admin")), _cluster.Fsid, limit,
-        NullLogger.Instance);
+    private MonitorSession Session(TimeSpan limit, params FakeMonitor[] monitors) =>
+        new(
+            [.. monitors.Select(m => m.Address)],
+            _cluster.IssueIdentity(EntityName.Client("admin")),
+            _cluster.Fsid,
+            limit,
+            NullLogger.Instance
+        );
 
-    private OsdMap Map(uint epoch) => new() { Fsid = _cluster.Fsid, Epoch = new Epoch(epoch), Crush = CrushMap.CreateDefault() };
+    private OsdMap Map(uint epoch) =>
+        new()
+        {
+            Fsid = _cluster.Fsid,
+            Epoch = new Epoch(epoch),
+            Crush = CrushMap.CreateDefault(),
+        };
 
     private static OsdMap CreateSuccessor(OsdMap map) => map.AsSuccessorOf(map);
 
-    private static OsdMap CreateNextMap(OsdMap map) => map with { Epoch = map.Epoch.Next, MaxPoolId = map.MaxPoolId + 1 };
+    private static OsdMap CreateNextMap(OsdMap map) =>
+        map with
+        {
+            Epoch = map.Epoch.Next,
+            MaxPoolId = map.MaxPoolId + 1,
+        };
 
     private async Task ExpectAsync(params uint[] epochs)
     {

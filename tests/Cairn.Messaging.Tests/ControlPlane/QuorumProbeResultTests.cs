@@ -13,17 +13,24 @@ public sealed class QuorumProbeResultTests
     {
         Assert.Equal(
             "no quorum: mon.a is running; no response from mon.b (10.0.0.2:3300, Connection refused), "
-            + "mon.c (10.0.0.3:3300, timed out); start one of them",
-            new QuorumProbeResult([A, B, C]).GetNoQuorumReason());
+                + "mon.c (10.0.0.3:3300, timed out); start one of them",
+            new QuorumProbeResult([A, B, C]).GetNoQuorumReason()
+        );
         Assert.StartsWith(
             "none of the monitors in mon_host answers: 10.0.0.2:3300 (Connection refused); start them, or update mon_host",
-            new QuorumProbeResult([B with { Name = "" }]).GetNoQuorumReason(), StringComparison.Ordinal);
+            new QuorumProbeResult([B with { Name = "" }]).GetNoQuorumReason(),
+            StringComparison.Ordinal
+        );
         Assert.EndsWith(
             QuorumProbeResult.ChangedAddressesAdvice,
-            new QuorumProbeResult([B with { OtherAddress = "10.9.0.2:3300" }, C]).GetNoQuorumReason(), StringComparison.Ordinal);
+            new QuorumProbeResult([B with { OtherAddress = "10.9.0.2:3300" }, C]).GetNoQuorumReason(),
+            StringComparison.Ordinal
+        );
         Assert.StartsWith(
-            "no quorum: mon.a, mon.a are running; there is no leader", new QuorumProbeResult([A, A]).GetNoQuorumReason(),
-            StringComparison.Ordinal);
+            "no quorum: mon.a, mon.a are running; there is no leader",
+            new QuorumProbeResult([A, A]).GetNoQuorumReason(),
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]

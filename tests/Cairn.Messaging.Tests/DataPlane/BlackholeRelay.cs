@@ -6,8 +6,8 @@ using Cairn.Configuration;
 namespace Cairn.Messaging.Tests.DataPlane;
 
 /// <summary>
-/// Relays traffic between two ends and can simulate a power failure, after which no packet is accepted or answered and no FIN or RST is
-/// sent. A socket filter makes the kernel drop incoming packets, which requires no privileges.
+/// Relays traffic between two ends and can simulate a power failure, after which no packet is accepted or answered and
+/// no FIN or RST is sent. A socket filter makes the kernel drop incoming packets, which requires no privileges.
 /// </summary>
 internal sealed class BlackholeRelay : IDisposable
 {
@@ -50,9 +50,14 @@ internal sealed class BlackholeRelay : IDisposable
         var program = new FilterProgram { Length = 1, Instructions = &instruction };
         try
         {
-            socket.SetRawSocketOption(SocketLevel, AttachFilter, MemoryMarshal.AsBytes(new ReadOnlySpan<FilterProgram>(in program)));
+            socket.SetRawSocketOption(
+                SocketLevel,
+                AttachFilter,
+                MemoryMarshal.AsBytes(new ReadOnlySpan<FilterProgram>(in program))
+            );
         }
-        catch (SocketException e) when (e.SocketErrorCode == SocketError.AccessDenied && !Environment.IsPrivilegedProcess)
+        catch (SocketException e)
+            when (e.SocketErrorCode == SocketError.AccessDenied && !Environment.IsPrivilegedProcess)
         {
             Assert.Skip("this kernel allows only root to attach a filter to a TCP socket");
         }
@@ -78,7 +83,7 @@ internal sealed class BlackholeRelay : IDisposable
         byte[] buffer = new byte[64 << 10];
         while (await from.ReceiveAsync(buffer) is var count and > 0)
         {
-            for (int sent = 0; sent < count;)
+            for (int sent = 0; sent < count; )
             {
                 sent += await to.SendAsync(buffer.AsMemory(sent, count - sent));
             }

@@ -4,11 +4,16 @@ using Cairn.Messaging.DataPlane.Loops;
 
 namespace Cairn.Messaging.Tests.DataPlane;
 
-/// <summary>A bulk receive is not woken for each fragment of a payload, and the next normal receive is woken for a single byte.</summary>
+/// <summary>
+/// A bulk receive is not woken for each fragment of a payload, and the next normal receive is woken for a single byte.
+/// </summary>
 public sealed class BulkReceiveTests : IDisposable
 {
     private static readonly TimeSpan Limit = Hang.Limit;
-    private readonly Socket _sender = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+    private readonly Socket _sender = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
+    {
+        NoDelay = true,
+    };
     private readonly LoopChannel _channel;
 
     public BulkReceiveTests()
@@ -40,7 +45,7 @@ public sealed class BulkReceiveTests : IDisposable
             byte[] received = new byte[payload.Length];
             Task<int> receiving = FillAsync(received);
             int pieceMax = 1 << random.Next(8, 21);
-            for (int at = 0; at < payload.Length;)
+            for (int at = 0; at < payload.Length; )
             {
                 int length = Math.Min(payload.Length - at, random.Next(1, pieceMax + 1));
                 at += await _sender.SendAsync(payload.AsMemory(at, length), TestContext.Current.CancellationToken);
@@ -65,15 +70,22 @@ public sealed class BulkReceiveTests : IDisposable
     }
 
     /// <summary>
-    /// There are more parts than one system call accepts. The remainder must not wait for a writability event that never comes.
+    /// There are more parts than one system call accepts. The remainder must not wait for a writability event that
+    /// never comes.
     /// </summary>
     [Fact]
     public async Task Any_number_of_parts_can_be_sent()
     {
-        List<ArraySegment<byte>> parts = [.. Enumerable.Range(0, 1000).Select(static i => new ArraySegment<byte>([(byte)i]))];
-        await _channel.SendAsync(parts, CancellationToken.None).AsTask().WaitAsync(Limit, TestContext.Current.CancellationToken);
+        List<ArraySegment<byte>> parts =
+        [
+            .. Enumerable.Range(0, 1000).Select(static i => new ArraySegment<byte>([(byte)i])),
+        ];
+        await _channel
+            .SendAsync(parts, CancellationToken.None)
+            .AsTask()
+            .WaitAsync(Limit, TestContext.Current.CancellationToken);
         byte[] received = new byte[1000];
-        for (int have = 0; have < received.Length;)
+        for (int have = 0; have < received.Length; )
         {
             have += await _sender.ReceiveAsync(received.AsMemory(have), TestContext.Current.CancellationToken);
         }

@@ -35,11 +35,7 @@ internal sealed class ChunkedChannel(byte[] bytes, Func<int> nextChunk) : IByteC
         return ValueTask.CompletedTask;
     }
 
-    public void Abort()
-    {
-    }
+    public void Abort() { }
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 }

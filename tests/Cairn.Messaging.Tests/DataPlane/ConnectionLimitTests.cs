@@ -19,9 +19,7 @@ public class ConnectionLimitTests : IDisposable
     private readonly TestCluster _cluster;
 
     public ConnectionLimitTests()
-        : this(localSockets: false)
-    {
-    }
+        : this(localSockets: false) { }
 
     protected ConnectionLimitTests(bool localSockets) => _cluster = new TestCluster(localSockets);
 
@@ -35,7 +33,12 @@ public class ConnectionLimitTests : IDisposable
     public async Task Peers_that_connect_and_send_nothing_are_disconnected()
     {
         await using DataListener listener = Listen(
-            _cluster.CreateOptions(Osd) with { ConnectTimeout = TimeSpan.FromMilliseconds(300) }, new RecordingHandler());
+            _cluster.CreateOptions(Osd) with
+            {
+                ConnectTimeout = TimeSpan.FromMilliseconds(300),
+            },
+            new RecordingHandler()
+        );
         List<Socket> silent = [];
         for (int i = 0; i < 200; i++)
         {
@@ -55,12 +58,23 @@ public class ConnectionLimitTests : IDisposable
     [Fact]
     public async Task A_quarter_of_the_slots_is_reserved_for_OSDs_and_clients_without_capabilities_are_evicted_first()
     {
-        EntityName admin = EntityName.Client("admin"), none = EntityName.Client("none");
+        EntityName admin = EntityName.Client("admin"),
+            none = EntityName.Client("none");
         await using DataListener listener = Listen(
-            _cluster.CreateOptions(Osd) with { MaxConnections = 16, HasCapabilities = peer => peer.Name != none }, new RecordingHandler());
+            _cluster.CreateOptions(Osd) with
+            {
+                MaxConnections = 16,
+                HasCapabilities = peer => peer.Name != none,
+            },
+            new RecordingHandler()
+        );
         Task<DataConnection> ConnectAsync(EntityName entity) =>
-            new DataConnector(_cluster.CreateOptions(entity))
-                .ConnectAsync(listener.Address, Osd, new RecordingHandler(), TestContext.Current.CancellationToken);
+            new DataConnector(_cluster.CreateOptions(entity)).ConnectAsync(
+                listener.Address,
+                Osd,
+                new RecordingHandler(),
+                TestContext.Current.CancellationToken
+            );
         DataConnection unauthorized = await ConnectAsync(none);
         List<DataConnection> clients = [];
         for (int i = 0; i < 12; i++)
@@ -82,17 +96,28 @@ public class ConnectionLimitTests : IDisposable
         // Handshakes are CPU-intensive, so running all of them concurrently would only make them wait for each other.
         const int BatchSize = 50;
         await using DataListener listener = Listen(
-            _cluster.CreateOptions(Osd), new RecordingHandler(static (c, f, _) => c.Send(f)));
+            _cluster.CreateOptions(Osd),
+            new RecordingHandler(static (c, f, _) => c.Send(f))
+        );
         DataConnector connector = new(_cluster.CreateOptions(EntityName.Client("admin")));
         long before = GC.GetTotalMemory(forceFullCollection: true);
         List<(DataConnection Connection, RecordingHandler Handler)> all = [];
         while (all.Count < Count)
         {
-            all.AddRange(await Task.WhenAll(Enumerable.Range(0, BatchSize).Select(async _ =>
-            {
-                RecordingHandler handler = new();
-                return (await connector.ConnectAsync(listener.Address, Osd, handler, CancellationToken.None), handler);
-            })));
+            all.AddRange(
+                await Task.WhenAll(
+                    Enumerable
+                        .Range(0, BatchSize)
+                        .Select(async _ =>
+                        {
+                            RecordingHandler handler = new();
+                            return (
+                                await connector.ConnectAsync(listener.Address, Osd, handler, CancellationToken.None),
+                                handler
+                            );
+                        })
+                )
+            );
         }
 
         Assert.Equal(Count, listener.ConnectionCount);
@@ -116,13 +141,24 @@ public class ConnectionLimitTests : IDisposable
     public async Task Connections_beyond_the_limit_are_rejected_and_existing_ones_keep_working()
     {
         await using DataListener listener = Listen(
-            _cluster.CreateOptions(Osd) with { MaxConnections = 2 }, new RecordingHandler(static (c, f, _) => c.Send(f)));
+            _cluster.CreateOptions(Osd) with
+            {
+                MaxConnections = 2,
+            },
+            new RecordingHandler(static (c, f, _) => c.Send(f))
+        );
         DataConnector connector = new(_cluster.CreateOptions(EntityName.Client("admin")));
         RecordingHandler first = new();
         DataConnection one = await connector.ConnectAsync(listener.Address, Osd, first, CancellationToken.None);
-        DataConnection two = await connector.ConnectAsync(listener.Address, Osd, new RecordingHandler(), CancellationToken.None);
-        await Assert.ThrowsAnyAsync<IOException>(
-            () => connector.ConnectAsync(listener.Address, Osd, new RecordingHandler(), CancellationToken.None));
+        DataConnection two = await connector.ConnectAsync(
+            listener.Address,
+            Osd,
+            new RecordingHandler(),
+            CancellationToken.None
+        );
+        await Assert.ThrowsAnyAsync<IOException>(() =>
+            connector.ConnectAsync(listener.Address, Osd, new RecordingHandler(), CancellationToken.None)
+        );
         one.Send(new MapNoticeFrame(new Epoch(5)));
         await first.NextAsync();
         one.Close();
@@ -139,22 +175,26 @@ public class ConnectionLimitTests : IDisposable
         await using DataListener listener = new(
             options,
             new IPEndPoint(IPAddress.Loopback, 0),
-            _ => new RecordingHandler((c, _, _) =>
-            {
-                Interlocked.Increment(ref handled);
-                c.Send(new PgMessageFrame(default, default, default, answer, []));
-                if (c.QueuedBytes > 8 << 20)
+            _ => new RecordingHandler(
+                (c, _, _) =>
                 {
-                    paused.TrySetResult();
+                    Interlocked.Increment(ref handled);
+                    c.Send(new PgMessageFrame(default, default, default, answer, []));
+                    if (c.QueuedBytes > 8 << 20)
+                    {
+                        paused.TrySetResult();
+                    }
                 }
-            }),
+            ),
             _ => null,
-            NullLogger.Instance);
+            NullLogger.Instance
+        );
         using ManualResetEventSlim resume = new();
         // This blocks the loop that all connections of this process share, so no other test may run in parallel.
         RecordingHandler stuck = new((_, _, _) => resume.Wait(Hang.Limit));
-        DataConnection connection = await new DataConnector(_cluster.CreateOptions(EntityName.Client("admin"))).ConnectAsync(
-            listener.Address, Osd, stuck, CancellationToken.None);
+        DataConnection connection = await new DataConnector(
+            _cluster.CreateOptions(EntityName.Client("admin"))
+        ).ConnectAsync(listener.Address, Osd, stuck, CancellationToken.None);
         for (int i = 0; i < 200; i++)
         {
             connection.Send(new MapNoticeFrame(new Epoch((uint)i)));
@@ -179,8 +219,9 @@ public class ConnectionLimitTests : IDisposable
         const int Size = 64 << 10;
         await using DataListener listener = Listen(_cluster.CreateOptions(Osd), new AcknowledgingHandler());
         WriteLoadGenerator writeLoadGenerator = new(Size);
-        DataConnection connection = await new DataConnector(_cluster.CreateOptions(EntityName.Client("admin"))).ConnectAsync(
-            listener.Address, Osd, writeLoadGenerator, CancellationToken.None);
+        DataConnection connection = await new DataConnector(
+            _cluster.CreateOptions(EntityName.Client("admin"))
+        ).ConnectAsync(listener.Address, Osd, writeLoadGenerator, CancellationToken.None);
         await writeLoadGenerator.RunAsync(connection, Ops);
         long before = GC.GetTotalAllocatedBytes(precise: true);
         await writeLoadGenerator.RunAsync(connection, Ops);
@@ -209,13 +250,13 @@ public class ConnectionLimitTests : IDisposable
     {
         public void OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
         {
-            connection.Send(new OsdOpReplyFrame(new OsdOpReply(((OsdOpFrame)frame).Op.Id, OpStatus.Ok, default, [StepResult.Done])));
+            connection.Send(
+                new OsdOpReplyFrame(new OsdOpReply(((OsdOpFrame)frame).Op.Id, OpStatus.Ok, default, [StepResult.Done]))
+            );
             payload.Dispose();
         }
 
-        public void OnClosed(DataConnection connection, Exception? reason)
-        {
-        }
+        public void OnClosed(DataConnection connection, Exception? reason) { }
     }
 
     private sealed class WriteLoadGenerator(int size) : IFrameHandler
@@ -254,10 +295,14 @@ public class ConnectionLimitTests : IDisposable
             }
         }
 
-        public void OnClosed(DataConnection connection, Exception? reason) => _done.TrySetException(reason ?? new IOException("closed"));
+        public void OnClosed(DataConnection connection, Exception? reason) =>
+            _done.TrySetException(reason ?? new IOException("closed"));
 
         private void Send(DataConnection connection) =>
             connection.Send(
-                new OsdOpFrame(new OsdOp(new RequestId(1, 2), new PgId(1, 0), _object, new Epoch(1), [new WriteFullOp(_data)])));
+                new OsdOpFrame(
+                    new OsdOp(new RequestId(1, 2), new PgId(1, 0), _object, new Epoch(1), [new WriteFullOp(_data)])
+                )
+            );
     }
 }

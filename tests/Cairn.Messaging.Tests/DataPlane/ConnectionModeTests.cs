@@ -32,7 +32,12 @@ public sealed class ConnectionModeTests : IDisposable
     [InlineData("osd.7", 2)]
     public async Task An_unencrypted_connection_is_closed_after_the_map_has_changed_to_secure(string peer, int checks)
     {
-        OsdMap map = new() { Fsid = _cluster.Fsid, Epoch = new Epoch(1), Crush = Crush.CrushMap.CreateDefault() };
+        OsdMap map = new()
+        {
+            Fsid = _cluster.Fsid,
+            Epoch = new Epoch(1),
+            Crush = Crush.CrushMap.CreateDefault(),
+        };
         RecordingHandler server = new();
         await using DataListener listener = Listen(_cluster.CreateOptions(Osd) with { GetMap = () => map }, server);
         DataConnection connection = await ConnectAsync(listener, peer, DataPlaneMode.Crc);
@@ -65,6 +70,10 @@ public sealed class ConnectionModeTests : IDisposable
         new(options, new IPEndPoint(IPAddress.Loopback, 0), _ => handler, _ => null, NullLogger.Instance);
 
     private Task<DataConnection> ConnectAsync(DataListener listener, string name, DataPlaneMode mode) =>
-        new DataConnector(_cluster.CreateOptions(EntityName.Parse(name), mode))
-            .ConnectAsync(listener.Address, Osd, new RecordingHandler(), CancellationToken.None);
+        new DataConnector(_cluster.CreateOptions(EntityName.Parse(name), mode)).ConnectAsync(
+            listener.Address,
+            Osd,
+            new RecordingHandler(),
+            CancellationToken.None
+        );
 }

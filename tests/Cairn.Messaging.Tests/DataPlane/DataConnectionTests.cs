@@ -23,9 +23,7 @@ public class DataConnectionTests : IDisposable
     private readonly TestCluster _cluster;
 
     public DataConnectionTests()
-        : this(localSockets: false)
-    {
-    }
+        : this(localSockets: false) { }
 
     protected DataConnectionTests(bool localSockets) => _cluster = new TestCluster(localSockets);
 
@@ -58,24 +56,36 @@ public class DataConnectionTests : IDisposable
     [InlineData(DataPlaneMode.Secure)]
     public async Task Payloads_of_every_size_arrive_intact_and_in_order(DataPlaneMode mode)
     {
-        RecordingHandler server = new(static (c, f, _) =>
-        {
-            PgMessageFrame message = (PgMessageFrame)f;
-            c.Send(
-                new PgMessageFrame(
-                    message.Pg,
-                    message.From,
-                    message.Epoch,
-                    message.Body.ToArray(),
-                    [.. message.Data.Select(d => (ReadOnlyMemory<byte>)d.ToArray())]));
-        });
+        RecordingHandler server = new(
+            static (c, f, _) =>
+            {
+                PgMessageFrame message = (PgMessageFrame)f;
+                c.Send(
+                    new PgMessageFrame(
+                        message.Pg,
+                        message.From,
+                        message.Epoch,
+                        message.Body.ToArray(),
+                        [.. message.Data.Select(d => (ReadOnlyMemory<byte>)d.ToArray())]
+                    )
+                );
+            }
+        );
         RecordingHandler client = new();
         await using DataListener listener = Listen(mode, _ => server);
         DataConnection connection = await ConnectAsync(mode, listener.Address, Osd, client);
         int[] sizes = [0, 1, 100, 4096, 16383, 16384, 16385, 65536, 300_000, 4 << 20, 17, 0, 9 << 20, 5000];
         foreach (int size in sizes)
         {
-            connection.Send(new PgMessageFrame(new PgId(1, (uint)size), new OsdId(3), new Epoch(7), Bytes(size % 977), [Bytes(size)]));
+            connection.Send(
+                new PgMessageFrame(
+                    new PgId(1, (uint)size),
+                    new OsdId(3),
+                    new Epoch(7),
+                    Bytes(size % 977),
+                    [Bytes(size)]
+                )
+            );
         }
 
         foreach (int size in sizes)
@@ -90,7 +100,9 @@ public class DataConnectionTests : IDisposable
         connection.Close();
     }
 
-    /// <summary>Otherwise a PG that no longer remembers the request could treat it as new and execute it again.</summary>
+    /// <summary>
+    /// Otherwise a PG that no longer remembers the request could treat it as new and execute it again.
+    /// </summary>
     [Theory]
     [InlineData(DataPlaneMode.Crc)]
     [InlineData(DataPlaneMode.Secure)]
@@ -100,20 +112,32 @@ public class DataConnectionTests : IDisposable
         LaterClock clock = new();
         RecordingHandler server = new();
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd, mode) with { Time = clock },
+            _cluster.CreateOptions(Osd, mode) with
+            {
+                Time = clock,
+            },
             new IPEndPoint(IPAddress.Loopback, 0),
             _ => server,
             _ => null,
-            NullLogger.Instance);
+            NullLogger.Instance
+        );
         DataConnection connection = await ConnectAsync(mode, listener.Address, Osd, new RecordingHandler());
-        OsdOp append = new(new RequestId(1, 1), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new AppendOp(Bytes(1))]);
+        OsdOp append = new(
+            new RequestId(1, 1),
+            new PgId(1, 0),
+            new ObjectId(1, "", "o"),
+            new Epoch(1),
+            [new AppendOp(Bytes(1))]
+        );
 
-        clock.Later = TimeSpan.FromMilliseconds(TransitMs); // For the OSD, everything arrives this much later than it was sent.
+        // For the OSD, everything arrives this much later than it was sent.
+        clock.Later = TimeSpan.FromMilliseconds(TransitMs);
         foreach (FirstSendTime? firstSent in new FirstSendTime?[] { null, FirstSendTime.Now(TimeProvider.System) })
         {
             connection.Send(new OsdOpFrame(append) { FirstSent = firstSent });
             uint ageMs = Assert.IsType<OsdOpFrame>((await server.NextAsync()).Frame).Op.AgeMs;
-            // The estimate omits 0.1% for clock drift, plus rounding: both ends count integer milliseconds, starting at 1.
+            // The estimate omits 0.1% for clock drift, plus rounding: both ends count integer milliseconds, starting at
+            // 1.
             Assert.InRange(ageMs, TransitMs - (TransitMs / 500), uint.MaxValue);
         }
 
@@ -138,7 +162,9 @@ public class DataConnectionTests : IDisposable
         connection.Send(new MapNoticeFrame(default));
         await client.NextAsync();
 
-        accepted!.Send(new PgMessageFrame(default, default, default, Bytes(100), [Bytes(20_000), file.Memory, Bytes(7)]));
+        accepted!.Send(
+            new PgMessageFrame(default, default, default, Bytes(100), [Bytes(20_000), file.Memory, Bytes(7)])
+        );
         byte[] first = (await client.NextAsync()).Payload;
         Assert.Equal([.. Bytes(20_000), .. Bytes(9 << 20), .. Bytes(7), .. Bytes(100)], first);
         Assert.Equal(!accepted.SupportsSendFile, file.IsRead);
@@ -155,7 +181,12 @@ public class DataConnectionTests : IDisposable
         long address = -1;
         RecordingHandler server = new((_, _, payload) => address = GetAddress(payload));
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => server);
-        DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
+        DataConnection connection = await ConnectAsync(
+            DataPlaneMode.Crc,
+            listener.Address,
+            Osd,
+            new RecordingHandler()
+        );
         connection.Send(new PgMessageFrame(default, default, default, default, [Bytes(64 << 10)]));
         await server.NextAsync();
         Assert.Equal(0, address % 4096);
@@ -167,8 +198,14 @@ public class DataConnectionTests : IDisposable
     {
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => new RecordingHandler());
         DataPlaneOptions options = _cluster.CreateOptions(Admin) with { Fsid = Guid.NewGuid() };
-        HandshakeException e = await Assert.ThrowsAsync<HandshakeException>(
-            () => new DataConnector(options).ConnectAsync(listener.Address, Osd, new RecordingHandler(), CancellationToken.None));
+        HandshakeException e = await Assert.ThrowsAsync<HandshakeException>(() =>
+            new DataConnector(options).ConnectAsync(
+                listener.Address,
+                Osd,
+                new RecordingHandler(),
+                CancellationToken.None
+            )
+        );
         Assert.Equal(HandshakeFailure.WrongFsid, e.Reason);
         Assert.Contains(_cluster.Fsid.ToString(), e.Message, StringComparison.Ordinal);
         Assert.Contains(options.Fsid.ToString(), e.Message, StringComparison.Ordinal);
@@ -178,8 +215,9 @@ public class DataConnectionTests : IDisposable
     public async Task An_unexpected_entity_is_rejected()
     {
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => new RecordingHandler());
-        HandshakeException e = await Assert.ThrowsAsync<HandshakeException>(
-            () => ConnectAsync(DataPlaneMode.Crc, listener.Address, EntityName.Osd(4), new RecordingHandler()));
+        HandshakeException e = await Assert.ThrowsAsync<HandshakeException>(() =>
+            ConnectAsync(DataPlaneMode.Crc, listener.Address, EntityName.Osd(4), new RecordingHandler())
+        );
         Assert.Equal(HandshakeFailure.WrongPeer, e.Reason);
     }
 
@@ -196,8 +234,14 @@ public class DataConnectionTests : IDisposable
             return new RecordingHandler();
         });
         DataPlaneOptions options = other.CreateOptions(Admin, mode) with { Fsid = _cluster.Fsid };
-        HandshakeException e = await Assert.ThrowsAsync<HandshakeException>(
-            () => new DataConnector(options).ConnectAsync(listener.Address, Osd, new RecordingHandler(), CancellationToken.None));
+        HandshakeException e = await Assert.ThrowsAsync<HandshakeException>(() =>
+            new DataConnector(options).ConnectAsync(
+                listener.Address,
+                Osd,
+                new RecordingHandler(),
+                CancellationToken.None
+            )
+        );
         Assert.Equal(HandshakeFailure.NotAuthenticated, e.Reason);
         Assert.False(accepted);
     }
@@ -233,8 +277,9 @@ public class DataConnectionTests : IDisposable
             unusedAddress = listener.Address;
         }
 
-        IOException e = await Assert.ThrowsAsync<IOException>(
-            () => ConnectAsync(DataPlaneMode.Crc, unusedAddress, Osd, new RecordingHandler()));
+        IOException e = await Assert.ThrowsAsync<IOException>(() =>
+            ConnectAsync(DataPlaneMode.Crc, unusedAddress, Osd, new RecordingHandler())
+        );
         Assert.Contains(unusedAddress.ToString(), e.Message, StringComparison.Ordinal);
     }
 
@@ -244,15 +289,25 @@ public class DataConnectionTests : IDisposable
         using Socket silent = new(SocketType.Stream, ProtocolType.Tcp);
         silent.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         silent.Listen();
-        DataPlaneOptions options = _cluster.CreateOptions(Admin) with { ConnectTimeout = TimeSpan.FromMilliseconds(200) };
-        await Assert.ThrowsAsync<TimeoutException>(() => new DataConnector(options).ConnectAsync(
-            HostPort.From((IPEndPoint)silent.LocalEndPoint!), Osd, new RecordingHandler(), CancellationToken.None));
+        DataPlaneOptions options = _cluster.CreateOptions(Admin) with
+        {
+            ConnectTimeout = TimeSpan.FromMilliseconds(200),
+        };
+        await Assert.ThrowsAsync<TimeoutException>(() =>
+            new DataConnector(options).ConnectAsync(
+                HostPort.From((IPEndPoint)silent.LocalEndPoint!),
+                Osd,
+                new RecordingHandler(),
+                CancellationToken.None
+            )
+        );
     }
 
     [Fact]
     public async Task Closing_one_end_notifies_both_handlers_once()
     {
-        RecordingHandler server = new(), client = new();
+        RecordingHandler server = new(),
+            client = new();
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => server);
         DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, client);
         connection.Send(new MapNoticeFrame(new Epoch(1)));
@@ -268,7 +323,12 @@ public class DataConnectionTests : IDisposable
     {
         RecordingHandler server = new();
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => server);
-        DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
+        DataConnection connection = await ConnectAsync(
+            DataPlaneMode.Crc,
+            listener.Address,
+            Osd,
+            new RecordingHandler()
+        );
         ReleaseCounter releaseCounter = new();
         for (int i = 0; i < 100; i++)
         {
@@ -291,7 +351,11 @@ public class DataConnectionTests : IDisposable
         await using DataListener listener = Listen(DataPlaneMode.Crc, _ => server);
         DataPlaneOptions options = _cluster.CreateOptions(Admin) with { HardMaxSendQueueBytes = 1 << 20 };
         DataConnection connection = await new DataConnector(options).ConnectAsync(
-            listener.Address, Osd, new RecordingHandler(), CancellationToken.None);
+            listener.Address,
+            Osd,
+            new RecordingHandler(),
+            CancellationToken.None
+        );
         connection.Send(new PgMessageFrame(default, default, default, default, [Bytes(4 << 20)]));
         await server.NextAsync().WaitAsync(Hang.Limit);
         Assert.False(connection.IsClosed);
@@ -305,8 +369,18 @@ public class DataConnectionTests : IDisposable
         ReceiveBudget budget = new(2 * 4096, 100, TimeProvider.System);
         RecordingHandler server = new((_, _, payload) => held.Enqueue(payload.Retain()));
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
-        DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
+            _cluster.CreateOptions(Osd),
+            new IPEndPoint(IPAddress.Loopback, 0),
+            _ => server,
+            _ => budget,
+            NullLogger.Instance
+        );
+        DataConnection connection = await ConnectAsync(
+            DataPlaneMode.Crc,
+            listener.Address,
+            Osd,
+            new RecordingHandler()
+        );
         for (int i = 0; i < 3; i++)
         {
             connection.Send(new PgMessageFrame(default, default, default, Bytes(4096), []));
@@ -326,7 +400,9 @@ public class DataConnectionTests : IDisposable
         connection.Close();
     }
 
-    /// <summary>The client has resent it elsewhere and may have received a reply. Executing it now would undo later operations.</summary>
+    /// <summary>
+    /// The client has resent it elsewhere and may have received a reply. Executing it now would undo later operations.
+    /// </summary>
     [Theory]
     [InlineData(DataPlaneMode.Crc)]
     [InlineData(DataPlaneMode.Secure)]
@@ -336,7 +412,12 @@ public class DataConnectionTests : IDisposable
         ReceiveBudget budget = new(2 * 4096, 100, TimeProvider.System);
         RecordingHandler server = new((_, _, payload) => held.Enqueue(payload.Retain()));
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd, mode), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
+            _cluster.CreateOptions(Osd, mode),
+            new IPEndPoint(IPAddress.Loopback, 0),
+            _ => server,
+            _ => budget,
+            NullLogger.Instance
+        );
         DataConnection connection = await ConnectAsync(mode, listener.Address, Osd, new RecordingHandler());
         for (int i = 0; i < 3; i++)
         {
@@ -350,7 +431,11 @@ public class DataConnectionTests : IDisposable
         connection.Close();
         await connection.Closed;
         Release(held);
-        Assert.Contains("waiting for memory", (await server.Closed.WaitAsync(Hang.Limit))!.Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "waiting for memory",
+            (await server.Closed.WaitAsync(Hang.Limit))!.Message,
+            StringComparison.Ordinal
+        );
         Assert.False(third.IsCompleted);
         Release(held);
         Assert.Equal((0, 0), (budget.Bytes, budget.Count));
@@ -363,12 +448,31 @@ public class DataConnectionTests : IDisposable
         ReceiveBudget budget = new(100 << 10, 100, TimeProvider.System);
         RecordingHandler server = new((_, _, payload) => held.Enqueue(payload.Retain()));
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
-        DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
+            _cluster.CreateOptions(Osd),
+            new IPEndPoint(IPAddress.Loopback, 0),
+            _ => server,
+            _ => budget,
+            NullLogger.Instance
+        );
+        DataConnection connection = await ConnectAsync(
+            DataPlaneMode.Crc,
+            listener.Address,
+            Osd,
+            new RecordingHandler()
+        );
         for (ulong i = 1; i <= 3; i++)
         {
-            connection.Send(new OsdOpFrame(
-                new OsdOp(new RequestId(1, i), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new ReadOp(0, 40 << 10)])));
+            connection.Send(
+                new OsdOpFrame(
+                    new OsdOp(
+                        new RequestId(1, i),
+                        new PgId(1, 0),
+                        new ObjectId(1, "", "o"),
+                        new Epoch(1),
+                        [new ReadOp(0, 40 << 10)]
+                    )
+                )
+            );
         }
 
         await server.NextAsync();
@@ -389,11 +493,30 @@ public class DataConnectionTests : IDisposable
         ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
         RecordingHandler server = new(static (_, _, payload) => payload.Retain());
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
-        DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
+            _cluster.CreateOptions(Osd),
+            new IPEndPoint(IPAddress.Loopback, 0),
+            _ => server,
+            _ => budget,
+            NullLogger.Instance
+        );
+        DataConnection connection = await ConnectAsync(
+            DataPlaneMode.Crc,
+            listener.Address,
+            Osd,
+            new RecordingHandler()
+        );
         string[] keys = [.. Enumerable.Range(0, 50).Select(static i => $"{i:d4096}")];
-        connection.Send(new OsdOpFrame(
-            new OsdOp(new RequestId(1, 1), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new OmapRemoveKeysOp(keys)])));
+        connection.Send(
+            new OsdOpFrame(
+                new OsdOp(
+                    new RequestId(1, 1),
+                    new PgId(1, 0),
+                    new ObjectId(1, "", "o"),
+                    new Epoch(1),
+                    [new OmapRemoveKeysOp(keys)]
+                )
+            )
+        );
         await server.NextAsync();
         Assert.InRange(budget.Bytes, 2 * 50 * 4096, 1 << 20);
         connection.Close();
@@ -405,8 +528,18 @@ public class DataConnectionTests : IDisposable
         ReceiveBudget budget = new(4096, 100, TimeProvider.System);
         RecordingHandler server = new();
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
-        DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
+            _cluster.CreateOptions(Osd),
+            new IPEndPoint(IPAddress.Loopback, 0),
+            _ => server,
+            _ => budget,
+            NullLogger.Instance
+        );
+        DataConnection connection = await ConnectAsync(
+            DataPlaneMode.Crc,
+            listener.Address,
+            Osd,
+            new RecordingHandler()
+        );
         connection.Send(new HandshakeFrame(new FrameHeader { AuthProof = new AuthProof() }));
         Assert.IsType<FrameFormatException>(await server.Closed.WaitAsync(Hang.Limit));
         Assert.Equal(0, budget.Count);
@@ -417,8 +550,18 @@ public class DataConnectionTests : IDisposable
     {
         FirstLineLogger log = new();
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => new RecordingHandler(), _ => null, log);
-        DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
+            _cluster.CreateOptions(Osd),
+            new IPEndPoint(IPAddress.Loopback, 0),
+            _ => new RecordingHandler(),
+            _ => null,
+            log
+        );
+        DataConnection connection = await ConnectAsync(
+            DataPlaneMode.Crc,
+            listener.Address,
+            Osd,
+            new RecordingHandler()
+        );
         connection.Send(new HandshakeFrame(new FrameHeader { AuthProof = new AuthProof() }));
         string line = await log.Line.WaitAsync(Hang.Limit);
         Assert.Contains($"{Admin}", line, StringComparison.Ordinal);
@@ -438,7 +581,12 @@ public class DataConnectionTests : IDisposable
         }
 
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), Accept, _ => budget, NullLogger.Instance);
+            _cluster.CreateOptions(Osd),
+            new IPEndPoint(IPAddress.Loopback, 0),
+            Accept,
+            _ => budget,
+            NullLogger.Instance
+        );
         using Socket socket = await SendPreludeOnlyAsync(listener, 1 << 20);
         while (budget.Count == 0)
         {
@@ -467,7 +615,12 @@ public class DataConnectionTests : IDisposable
         ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
         RecordingHandler server = new();
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => server, _ => budget, NullLogger.Instance);
+            _cluster.CreateOptions(Osd),
+            new IPEndPoint(IPAddress.Loopback, 0),
+            _ => server,
+            _ => budget,
+            NullLogger.Instance
+        );
         using Socket socket = await SendPreludeOnlyAsync(listener, 64 << 20);
         while (budget.Count == 0)
         {
@@ -481,20 +634,43 @@ public class DataConnectionTests : IDisposable
     [Theory]
     [InlineData(false, 1 << 20)]
     [InlineData(true, ObjectLimits.MaxOperationBytes + 1)]
-    public async Task Oversized_payloads_and_payloads_from_clients_without_capabilities_are_discarded(bool hasCapabilities, int length)
+    public async Task Oversized_payloads_and_payloads_from_clients_without_capabilities_are_discarded(
+        bool hasCapabilities,
+        int length
+    )
     {
         ReceiveBudget budget = new(1 << 20, 100, TimeProvider.System);
         // The request holds a slot for its rejection, but no bytes.
-        RecordingHandler server = new((_, frame, _) => Assert.True(frame is PingFrame || budget is { Count: 1, Bytes: 0 }));
+        RecordingHandler server = new(
+            (_, frame, _) => Assert.True(frame is PingFrame || budget is { Count: 1, Bytes: 0 })
+        );
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd) with { HasCapabilities = _ => hasCapabilities },
+            _cluster.CreateOptions(Osd) with
+            {
+                HasCapabilities = _ => hasCapabilities,
+            },
             new IPEndPoint(IPAddress.Loopback, 0),
             _ => server,
             _ => budget,
-            NullLogger.Instance);
-        DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
-        connection.Send(new OsdOpFrame(
-            new OsdOp(new RequestId(7, 8), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new WriteFullOp(new byte[length])])));
+            NullLogger.Instance
+        );
+        DataConnection connection = await ConnectAsync(
+            DataPlaneMode.Crc,
+            listener.Address,
+            Osd,
+            new RecordingHandler()
+        );
+        connection.Send(
+            new OsdOpFrame(
+                new OsdOp(
+                    new RequestId(7, 8),
+                    new PgId(1, 0),
+                    new ObjectId(1, "", "o"),
+                    new Epoch(1),
+                    [new WriteFullOp(new byte[length])]
+                )
+            )
+        );
         connection.Send(new PingFrame(new OsdId(1), new Epoch(2), 3, dialBack: false));
         DiscardedOpFrame request = Assert.IsType<DiscardedOpFrame>((await server.NextAsync()).Frame);
         Assert.Equal((new RequestId(7, 8), length), (request.Id, request.PayloadLength));
@@ -508,12 +684,21 @@ public class DataConnectionTests : IDisposable
         string? refusalReason = null;
         RecordingHandler server = new();
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd) with { RefusalReason = peer => peer.Name == Admin ? refusalReason : null },
+            _cluster.CreateOptions(Osd) with
+            {
+                RefusalReason = peer => peer.Name == Admin ? refusalReason : null,
+            },
             new IPEndPoint(IPAddress.Loopback, 0),
             _ => server,
             _ => null,
-            NullLogger.Instance);
-        DataConnection connection = await ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler());
+            NullLogger.Instance
+        );
+        DataConnection connection = await ConnectAsync(
+            DataPlaneMode.Crc,
+            listener.Address,
+            Osd,
+            new RecordingHandler()
+        );
         connection.Send(new PingFrame(new OsdId(1), new Epoch(2), 3, dialBack: false));
         await server.NextAsync();
         listener.CloseUnauthorizedConnections();
@@ -523,8 +708,9 @@ public class DataConnectionTests : IDisposable
         refusalReason = "it was removed";
         listener.CloseUnauthorizedConnections();
         await connection.Closed;
-        HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(
-            () => ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler()));
+        HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(() =>
+            ConnectAsync(DataPlaneMode.Crc, listener.Address, Osd, new RecordingHandler())
+        );
         Assert.Contains("it was removed", refused.Message, StringComparison.Ordinal);
     }
 
@@ -534,7 +720,10 @@ public class DataConnectionTests : IDisposable
         Socket socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         await socket.ConnectAsync(IPAddress.Loopback, listener.Address.Port);
         SocketChannel channel = new(socket);
-        await new Handshaker(channel, listener.Address, _cluster.CreateOptions(Admin)).InitiateAsync(Osd, CancellationToken.None);
+        await new Handshaker(channel, listener.Address, _cluster.CreateOptions(Admin)).InitiateAsync(
+            Osd,
+            CancellationToken.None
+        );
         byte[] frame = new byte[FramePreamble.Bytes];
         FramePreamble.Write(frame, [], payload, 0);
         await channel.SendAsync(frame, CancellationToken.None);
@@ -571,10 +760,26 @@ public class DataConnectionTests : IDisposable
     }
 
     private DataListener Listen(DataPlaneMode mode, Func<DataConnection, IFrameHandler> accept) =>
-        new(_cluster.CreateOptions(Osd, mode), new IPEndPoint(IPAddress.Loopback, 0), accept, _ => null, NullLogger.Instance);
+        new(
+            _cluster.CreateOptions(Osd, mode),
+            new IPEndPoint(IPAddress.Loopback, 0),
+            accept,
+            _ => null,
+            NullLogger.Instance
+        );
 
-    private Task<DataConnection> ConnectAsync(DataPlaneMode mode, HostPort address, EntityName expected, IFrameHandler handler) =>
-        new DataConnector(_cluster.CreateOptions(Admin, mode)).ConnectAsync(address, expected, handler, CancellationToken.None);
+    private Task<DataConnection> ConnectAsync(
+        DataPlaneMode mode,
+        HostPort address,
+        EntityName expected,
+        IFrameHandler handler
+    ) =>
+        new DataConnector(_cluster.CreateOptions(Admin, mode)).ConnectAsync(
+            address,
+            expected,
+            handler,
+            CancellationToken.None
+        );
 
     private sealed class FirstLineLogger : ILogger
     {
@@ -588,8 +793,12 @@ public class DataConnectionTests : IDisposable
         public bool IsEnabled(LogLevel logLevel) => true;
 
         public void Log<TState>(
-            LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
-            _line.TrySetResult(formatter(state, exception));
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        ) => _line.TrySetResult(formatter(state, exception));
     }
 
     private sealed class ReleaseCounter : IDisposable

@@ -21,9 +21,7 @@ public class EventLoopTests : IDisposable
     private readonly TestCluster _cluster;
 
     public EventLoopTests()
-        : this(localSockets: false)
-    {
-    }
+        : this(localSockets: false) { }
 
     protected EventLoopTests(bool localSockets) => _cluster = new TestCluster(localSockets);
 
@@ -41,26 +39,28 @@ public class EventLoopTests : IDisposable
         ConcurrentQueue<uint> seen = new();
         HashSet<int> ranOn = [];
         TaskCompletionSource all = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        RecordingHandler server = new((connection, frame, _) =>
-        {
-            uint epoch = ((MapNoticeFrame)frame).Epoch.Value;
-            seen.Enqueue(epoch);
-            lock (ranOn)
+        RecordingHandler server = new(
+            (connection, frame, _) =>
             {
-                ranOn.Add(Array.FindIndex(loops, static l => l.IsCurrent));
-            }
+                uint epoch = ((MapNoticeFrame)frame).Epoch.Value;
+                seen.Enqueue(epoch);
+                lock (ranOn)
+                {
+                    ranOn.Add(Array.FindIndex(loops, static l => l.IsCurrent));
+                }
 
-            connection.Send(frame);
-            if (epoch % 100 == 0)
-            {
-                connection.MoveToEventLoop(loops[epoch / 100 % 2]);
-            }
+                connection.Send(frame);
+                if (epoch % 100 == 0)
+                {
+                    connection.MoveToEventLoop(loops[epoch / 100 % 2]);
+                }
 
-            if (epoch == Frames)
-            {
-                all.SetResult();
+                if (epoch == Frames)
+                {
+                    all.SetResult();
+                }
             }
-        });
+        );
         await using DataListener listener = Listen(server);
         RecordingHandler client = new();
         DataConnection connection = await ConnectAsync(listener, client);
@@ -93,14 +93,16 @@ public class EventLoopTests : IDisposable
         for (int i = 0; i < Count; i++)
         {
             int number = i;
-            loop.Queue(new DelegateLoopWork(() =>
-            {
-                done.Add(loop.IsCurrent ? number : -1);
-                if (number == Count - 1)
+            loop.Queue(
+                new DelegateLoopWork(() =>
                 {
-                    all.SetResult();
-                }
-            }));
+                    done.Add(loop.IsCurrent ? number : -1);
+                    if (number == Count - 1)
+                    {
+                        all.SetResult();
+                    }
+                })
+            );
         }
 
         await all.Task.WaitAsync(Limit, TestContext.Current.CancellationToken);
@@ -117,16 +119,21 @@ public class EventLoopTests : IDisposable
         ConcurrentQueue<long> sends = new();
         TaskCompletionSource sent = new(TaskCreationOptions.RunContinuationsAsynchronously);
         EventLoop loop = new("test-turn");
-        loop.Queue(new DelegateLoopWork(() =>
-        {
-            for (uint i = 0; i < Frames; i++)
+        loop.Queue(
+            new DelegateLoopWork(() =>
             {
-                connection.Send(new MapNoticeFrame(new Epoch(i + 1)), i == Frames - 1 ? new Callback(() => sent.SetResult()) : null);
-            }
+                for (uint i = 0; i < Frames; i++)
+                {
+                    connection.Send(
+                        new MapNoticeFrame(new Epoch(i + 1)),
+                        i == Frames - 1 ? new Callback(() => sent.SetResult()) : null
+                    );
+                }
 
-            // Nothing is sent before the iteration ends.
-            sends.Enqueue(connection.QueuedBytes);
-        }));
+                // Nothing is sent before the iteration ends.
+                sends.Enqueue(connection.QueuedBytes);
+            })
+        );
         await sent.Task.WaitAsync(Limit, TestContext.Current.CancellationToken);
         Assert.Equal(Frames * 256, Assert.Single(sends));
         for (int i = 0; i < Frames; i++)
@@ -140,38 +147,50 @@ public class EventLoopTests : IDisposable
     [Fact]
     public async Task Frames_that_arrive_while_replies_are_pending_are_handled_before_the_replies_are_sent()
     {
-        bool hasFollowed = false, hadFollowedWhenSent = false;
-        var (hello, begin, follow) = (new MapNoticeFrame(new Epoch(1)), new MapNoticeFrame(new Epoch(2)), new MapNoticeFrame(new Epoch(3)));
+        bool hasFollowed = false,
+            hadFollowedWhenSent = false;
+        var (hello, begin, follow) = (
+            new MapNoticeFrame(new Epoch(1)),
+            new MapNoticeFrame(new Epoch(2)),
+            new MapNoticeFrame(new Epoch(3))
+        );
         DataConnection? quiet = null;
         EventLoop loop = new("test-follow"); // Other tests would use up the polls of the shared loop.
         Channel<bool> wasSentByLoop = Channel.CreateUnbounded<bool>();
         TaskCompletionSource sent = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        RecordingHandler server = new((connection, frame, _) =>
-        {
-            if (((MapNoticeFrame)frame).Epoch == hello.Epoch)
+        RecordingHandler server = new(
+            (connection, frame, _) =>
             {
-                connection.MoveToEventLoop(loop);
-                connection.Send(frame, new Callback(() => wasSentByLoop.Writer.TryWrite(loop.IsCurrent)));
-            }
-            else if (((MapNoticeFrame)frame).Epoch == begin.Epoch)
-            {
-                connection.Send(frame, new Callback(() =>
+                if (((MapNoticeFrame)frame).Epoch == hello.Epoch)
                 {
-                    hadFollowedWhenSent = hasFollowed;
-                    sent.SetResult();
-                }));
-                // Send from a thread outside any iteration, over an otherwise idle connection, so that the frame arrives before this loop
-                // sends anything.
-                Thread sender = new(() => quiet!.Send(follow));
-                sender.Start();
-                sender.Join();
-                WaitForPendingEvent(loop); // A TCP segment may be delivered after the send has returned, even on loopback.
+                    connection.MoveToEventLoop(loop);
+                    connection.Send(frame, new Callback(() => wasSentByLoop.Writer.TryWrite(loop.IsCurrent)));
+                }
+                else if (((MapNoticeFrame)frame).Epoch == begin.Epoch)
+                {
+                    connection.Send(
+                        frame,
+                        new Callback(() =>
+                        {
+                            hadFollowedWhenSent = hasFollowed;
+                            sent.SetResult();
+                        })
+                    );
+                    // Send from a thread outside any iteration, over an otherwise idle connection, so that the frame
+                    // arrives before this loop sends anything.
+                    Thread sender = new(() => quiet!.Send(follow));
+                    sender.Start();
+                    sender.Join();
+
+                    // A TCP segment may be delivered after the send has returned, even on loopback.
+                    WaitForPendingEvent(loop);
+                }
+                else
+                {
+                    hasFollowed = true;
+                }
             }
-            else
-            {
-                hasFollowed = true;
-            }
-        });
+        );
         await using DataListener listener = Listen(server);
         RecordingHandler client = new();
         quiet = await ConnectAsync(listener, client);
@@ -180,12 +199,11 @@ public class EventLoopTests : IDisposable
         {
             do
             {
-                // The first frames are handled on another thread. Until that thread has finished sending, it also sends later replies,
-                // without waiting for this loop.
+                // The first frames are handled on another thread. Until that thread has finished sending, it also sends
+                // later replies, without waiting for this loop.
                 connection.Send(hello);
                 await client.NextAsync();
-            }
-            while (!await wasSentByLoop.Reader.ReadAsync(TestContext.Current.CancellationToken));
+            } while (!await wasSentByLoop.Reader.ReadAsync(TestContext.Current.CancellationToken));
         }
 
         other.Send(begin);
@@ -201,21 +219,33 @@ public class EventLoopTests : IDisposable
         List<string> done = [];
         LoopIteration.Begin();
         LoopIteration.TryDeferSend(new DelegateLoopWork(() => done.Add("sent")));
-        LoopIteration.TryDefer(new DelegateLoopWork(() =>
-        {
-            done.Add("work");
-            LoopIteration.TryDefer(new DelegateLoopWork(() => done.Add("what came of it")));
-        }));
+        LoopIteration.TryDefer(
+            new DelegateLoopWork(() =>
+            {
+                done.Add("work");
+                LoopIteration.TryDefer(new DelegateLoopWork(() => done.Add("what came of it")));
+            })
+        );
         LoopIteration.End();
         Assert.Equal(["work", "what came of it", "sent"], done);
     }
 
     private DataListener Listen(IFrameHandler handler) =>
-        new(_cluster.CreateOptions(Osd), new IPEndPoint(IPAddress.Loopback, 0), _ => handler, _ => null, NullLogger.Instance);
+        new(
+            _cluster.CreateOptions(Osd),
+            new IPEndPoint(IPAddress.Loopback, 0),
+            _ => handler,
+            _ => null,
+            NullLogger.Instance
+        );
 
     private Task<DataConnection> ConnectAsync(DataListener listener, IFrameHandler handler) =>
         new DataConnector(_cluster.CreateOptions(EntityName.Client("admin"))).ConnectAsync(
-            listener.Address, Osd, handler, CancellationToken.None);
+            listener.Address,
+            Osd,
+            handler,
+            CancellationToken.None
+        );
 
     /// <summary>An epoll instance is itself readable while it has events, which it keeps.</summary>
     private static void WaitForPendingEvent(EventLoop loop)
@@ -223,9 +253,7 @@ public class EventLoopTests : IDisposable
         int watcher = Epoll.Create();
         using SafeFileHandle owner = new(watcher, ownsHandle: true);
         Epoll.Register(watcher, GetEpoll(loop), Epoll.Readable, 0);
-        while (Epoll.Wait(watcher, new byte[Epoll.EventBytes], Timeout.Infinite) <= 0)
-        {
-        }
+        while (Epoll.Wait(watcher, new byte[Epoll.EventBytes], Timeout.Infinite) <= 0) { }
     }
 
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_epoll")]

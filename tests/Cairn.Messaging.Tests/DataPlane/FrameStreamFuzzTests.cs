@@ -9,7 +9,8 @@ using CsCheck;
 namespace Cairn.Messaging.Tests.DataPlane;
 
 /// <summary>
-/// Corrupts a stream of frames in every way. The output must be a prefix of the input followed by an error, and never a different frame.
+/// Corrupts a stream of frames in every way. The output must be a prefix of the input followed by an error, and never a
+/// different frame.
 /// </summary>
 public class FrameStreamFuzzTests
 {
@@ -19,27 +20,35 @@ public class FrameStreamFuzzTests
 
     [Fact]
     public void Frames_are_decoded_identically_for_any_chunk_sizes() =>
-        Gen.Int[1, 100_000].Array[1, 20].Sample(
-            chunks =>
-            {
-                int next = 0;
-                (int count, Exception? error) = Read(Stream, () => chunks[next++ % chunks.Length]);
-                Assert.Null(error);
-                Assert.Equal(PayloadSizes.Length, count);
-            },
-            iter: 300);
+        Gen.Int[1, 100_000]
+            .Array[1, 20]
+            .Sample(
+                chunks =>
+                {
+                    int next = 0;
+                    (int count, Exception? error) = Read(Stream, () => chunks[next++ % chunks.Length]);
+                    Assert.Null(error);
+                    Assert.Equal(PayloadSizes.Length, count);
+                },
+                iter: 300
+            );
 
     [Fact]
     public void A_flipped_bit_is_detected() =>
-        Gen.Select(Gen.Int[0, Stream.Length - 1], Gen.Int[0, 7], Gen.Int[1, 70_000]).Sample(
-            flip =>
-            {
-                byte[] damaged = [.. Stream];
-                damaged[flip.Item1] ^= (byte)(1 << flip.Item2);
-                (int count, Exception? error) = Read(damaged, () => flip.Item3);
-                Assert.True(count < PayloadSizes.Length && error is FrameFormatException, $"{count} frames, {error}");
-            },
-            iter: 1000);
+        Gen.Select(Gen.Int[0, Stream.Length - 1], Gen.Int[0, 7], Gen.Int[1, 70_000])
+            .Sample(
+                flip =>
+                {
+                    byte[] damaged = [.. Stream];
+                    damaged[flip.Item1] ^= (byte)(1 << flip.Item2);
+                    (int count, Exception? error) = Read(damaged, () => flip.Item3);
+                    Assert.True(
+                        count < PayloadSizes.Length && error is FrameFormatException,
+                        $"{count} frames, {error}"
+                    );
+                },
+                iter: 1000
+            );
 
     [Theory]
     [InlineData(16_384)]
@@ -70,39 +79,49 @@ public class FrameStreamFuzzTests
 
     [Fact]
     public void A_truncated_stream_causes_an_error_unless_it_ends_between_frames() =>
-        Gen.Int[1, Stream.Length - 1].Sample(
-            length =>
-            {
-                (int count, Exception? error) = Read(Stream[..length], () => 8192);
-                Assert.True(error is FrameFormatException || GetFrameBoundaries().Contains(length), $"{count} frames, {error}");
-            },
-            iter: 500);
+        Gen.Int[1, Stream.Length - 1]
+            .Sample(
+                length =>
+                {
+                    (int count, Exception? error) = Read(Stream[..length], () => 8192);
+                    Assert.True(
+                        error is FrameFormatException || GetFrameBoundaries().Contains(length),
+                        $"{count} frames, {error}"
+                    );
+                },
+                iter: 500
+            );
 
     [Fact]
     public void Inserted_or_deleted_bytes_are_detected() =>
-        Gen.Select(Gen.Int[0, Stream.Length - 100], Gen.Byte.Array[0, 40], Gen.Int[0, 40]).Sample(
-            edit =>
-            {
-                byte[] damaged = [.. Stream[..edit.Item1], .. edit.Item2, .. Stream[(edit.Item1 + edit.Item3)..]];
-                if (damaged.AsSpan().SequenceEqual(Stream))
+        Gen.Select(Gen.Int[0, Stream.Length - 100], Gen.Byte.Array[0, 40], Gen.Int[0, 40])
+            .Sample(
+                edit =>
                 {
-                    return;
-                }
+                    byte[] damaged = [.. Stream[..edit.Item1], .. edit.Item2, .. Stream[(edit.Item1 + edit.Item3)..]];
+                    if (damaged.AsSpan().SequenceEqual(Stream))
+                    {
+                        return;
+                    }
 
-                (_, Exception? error) = Read(damaged, () => 5000);
-                Assert.True(error is FrameFormatException, error?.ToString());
-            },
-            iter: 1000);
+                    (_, Exception? error) = Read(damaged, () => 5000);
+                    Assert.True(error is FrameFormatException, error?.ToString());
+                },
+                iter: 1000
+            );
 
     [Fact]
     public void Random_bytes_are_not_decoded_as_frames() =>
-        Gen.Byte.Array[16, 400].Sample(
-            bytes =>
-            {
-                (int count, Exception? error) = Read(bytes, () => 100);
-                Assert.True(count == 0 && error is FrameFormatException);
-            },
-            iter: 2000);
+        Gen
+            .Byte.Array[16, 400]
+            .Sample(
+                bytes =>
+                {
+                    (int count, Exception? error) = Read(bytes, () => 100);
+                    Assert.True(count == 0 && error is FrameFormatException);
+                },
+                iter: 2000
+            );
 
     [Theory]
     [InlineData(0xffffffffu, 10u)]
@@ -112,7 +131,12 @@ public class FrameStreamFuzzTests
     [InlineData((200u << 20) + 12, 0u)]
     public void Out_of_range_lengths_are_rejected_before_anything_is_allocated(uint frameLength, uint headerLength)
     {
-        byte[] preamble = [.. BitConverter.GetBytes(frameLength), .. BitConverter.GetBytes(headerLength), .. new byte[8]];
+        byte[] preamble =
+        [
+            .. BitConverter.GetBytes(frameLength),
+            .. BitConverter.GetBytes(headerLength),
+            .. new byte[8],
+        ];
         long before = GC.GetAllocatedBytesForCurrentThread();
         (int count, Exception? error) = Read(preamble, () => 16);
         Assert.IsType<FrameFormatException>(error);
@@ -120,7 +144,9 @@ public class FrameStreamFuzzTests
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 64 << 10);
     }
 
-    /// <summary>Reads frames until the end of the stream or an error, and checks each against what was written.</summary>
+    /// <summary>
+    /// Reads frames until the end of the stream or an error, and checks each against what was written.
+    /// </summary>
     private static (int Count, Exception? Error) Read(byte[] bytes, Func<int> chunk)
     {
         using FrameReader reader = new(new ChunkedChannel(bytes, chunk));
@@ -174,7 +200,11 @@ public class FrameStreamFuzzTests
         writer.BeginBatch();
         for (int i = 0; i < payloads.Length; i++)
         {
-            if (!writer.TryAdd(new PgMessageFrame(new PgId(1, (uint)i), new OsdId(2), new Epoch(3), default, [payloads[i]])))
+            if (
+                !writer.TryAdd(
+                    new PgMessageFrame(new PgId(1, (uint)i), new OsdId(2), new Epoch(3), default, [payloads[i]])
+                )
+            )
             {
                 writer.AddLargeFrameAsync(default).AsTask().GetAwaiter().GetResult();
             }

@@ -16,8 +16,11 @@ public sealed class InlineContinuationRunnerTests
     public async Task Fast_continuations_run_in_order_on_the_loop_thread()
     {
         List<int> seen = [];
-        await RunAsync(Enumerable.Range(0, 100).Select(
-            i => new Action(() => seen.Add(_loop.IsCurrent && EventLoop.IsRunningContinuation ? i : -1))));
+        await RunAsync(
+            Enumerable
+                .Range(0, 100)
+                .Select(i => new Action(() => seen.Add(_loop.IsCurrent && EventLoop.IsRunningContinuation ? i : -1)))
+        );
         Assert.Equal(Enumerable.Range(0, 100), seen);
     }
 
@@ -45,7 +48,8 @@ public sealed class InlineContinuationRunnerTests
     }
 
     /// <summary>
-    /// An example is an application's main code, which continues on the loop after its first await and then blocks on the tasks it started.
+    /// An example is an application's main code, which continues on the loop after its first await and then blocks on
+    /// the tasks it started.
     /// </summary>
     [Fact]
     public async Task A_single_blocked_continuation_does_not_move_others_to_the_thread_pool()
@@ -79,11 +83,13 @@ public sealed class InlineContinuationRunnerTests
         int inPool = 0;
         for (int i = 0; i < 20; i++)
         {
-            await RunAsync([() =>
-            {
-                inPool += Thread.CurrentThread.IsThreadPoolThread ? 1 : 0;
-                _clock.Advance(TimeSpan.FromMicroseconds(100));
-            }]);
+            await RunAsync([
+                () =>
+                {
+                    inPool += Thread.CurrentThread.IsThreadPoolThread ? 1 : 0;
+                    _clock.Advance(TimeSpan.FromMicroseconds(100));
+                },
+            ]);
         }
 
         Assert.InRange(inPool, 1, 10);
@@ -92,7 +98,8 @@ public sealed class InlineContinuationRunnerTests
     [Fact]
     public async Task Sends_are_deferred_until_they_are_ready_or_their_deadline_passes()
     {
-        FakeDeferredSends willing = new(after: 1), unwilling = new(after: int.MaxValue);
+        FakeDeferredSends willing = new(after: 1),
+            unwilling = new(after: int.MaxValue);
         await RunAsync([() => Assert.True(_loop.TryDeferSends(willing) && _loop.TryDeferSends(unwilling))]);
         await willing.Sent.WaitAsync(WaitTimeout, TestContext.Current.CancellationToken);
         Assert.False(unwilling.Sent.IsCompleted);
@@ -106,7 +113,9 @@ public sealed class InlineContinuationRunnerTests
     {
         FakeDeferredSends sends = new(after: int.MaxValue);
         Task continuation = await StartAsync(
-            () => Assert.True(sends.Sent.Wait(WaitTimeout)), first: () => Assert.True(_loop.TryDeferSends(sends)));
+            () => Assert.True(sends.Sent.Wait(WaitTimeout)),
+            first: () => Assert.True(_loop.TryDeferSends(sends))
+        );
         _clock.Advance(TimeSpan.FromMilliseconds(2 * InlineContinuationRunner.MaxDeferMs));
         DetectBlockedThread();
         await continuation;
@@ -125,12 +134,14 @@ public sealed class InlineContinuationRunnerTests
     private async Task<Task> StartAsync(Action blocking, Action? first = null)
     {
         TaskCompletionSource started = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task continuation = RunAsync([() =>
-        {
-            first?.Invoke();
-            started.SetResult();
-            blocking();
-        }]);
+        Task continuation = RunAsync([
+            () =>
+            {
+                first?.Invoke();
+                started.SetResult();
+                blocking();
+            },
+        ]);
         await await Task.WhenAny(started.Task, continuation);
         return continuation;
     }
@@ -140,17 +151,19 @@ public sealed class InlineContinuationRunnerTests
     {
         List<Task> tasks = [];
         TaskCompletionSource queued = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        _loop.Queue(new DelegateLoopWork(() =>
-        {
-            foreach (Action continuation in continuations)
+        _loop.Queue(
+            new DelegateLoopWork(() =>
             {
-                Task task = new(continuation);
-                tasks.Add(task);
-                EventLoop.RunInline(new DelegateLoopWork(() => task.RunSynchronously(TaskScheduler.Default)));
-            }
+                foreach (Action continuation in continuations)
+                {
+                    Task task = new(continuation);
+                    tasks.Add(task);
+                    EventLoop.RunInline(new DelegateLoopWork(() => task.RunSynchronously(TaskScheduler.Default)));
+                }
 
-            queued.SetResult();
-        }));
+                queued.SetResult();
+            })
+        );
         await queued.Task.WaitAsync(WaitTimeout, TestContext.Current.CancellationToken);
         await Task.WhenAll(tasks).WaitAsync(WaitTimeout, TestContext.Current.CancellationToken);
     }
@@ -159,7 +172,8 @@ public sealed class InlineContinuationRunnerTests
     {
         private long _timestamp;
 
-        public void Advance(TimeSpan time) => Interlocked.Add(ref _timestamp, (long)(time.TotalSeconds * TimestampFrequency));
+        public void Advance(TimeSpan time) =>
+            Interlocked.Add(ref _timestamp, (long)(time.TotalSeconds * TimestampFrequency));
 
         public override long GetTimestamp() => Interlocked.Read(ref _timestamp);
     }

@@ -16,8 +16,11 @@ public sealed class LocalCongestionControlTests
     [InlineData("10.0.0.1", "10.0.0.2", false)]
     [InlineData("10.0.0.1", "127.0.0.1", false)]
     [InlineData("fd00::1", "fd00::2", false)]
-    public void Addresses_are_on_one_machine_if_they_are_equal_or_both_loopback(string own, string other, bool isLocal) =>
-        Assert.Equal(isLocal, LocalCongestionControl.AreOnSameHost(IPAddress.Parse(own), IPAddress.Parse(other)));
+    public void Addresses_are_on_one_machine_if_they_are_equal_or_both_loopback(
+        string own,
+        string other,
+        bool isLocal
+    ) => Assert.Equal(isLocal, LocalCongestionControl.AreOnSameHost(IPAddress.Parse(own), IPAddress.Parse(other)));
 
     [Theory]
     [InlineData("127.0.0.1", "127.0.0.1")]

@@ -32,17 +32,25 @@ public sealed class LocalSocketTests : IDisposable
 
     public void Dispose() => _cluster.Dispose();
 
-    /// <summary>A process that has no Unix socket, or is on another host, is reached at its address in the map.</summary>
+    /// <summary>
+    /// A process that has no Unix socket, or is on another host, is reached at its address in the map.
+    /// </summary>
     [Theory]
     [InlineData(true, true, true)]
     [InlineData(true, false, false)]
     [InlineData(false, true, false)]
     public async Task Peers_on_one_host_use_a_Unix_socket_if_both_enable_it(
-        bool initiatorEnabled, bool acceptorEnabled, bool expectsUnixSocket)
+        bool initiatorEnabled,
+        bool acceptorEnabled,
+        bool expectsUnixSocket
+    )
     {
         TaskCompletionSource<HostPort> accepted = new(TaskCreationOptions.RunContinuationsAsynchronously);
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd) with { LocalSockets = acceptorEnabled },
+            _cluster.CreateOptions(Osd) with
+            {
+                LocalSockets = acceptorEnabled,
+            },
             new IPEndPoint(IPAddress.Loopback, 0),
             connection =>
             {
@@ -50,9 +58,20 @@ public sealed class LocalSocketTests : IDisposable
                 return new RecordingHandler();
             },
             static _ => null,
-            NullLogger.Instance);
-        DataConnector connector = new(_cluster.CreateOptions(EntityName.Client("admin")) with { LocalSockets = initiatorEnabled });
-        DataConnection connection = await connector.ConnectAsync(listener.Address, Osd, new RecordingHandler(), CancellationToken.None);
+            NullLogger.Instance
+        );
+        DataConnector connector = new(
+            _cluster.CreateOptions(EntityName.Client("admin")) with
+            {
+                LocalSockets = initiatorEnabled,
+            }
+        );
+        DataConnection connection = await connector.ConnectAsync(
+            listener.Address,
+            Osd,
+            new RecordingHandler(),
+            CancellationToken.None
+        );
 
         // Only a TCP peer has a port.
         Assert.Equal(expectsUnixSocket, (await accepted.Task).Port == 0);
@@ -60,20 +79,30 @@ public sealed class LocalSocketTests : IDisposable
     }
 
     /// <summary>
-    /// The peer may be stopped in a debugger, for example, and its replies must not stay in the daemon's memory. TCP has its own timeout.
+    /// The peer may be stopped in a debugger, for example, and its replies must not stay in the daemon's memory. TCP
+    /// has its own timeout.
     /// </summary>
     [Fact]
     public async Task A_peer_that_reads_nothing_is_disconnected()
     {
         using var stopped = new ManualResetEventSlim();
         var server = new RecordingHandler(
-            static (c, _, _) => c.Send(new PgMessageFrame(default, default, default, default, [new byte[16 << 20]])));
+            static (c, _, _) => c.Send(new PgMessageFrame(default, default, default, default, [new byte[16 << 20]]))
+        );
         await using DataListener listener = new(
-            _cluster.CreateOptions(Osd) with { UserTimeout = TimeSpan.FromMilliseconds(200) },
-            new IPEndPoint(IPAddress.Loopback, 0), _ => server, static _ => null, NullLogger.Instance);
+            _cluster.CreateOptions(Osd) with
+            {
+                UserTimeout = TimeSpan.FromMilliseconds(200),
+            },
+            new IPEndPoint(IPAddress.Loopback, 0),
+            _ => server,
+            static _ => null,
+            NullLogger.Instance
+        );
         var client = new RecordingHandler((_, _, _) => stopped.Wait());
-        DataConnection connection = await new DataConnector(_cluster.CreateOptions(EntityName.Client("admin"))).ConnectAsync(
-            listener.Address, Osd, client, CancellationToken.None);
+        DataConnection connection = await new DataConnector(
+            _cluster.CreateOptions(EntityName.Client("admin"))
+        ).ConnectAsync(listener.Address, Osd, client, CancellationToken.None);
 
         connection.Send(new MapNoticeFrame(new Epoch(1)));
         connection.Send(new MapNoticeFrame(new Epoch(2)));
@@ -83,7 +112,9 @@ public sealed class LocalSocketTests : IDisposable
         connection.Close();
     }
 
-    /// <summary>Any local user could listen there, relay the handshake to the OSD, and read the rest of the traffic.</summary>
+    /// <summary>
+    /// Any local user could listen there, relay the handshake to the OSD, and read the rest of the traffic.
+    /// </summary>
     [Fact]
     public async Task A_peer_on_another_host_is_never_contacted_over_a_Unix_socket()
     {
@@ -91,10 +122,15 @@ public sealed class LocalSocketTests : IDisposable
         other.Bind(new UnixDomainSocketEndPoint("\0cairn-data/192.0.2.1:6800"));
         other.Listen();
         DataConnector connector = new(
-            _cluster.CreateOptions(EntityName.Client("admin")) with { ConnectTimeout = TimeSpan.FromMilliseconds(200) });
+            _cluster.CreateOptions(EntityName.Client("admin")) with
+            {
+                ConnectTimeout = TimeSpan.FromMilliseconds(200),
+            }
+        );
 
-        Exception failure = await Assert.ThrowsAnyAsync<Exception>(
-            () => connector.ConnectAsync(new HostPort("192.0.2.1", 6800), Osd, new RecordingHandler(), CancellationToken.None));
+        Exception failure = await Assert.ThrowsAnyAsync<Exception>(() =>
+            connector.ConnectAsync(new HostPort("192.0.2.1", 6800), Osd, new RecordingHandler(), CancellationToken.None)
+        );
 
         // The type depends on whether this host has a route to the address.
         Assert.True(failure is TimeoutException or IOException, failure.ToString());
@@ -107,7 +143,9 @@ public sealed class LocalSocketTests : IDisposable
         await using DataListener listener = Listen(0, localSockets: false);
         using Socket other = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
 
-        Assert.Throws<SocketException>(() => other.Bind(new UnixDomainSocketEndPoint($"\0cairn-data/{listener.Address}")));
+        Assert.Throws<SocketException>(() =>
+            other.Bind(new UnixDomainSocketEndPoint($"\0cairn-data/{listener.Address}"))
+        );
     }
 
     /// <summary>If another process has the name, clients would connect to it.</summary>
@@ -125,9 +163,13 @@ public sealed class LocalSocketTests : IDisposable
 
     private DataListener Listen(int port, bool localSockets = true) =>
         new(
-            _cluster.CreateOptions(Osd) with { LocalSockets = localSockets },
+            _cluster.CreateOptions(Osd) with
+            {
+                LocalSockets = localSockets,
+            },
             new IPEndPoint(IPAddress.Loopback, port),
             static _ => new RecordingHandler(),
             static _ => null,
-            NullLogger.Instance);
+            NullLogger.Instance
+        );
 }

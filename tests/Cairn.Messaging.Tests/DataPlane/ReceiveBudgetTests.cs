@@ -75,14 +75,23 @@ public sealed class ReceiveBudgetTests
     public void All_connections_of_an_entity_use_one_share()
     {
         ReceiveBudget budget = new(900, 900, TimeProvider.System);
-        Assert.Same(budget.GetClientBudget(new(EntityName.Client("a"))), budget.GetClientBudget(new(EntityName.Client("a"))));
-        Assert.NotSame(budget.GetClientBudget(new(EntityName.Client("a"))), budget.GetClientBudget(new(EntityName.Client("b"))));
+        Assert.Same(
+            budget.GetClientBudget(new(EntityName.Client("a"))),
+            budget.GetClientBudget(new(EntityName.Client("a")))
+        );
         Assert.NotSame(
-            budget.GetClientBudget(new(EntityName.Client("a"))), budget.GetClientBudget(new(EntityName.Client("a"), Generation: 1)));
+            budget.GetClientBudget(new(EntityName.Client("a"))),
+            budget.GetClientBudget(new(EntityName.Client("b")))
+        );
+        Assert.NotSame(
+            budget.GetClientBudget(new(EntityName.Client("a"))),
+            budget.GetClientBudget(new(EntityName.Client("a"), Generation: 1))
+        );
     }
 
     /// <summary>
-    /// Half of the budget may be held for as long as a PG is unavailable. A request larger than the other half must not wait for that.
+    /// Half of the budget may be held for as long as a PG is unavailable. A request larger than the other half must not
+    /// wait for that.
     /// </summary>
     [Fact]
     public void A_large_request_needs_no_more_than_half_of_the_budget_to_be_free()

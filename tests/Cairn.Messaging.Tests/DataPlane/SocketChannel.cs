@@ -8,11 +8,14 @@ internal sealed class SocketChannel(Socket socket) : IByteChannel
 {
     public bool HasHungUp => false;
 
-    public ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken token) => socket.ReceiveAsync(buffer, token);
+    public ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken token) =>
+        socket.ReceiveAsync(buffer, token);
 
-    public async ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken token) => await socket.SendAsync(bytes, token);
+    public async ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken token) =>
+        await socket.SendAsync(bytes, token);
 
-    public async ValueTask SendAsync(List<ArraySegment<byte>> parts, CancellationToken token) => await socket.SendAsync(parts);
+    public async ValueTask SendAsync(List<ArraySegment<byte>> parts, CancellationToken token) =>
+        await socket.SendAsync(parts);
 
     public void Abort() => socket.Dispose();
 

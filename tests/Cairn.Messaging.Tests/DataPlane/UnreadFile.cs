@@ -20,11 +20,19 @@ internal sealed class UnreadFile : IDeferredData, IDisposable
         _file = File.OpenHandle(_path, FileMode.Open, FileAccess.ReadWrite);
         RandomAccess.Write(_file, content.AsSpan(FirstRangeBytes), 0);
         RandomAccess.Write(_file, content.AsSpan(0, FirstRangeBytes), content.Length - FirstRangeBytes + GapBytes);
-        Ranges = [new FileRange(_file, content.Length - FirstRangeBytes + GapBytes, FirstRangeBytes),
-            new FileRange(_file, 0, content.Length - FirstRangeBytes)];
+        Ranges =
+        [
+            new FileRange(_file, content.Length - FirstRangeBytes + GapBytes, FirstRangeBytes),
+            new FileRange(_file, 0, content.Length - FirstRangeBytes),
+        ];
         _array = new byte[content.Length];
         _memory = new ChecksummedMemory(
-            _array, 0, content.Length, [.. content.Chunk(4096).Select(static block => Crc32C.Compute(block))], this);
+            _array,
+            0,
+            content.Length,
+            [.. content.Chunk(4096).Select(static block => Crc32C.Compute(block))],
+            this
+        );
     }
 
     public ReadOnlyMemory<byte> Memory => _memory.Memory;

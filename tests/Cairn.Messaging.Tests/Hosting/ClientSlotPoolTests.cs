@@ -15,7 +15,8 @@ public sealed class ClientSlotPoolTests
     private readonly ClientSlotPool<object> _clientSlotPool;
     private int _evicted;
 
-    public ClientSlotPoolTests() => _clientSlotPool = new ClientSlotPool<object>(100, "seats", static c => c != None, _rejectionLog);
+    public ClientSlotPoolTests() =>
+        _clientSlotPool = new ClientSlotPool<object>(100, "seats", static c => c != None, _rejectionLog);
 
     [Fact]
     public void One_client_may_use_all_slots_until_another_arrives_and_then_they_share_evenly()

@@ -43,7 +43,9 @@ public sealed class EscapingTextWriterTests
     {
         string all = new([.. Enumerable.Range(0, 0x3000).Select(static c => (char)c)]);
         StringWriter terminal = new();
-        new EscapingTextWriter(terminal).Write($"\"{JsonEncodedText.Encode(all, JavaScriptEncoder.UnsafeRelaxedJsonEscaping)}\"");
+        new EscapingTextWriter(terminal).Write(
+            $"\"{JsonEncodedText.Encode(all, JavaScriptEncoder.UnsafeRelaxedJsonEscaping)}\""
+        );
         using JsonDocument read = JsonDocument.Parse(terminal.ToString());
         Assert.Equal(all, read.RootElement.GetString());
     }

@@ -66,7 +66,12 @@ public sealed class EntityIdentityTests : IDisposable
     public void A_CA_that_was_created_while_the_clock_was_ahead_is_valid_now()
     {
         using EntityIdentity osd = _cluster.IssueIdentity(EntityName.Osd(7));
-        using ClusterCa next = ClusterCa.CreateSuccessor(_cluster.Directory, Guid.NewGuid(), 1, new OneYearAheadClock());
+        using ClusterCa next = ClusterCa.CreateSuccessor(
+            _cluster.Directory,
+            Guid.NewGuid(),
+            1,
+            new OneYearAheadClock()
+        );
         osd.Update(null, new TrustedCas(2, [next.Certificate, osd.TrustedCas.Current]));
         using X509Certificate2 renewed = next.Reissue(osd.Certificate, new OneYearAheadClock());
         Assert.True(osd.TryVerify(renewed, out _, out string error), error);
@@ -104,7 +109,9 @@ public sealed class EntityIdentityTests : IDisposable
         Assert.NotEmpty(error);
     }
 
-    /// <summary>As on a host with a dead clock battery. The certificate was still issued by this cluster's CA.</summary>
+    /// <summary>
+    /// As on a host with a dead clock battery. The certificate was still issued by this cluster's CA.
+    /// </summary>
     [Fact]
     public void A_certificate_that_is_not_yet_valid_is_reported_as_a_clock_problem()
     {
@@ -113,7 +120,9 @@ public sealed class EntityIdentityTests : IDisposable
             ca.Issue(_cluster.Directory, EntityName.Osd(3), new OneYearAheadClock());
         }
 
-        IdentityException e = Assert.Throws<IdentityException>(() => EntityIdentity.Load(_cluster.Directory, EntityName.Osd(3)));
+        IdentityException e = Assert.Throws<IdentityException>(() =>
+            EntityIdentity.Load(_cluster.Directory, EntityName.Osd(3))
+        );
         ErrorAssert.Is(ErrorCode.CertificateExpired, e, "timedatectl");
     }
 
@@ -128,14 +137,19 @@ public sealed class EntityIdentityTests : IDisposable
         _cluster.IssueIdentity(EntityName.Osd(1)).Dispose();
         foreach (string key in (string[])["ca.key", "osd.1.key"])
         {
-            Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(Path.Combine(_cluster.Directory, key)));
+            Assert.Equal(
+                UnixFileMode.UserRead | UnixFileMode.UserWrite,
+                File.GetUnixFileMode(Path.Combine(_cluster.Directory, key))
+            );
         }
     }
 
     [Fact]
     public void The_error_for_a_missing_identity_names_the_file()
     {
-        IdentityException e = Assert.Throws<IdentityException>(() => EntityIdentity.Load(_cluster.Directory, EntityName.Osd(9)));
+        IdentityException e = Assert.Throws<IdentityException>(() =>
+            EntityIdentity.Load(_cluster.Directory, EntityName.Osd(9))
+        );
         Assert.Contains("osd.9.crt", e.Message, StringComparison.Ordinal);
     }
 
@@ -145,7 +159,9 @@ public sealed class EntityIdentityTests : IDisposable
         _cluster.IssueIdentity(EntityName.Osd(1)).Dispose();
         File.Copy(Path.Combine(_cluster.Directory, "osd.1.crt"), Path.Combine(_cluster.Directory, "osd.2.crt"));
         File.Copy(Path.Combine(_cluster.Directory, "osd.1.key"), Path.Combine(_cluster.Directory, "osd.2.key"));
-        IdentityException e = Assert.Throws<IdentityException>(() => EntityIdentity.Load(_cluster.Directory, EntityName.Osd(2)));
+        IdentityException e = Assert.Throws<IdentityException>(() =>
+            EntityIdentity.Load(_cluster.Directory, EntityName.Osd(2))
+        );
         ErrorAssert.Is(ErrorCode.CertificateInvalid, e, "osd.1", "osd.2");
     }
 
@@ -153,20 +169,30 @@ public sealed class EntityIdentityTests : IDisposable
     [Fact]
     public void A_key_of_an_unsupported_type_is_rejected_on_load()
     {
-        using (X509Certificate2 ca = X509Certificate2.CreateFromPemFile(
-            Path.Combine(_cluster.Directory, "ca.crt"), Path.Combine(_cluster.Directory, "ca.key")))
+        using (
+            X509Certificate2 ca = X509Certificate2.CreateFromPemFile(
+                Path.Combine(_cluster.Directory, "ca.crt"),
+                Path.Combine(_cluster.Directory, "ca.key")
+            )
+        )
         using (ECDsa caKey = ca.GetECDsaPrivateKey()!)
         using (RSA key = RSA.Create(2048))
         {
             CertificateRequest request = new("CN=osd.5", key, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
             using X509Certificate2 certificate = request.Create(
-                ca.SubjectName, X509SignatureGenerator.CreateForECDsa(caKey),
-                DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1), [1]);
+                ca.SubjectName,
+                X509SignatureGenerator.CreateForECDsa(caKey),
+                DateTimeOffset.UtcNow.AddDays(-1),
+                DateTimeOffset.UtcNow.AddDays(1),
+                [1]
+            );
             File.WriteAllText(Path.Combine(_cluster.Directory, "osd.5.crt"), certificate.ExportCertificatePem());
             File.WriteAllText(Path.Combine(_cluster.Directory, "osd.5.key"), key.ExportPkcs8PrivateKeyPem());
         }
 
-        IdentityException e = Assert.Throws<IdentityException>(() => EntityIdentity.Load(_cluster.Directory, EntityName.Osd(5)));
+        IdentityException e = Assert.Throws<IdentityException>(() =>
+            EntityIdentity.Load(_cluster.Directory, EntityName.Osd(5))
+        );
         Assert.Contains("osd.5.crt", e.Message, StringComparison.Ordinal);
         Assert.Contains("ECDSA", e.Message, StringComparison.Ordinal);
     }

@@ -15,24 +15,35 @@ public sealed class OperationTests
     [Fact]
     public void Only_one_of_three_immediate_replacements_is_approved()
     {
-        ChangeResult[] results =
-            new OperationWorld(3).Submit([.. Enumerable.Range(0, 3).Select(static osd => Start(Replace, osd, now: true))]);
+        ChangeResult[] results = new OperationWorld(3).Submit([
+            .. Enumerable.Range(0, 3).Select(static osd => Start(Replace, osd, now: true)),
+        ]);
         Assert.Equal([null, ErrorCode.UnsafeToStop, ErrorCode.UnsafeToStop], results.Select(static r => r.Code));
         ErrorAssert.Mentions(results[1].Message, "already being replaced or removed: osd.0");
     }
 
     [Fact]
-    public void An_OSD_is_not_stopped_if_a_host_in_maintenance_depends_on_it() => ResultAssert.Is(
-        ErrorCode.UnsafeToStop,
-        new OperationWorld(3).Submit(
-            new() { OsdMaintenance = new() { Osds = { 2 }, Maintenance = true } }, Start(Replace, 1, now: true))[1],
-        "host2");
+    public void An_OSD_is_not_stopped_if_a_host_in_maintenance_depends_on_it() =>
+        ResultAssert.Is(
+            ErrorCode.UnsafeToStop,
+            new OperationWorld(3).Submit(
+                new()
+                {
+                    OsdMaintenance = new() { Osds = { 2 }, Maintenance = true },
+                },
+                Start(Replace, 1, now: true)
+            )[1],
+            "host2"
+        );
 
     [Fact]
     public void A_host_is_removed_only_after_its_data_has_moved_and_the_command_can_be_repeated()
     {
         OperationWorld cluster = new(8, perHost: 2);
-        Command remove = new() { OperationStart = new() { Kind = RemoveHost, Host = "host0" } };
+        Command remove = new()
+        {
+            OperationStart = new() { Kind = RemoveHost, Host = "host0" },
+        };
         Assert.Equal([1ul, 1ul], cluster.Submit(remove, remove.Clone()).Select(static r => r.Operation));
         cluster.Tick();
         cluster.Tick();
@@ -49,14 +60,27 @@ public sealed class OperationTests
     public void PGs_are_not_moved_back_to_OSDs_that_are_all_down()
     {
         OperationWorld cluster = new(6);
-        cluster.Submit(new Command { OperationStart = new() { Kind = Drain, Osds = { 3, 4, 5 } } });
+        cluster.Submit(
+            new Command
+            {
+                OperationStart = new() { Kind = Drain, Osds = { 3, 4, 5 } },
+            }
+        );
         cluster.Settle();
         Array.ForEach([3, 4, 5], osd => cluster.World.MarkDown(osd));
-        ResultAssert.Is(ErrorCode.PlacementImpossible, cluster.Submit(new Command { OperationCancel = new() { Id = 1 } })[0], "down");
+        ResultAssert.Is(
+            ErrorCode.PlacementImpossible,
+            cluster.Submit(new Command { OperationCancel = new() { Id = 1 } })[0],
+            "down"
+        );
 
         cluster.Submit(new Command { OsdOut = new() { Osds = { 3, 4, 5 } } });
         Assert.Null(cluster.Submit(new Command { OperationCancel = new() { Id = 1 } })[0].Code);
-        ResultAssert.Is(ErrorCode.PlacementImpossible, cluster.Submit(new Command { OsdIn = new() { Osds = { 3, 4, 5 } } })[0], "down");
+        ResultAssert.Is(
+            ErrorCode.PlacementImpossible,
+            cluster.Submit(new Command { OsdIn = new() { Osds = { 3, 4, 5 } } })[0],
+            "down"
+        );
     }
 
     [Fact]
@@ -64,7 +88,10 @@ public sealed class OperationTests
     {
         OperationWorld cluster = new(6);
         Array.ForEach([3, 4, 5], osd => cluster.World.MarkDown(osd));
-        Command drain = new() { OperationStart = new() { Kind = Drain, Osds = { 0, 1, 2 } } };
+        Command drain = new()
+        {
+            OperationStart = new() { Kind = Drain, Osds = { 0, 1, 2 } },
+        };
         ResultAssert.Is(ErrorCode.InsufficientCapacity, cluster.Submit(drain)[0], "down");
     }
 
@@ -74,23 +101,62 @@ public sealed class OperationTests
         OperationWorld cluster = new(5);
         cluster.Submit(new Command { OsdOut = new() { Osds = { 3, 4 } } });
         cluster.Settle();
-        Assert.Null(cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 3, 4 }, Maintenance = true } })[0].Code);
-        ResultAssert.Is(ErrorCode.PlacementImpossible, cluster.Submit(new Command { OsdIn = new() { Osds = { 3, 4 } } })[0], "host3");
+        Assert.Null(
+            cluster
+                .Submit(
+                    new Command
+                    {
+                        OsdMaintenance = new() { Osds = { 3, 4 }, Maintenance = true },
+                    }
+                )[0]
+                .Code
+        );
+        ResultAssert.Is(
+            ErrorCode.PlacementImpossible,
+            cluster.Submit(new Command { OsdIn = new() { Osds = { 3, 4 } } })[0],
+            "host3"
+        );
     }
 
     [Fact]
     public void A_PG_is_not_remapped_to_hosts_in_maintenance_below_min_size()
     {
         OperationWorld cluster = new(5);
-        cluster.Submit(new Command { CrushReweight = new() { Item = "osd.3" } }, new Command { CrushReweight = new() { Item = "osd.4" } });
+        cluster.Submit(
+            new Command { CrushReweight = new() { Item = "osd.3" } },
+            new Command { CrushReweight = new() { Item = "osd.4" } }
+        );
         cluster.Settle();
-        Assert.Null(cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 3, 4 }, Maintenance = true } })[0].Code);
-        UpmapItemsSet move = new() { Pg = "1.0", Items = { new UpmapItem { From = 1, To = 3 }, new UpmapItem { From = 2, To = 4 } } };
+        Assert.Null(
+            cluster
+                .Submit(
+                    new Command
+                    {
+                        OsdMaintenance = new() { Osds = { 3, 4 }, Maintenance = true },
+                    }
+                )[0]
+                .Code
+        );
+        UpmapItemsSet move = new()
+        {
+            Pg = "1.0",
+            Items =
+            {
+                new UpmapItem { From = 1, To = 3 },
+                new UpmapItem { From = 2, To = 4 },
+            },
+        };
         Command[] commands =
         [
-            new() { UpmapSet = new() { Pg = "1.0", Osds = { 0, 3, 4 } } },
+            new()
+            {
+                UpmapSet = new() { Pg = "1.0", Osds = { 0, 3, 4 } },
+            },
             new() { UpmapItemsSet = move },
-            new() { UpmapPlan = new() { Epoch = cluster.World.Map.Epoch.Value, Changes = { move } } },
+            new()
+            {
+                UpmapPlan = new() { Epoch = cluster.World.Map.Epoch.Value, Changes = { move } },
+            },
         ];
         Assert.All(commands, c => ResultAssert.Is(ErrorCode.PlacementImpossible, cluster.Submit(c)[0], "host3"));
     }
@@ -102,7 +168,10 @@ public sealed class OperationTests
         ClusterObservation seen = cluster.Observe();
         Change down = cluster.World.Change(new Command { OsdDown = new() { Osds = { 0 } } });
         Assert.Null(SafetyPolicy.Check(cluster.World.State, down, seen));
-        seen = seen with { Pgs = [.. seen.Pgs.Select(static v => v with { Stat = null, State = "unknown", States = default })] };
+        seen = seen with
+        {
+            Pgs = [.. seen.Pgs.Select(static v => v with { Stat = null, State = "unknown", States = default })],
+        };
         ResultAssert.Is(ErrorCode.UnsafeToStop, SafetyPolicy.Check(cluster.World.State, down, seen)!);
     }
 
@@ -110,9 +179,21 @@ public sealed class OperationTests
     public void A_host_whose_OSD_is_down_does_not_enter_maintenance_if_it_could_not_stop_after_coming_back()
     {
         OperationWorld cluster = new(3);
-        Assert.Null(cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 0 }, Maintenance = true } })[0].Code);
+        Assert.Null(
+            cluster
+                .Submit(
+                    new Command
+                    {
+                        OsdMaintenance = new() { Osds = { 0 }, Maintenance = true },
+                    }
+                )[0]
+                .Code
+        );
         cluster.World.MarkDown(1);
-        Command enter = new() { OsdMaintenance = new() { Osds = { 1 }, Maintenance = true } };
+        Command enter = new()
+        {
+            OsdMaintenance = new() { Osds = { 1 }, Maintenance = true },
+        };
         ResultAssert.Is(ErrorCode.UnsafeToStop, cluster.Submit(enter)[0], "host0");
     }
 
@@ -124,14 +205,33 @@ public sealed class OperationTests
     {
         OperationWorld cluster = new(4);
         cluster.World.MarkDown(1);
-        cluster.World.Apply(new Change
-        {
-            OsdMarkOut = Liveness.AutoOutPolicy.Evaluate(cluster.World.State, new(), cluster.World.NowMs + 3_600_000, long.MaxValue)[0],
-        });
+        cluster.World.Apply(
+            new Change
+            {
+                OsdMarkOut = Liveness.AutoOutPolicy.Evaluate(
+                    cluster.World.State,
+                    new(),
+                    cluster.World.NowMs + 3_600_000,
+                    long.MaxValue
+                )[0],
+            }
+        );
         cluster.Settle();
         Assert.True(cluster.World.Osd(1).AutoOut);
-        Assert.Null(cluster.Submit(new Command { OsdMaintenance = new() { Osds = { first }, Maintenance = true } })[0].Code);
-        Command enter = new() { OsdMaintenance = new() { Osds = { second }, Maintenance = true } };
+        Assert.Null(
+            cluster
+                .Submit(
+                    new Command
+                    {
+                        OsdMaintenance = new() { Osds = { first }, Maintenance = true },
+                    }
+                )[0]
+                .Code
+        );
+        Command enter = new()
+        {
+            OsdMaintenance = new() { Osds = { second }, Maintenance = true },
+        };
         ResultAssert.Is(ErrorCode.UnsafeToStop, cluster.Submit(enter)[0], $"host{first}");
     }
 
@@ -139,11 +239,23 @@ public sealed class OperationTests
     public void An_OSD_that_joins_a_host_in_maintenance_is_in_maintenance()
     {
         OperationWorld cluster = new(4);
-        Assert.Null(cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 2 }, Maintenance = true } })[0].Code);
+        Assert.Null(
+            cluster
+                .Submit(
+                    new Command
+                    {
+                        OsdMaintenance = new() { Osds = { 2 }, Maintenance = true },
+                    }
+                )[0]
+                .Code
+        );
         ResultAssert.Is(ErrorCode.UnsafeToStop, cluster.Submit(Move(3, "host2", force: false))[0], "host2");
         Assert.Null(cluster.Submit(Move(3, "host2"), Start(Drain, 2))[1].Code);
         cluster.Settle();
-        Command enter = new() { OsdMaintenance = new() { Osds = { 1 }, Maintenance = true } };
+        Command enter = new()
+        {
+            OsdMaintenance = new() { Osds = { 1 }, Maintenance = true },
+        };
         ResultAssert.Is(ErrorCode.UnsafeToStop, cluster.Submit(enter)[0], "host2");
     }
 
@@ -153,14 +265,21 @@ public sealed class OperationTests
     public void A_host_is_not_removed_after_its_OSDs_have_changed(int osd, string host)
     {
         OperationWorld cluster = new(10, perHost: 2);
-        cluster.Submit(new Command { OperationStart = new() { Kind = RemoveHost, Host = "host0" } });
+        cluster.Submit(
+            new Command
+            {
+                OperationStart = new() { Kind = RemoveHost, Host = "host0" },
+            }
+        );
         cluster.Submit(Move(osd, host));
         cluster.Settle();
         OperationRecord operation = Assert.Single(cluster.World.State.Operations.Active);
         Assert.True(cluster.World.Osd(1).Up);
         ErrorAssert.Mentions(
             OperationPolicy.Plan(cluster.World.State, operation, cluster.Observe(), static _ => false).Blocker,
-            $"osd.{osd}", "cairn operation cancel 1");
+            $"osd.{osd}",
+            "cairn operation cancel 1"
+        );
     }
 
     [Fact]
@@ -168,7 +287,17 @@ public sealed class OperationTests
     {
         OperationWorld cluster = new(4);
         cluster.Submit(Start(Replace, 3));
-        cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 3 }, Maintenance = true, Force = true } });
+        cluster.Submit(
+            new Command
+            {
+                OsdMaintenance = new()
+                {
+                    Osds = { 3 },
+                    Maintenance = true,
+                    Force = true,
+                },
+            }
+        );
         cluster.World.MarkDown(3);
         cluster.Tick();
         Assert.Equal(OperationPhase.Running, cluster.World.State.Operations.Records[1].Phase);
@@ -178,7 +307,12 @@ public sealed class OperationTests
     public void An_OSD_that_was_stopped_for_maintenance_is_not_replaced_as_a_failed_one()
     {
         OperationWorld cluster = new(4);
-        cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 3 }, Maintenance = true } });
+        cluster.Submit(
+            new Command
+            {
+                OsdMaintenance = new() { Osds = { 3 }, Maintenance = true },
+            }
+        );
         cluster.World.MarkDown(3);
         ResultAssert.Is(ErrorCode.OsdDown, cluster.Submit(Start(Replace, 3))[0], "maintenance", "--now");
         Assert.Null(cluster.Submit(Start(Replace, 3, now: true))[0].Code);
@@ -193,7 +327,16 @@ public sealed class OperationTests
 
         OperationWorld cluster = new(4);
         cluster.Submit(Start(Replace, 3));
-        Assert.Null(cluster.Submit(new Command { OsdDown = new() { Osds = { 3 }, Force = true } })[0].Code);
+        Assert.Null(
+            cluster
+                .Submit(
+                    new Command
+                    {
+                        OsdDown = new() { Osds = { 3 }, Force = true },
+                    }
+                )[0]
+                .Code
+        );
         cluster.World.State = MonitorStateCodec.Decode(MonitorStateCodec.Encode(cluster.World.State));
         cluster.Tick();
         Assert.Equal(OperationPhase.Running, cluster.World.State.Operations.Records[1].Phase);
@@ -206,7 +349,11 @@ public sealed class OperationTests
         cluster.Submit(Start(Replace, 3));
         MonitorState backup = cluster.World.State;
         cluster.Submit(new Command { OperationCancel = new() { Id = 1 } });
-        Rescue.MonitorRecoveryPlan plan = Rescue.MonitorRecoveryPlan.Create(backup, new("osd.0", [cluster.World.Map]), [])!;
+        Rescue.MonitorRecoveryPlan plan = Rescue.MonitorRecoveryPlan.Create(
+            backup,
+            new("osd.0", [cluster.World.Map]),
+            []
+        )!;
         Assert.Empty(plan.BuildState(new("a", "10.0.0.1:3300", "10.0.0.1:3301")).Operations.Active);
     }
 
@@ -231,7 +378,9 @@ public sealed class OperationTests
         Assert.DoesNotContain(before.EnumeratePgs(), pg => cluster.World.Map.MapPg(pg).Up.Contains(new OsdId(0)));
         Assert.Null(cluster.Submit(new Command { OperationCancel = new() { Id = 1 } })[0].Code);
         cluster.Settle();
-        Assert.All(before.EnumeratePgs(), pg => Assert.Equal(before.MapPg(pg).Up.ToArray(), cluster.World.Map.MapPg(pg).Up.ToArray()));
+        Assert.All(before.EnumeratePgs(), pg =>
+            Assert.Equal(before.MapPg(pg).Up.ToArray(), cluster.World.Map.MapPg(pg).Up.ToArray())
+        );
     }
 
     [Theory]
@@ -239,8 +388,12 @@ public sealed class OperationTests
     [InlineData(Replace)]
     public void An_OSD_with_most_of_the_weight_can_leave(OperationKind kind)
     {
-        OperationWorld cluster =
-            new(4, prepare: static w => w.Command(new Command { CrushReweight = new() { Item = "osd.3", Weight = 20 } }));
+        OperationWorld cluster = new(4, prepare: static w => w.Command(
+                new Command
+                {
+                    CrushReweight = new() { Item = "osd.3", Weight = 20 },
+                }
+            ));
         Assert.Null(cluster.Submit(Start(kind, 3))[0].Code);
         cluster.Settle();
         Assert.Equal(OperationPhase.Completed, cluster.World.State.Operations.Records[1].Phase);
@@ -260,8 +413,16 @@ public sealed class OperationTests
     [InlineData(10_000)]
     public void A_drain_is_refused_if_it_would_fill_an_OSD_however_large_another_one_is(ulong lastCapacity)
     {
-        OperationWorld cluster =
-            new(4) { Report = osd => new() { Osd = osd, UsedBytes = 89, CapacityBytes = osd == 3 ? lastCapacity : 100 } };
+        OperationWorld cluster = new(4)
+        {
+            Report = osd =>
+                new()
+                {
+                    Osd = osd,
+                    UsedBytes = 89,
+                    CapacityBytes = osd == 3 ? lastCapacity : 100,
+                },
+        };
         Assert.Matches(@"^osd\.\d would be \d+% full", cluster.Submit(Start(Drain, 0))[0].Message);
     }
 
@@ -270,39 +431,95 @@ public sealed class OperationTests
     {
         OperationWorld cluster = new(4)
         {
-            Report = static osd => new() { Osd = osd, UsedBytes = 8000, CapacityBytes = 10_000 },
+            Report = static osd =>
+                new()
+                {
+                    Osd = osd,
+                    UsedBytes = 8000,
+                    CapacityBytes = 10_000,
+                },
             EditStat = static stat => stat.Bytes = 1000,
         };
         string pool = cluster.World.Map.Pools.Values.Single().Name;
         Command[] commands =
         [
             new() { OsdOut = new() { Osds = { 0 } } },
-            new() { CrushReweight = new() { Item = "osd.0", Weight = 0 } },
-            new() { PoolSet = new() { Pool = pool, Variable = "size", Value = "4" } },
+            new()
+            {
+                CrushReweight = new() { Item = "osd.0", Weight = 0 },
+            },
+            new()
+            {
+                PoolSet = new()
+                {
+                    Pool = pool,
+                    Variable = "size",
+                    Value = "4",
+                },
+            },
         ];
         Assert.All(commands, c => ResultAssert.Is(ErrorCode.InsufficientCapacity, cluster.Submit(c)[0], "% full"));
 
         // Data that is already moving does not block commands that leave it alone.
-        Assert.Null(cluster.Submit(new Command { OsdOut = new() { Osds = { 0 }, Force = true } })[0].Code);
-        Assert.Null(cluster.Submit(new Command { PoolSet = new() { Pool = pool, Variable = "min_size", Value = "1" } })[0].Code);
+        Assert.Null(
+            cluster
+                .Submit(
+                    new Command
+                    {
+                        OsdOut = new() { Osds = { 0 }, Force = true },
+                    }
+                )[0]
+                .Code
+        );
+        Assert.Null(
+            cluster
+                .Submit(
+                    new Command
+                    {
+                        PoolSet = new()
+                        {
+                            Pool = pool,
+                            Variable = "min_size",
+                            Value = "1",
+                        },
+                    }
+                )[0]
+                .Code
+        );
 
         // The OSD still holds its data, so marking it in again needs no space.
         cluster.Recover();
-        cluster.Report = static osd => new() { Osd = osd, UsedBytes = 8900, CapacityBytes = 10_000 };
+        cluster.Report = static osd =>
+            new()
+            {
+                Osd = osd,
+                UsedBytes = 8900,
+                CapacityBytes = 10_000,
+            };
         Assert.Null(cluster.Submit(new Command { OsdIn = new() { Osds = { 0 } } })[0].Code);
     }
 
     [Fact]
     public void The_capacity_check_depends_only_on_where_the_data_will_end_up()
     {
-        static OperationWorld Create(int osds, ulong used) => new(osds)
-        {
-            Report = osd => new() { Osd = osd, UsedBytes = used, CapacityBytes = 10_000 },
-        };
+        static OperationWorld Create(int osds, ulong used) =>
+            new(osds)
+            {
+                Report = osd =>
+                    new()
+                    {
+                        Osd = osd,
+                        UsedBytes = used,
+                        CapacityBytes = 10_000,
+                    },
+            };
         static Command Out(int osd) => new() { OsdOut = new() { Osds = { osd } } };
 
         OperationWorld cluster = Create(4, 8000);
-        Command raise = new() { CrushReweight = new() { Item = "osd.1", Weight = 3 } };
+        Command raise = new()
+        {
+            CrushReweight = new() { Item = "osd.1", Weight = 3 },
+        };
         ResultAssert.Is(ErrorCode.InsufficientCapacity, cluster.Submit(raise)[0], "osd.1 would be");
         cluster.World.MarkDown(0);
         ResultAssert.Is(ErrorCode.InsufficientCapacity, cluster.Submit(Out(0))[0], "% full");
@@ -335,12 +552,25 @@ public sealed class OperationTests
     [InlineData(1, true, false)]
     [InlineData(-1, false, false)]
     [InlineData(-1, true, false)]
-    public void An_OSD_that_may_have_the_only_good_replica_is_not_destroyed_even_while_it_is_down(int badOsd, bool isDown, bool isDestroyed)
+    public void An_OSD_that_may_have_the_only_good_replica_is_not_destroyed_even_while_it_is_down(
+        int badOsd,
+        bool isDown,
+        bool isDestroyed
+    )
     {
         OperationWorld cluster = new(3)
         {
-            EditStat = stat => stat.MergeFrom(
-                new PgStat { ScrubErrors = 1, ScrubErrorsByOsd = { new ScrubErrorCount { Osd = badOsd, Errors = 1 } } }),
+            EditStat = stat =>
+                stat.MergeFrom(
+                    new PgStat
+                    {
+                        ScrubErrors = 1,
+                        ScrubErrorsByOsd =
+                        {
+                            new ScrubErrorCount { Osd = badOsd, Errors = 1 },
+                        },
+                    }
+                ),
         };
         _ = isDown ? cluster.World.MarkDown(0) : null;
         cluster.Submit(Start(Replace, 0, now: true));
@@ -349,5 +579,16 @@ public sealed class OperationTests
     }
 
     private static Command Move(int osd, string host, bool force = true) =>
-        new() { CrushMove = new() { Item = $"osd.{osd}", Location = { new CrushLocation { Type = "host", Name = host } }, Force = force } };
+        new()
+        {
+            CrushMove = new()
+            {
+                Item = $"osd.{osd}",
+                Location =
+                {
+                    new CrushLocation { Type = "host", Name = host },
+                },
+                Force = force,
+            },
+        };
 }

@@ -9,7 +9,9 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Tests.Operations;
 
-/// <summary>A leader with one pool of size 3. It tracks which OSDs have each PG's data, and data moves only when a test says so.</summary>
+/// <summary>
+/// A leader with one pool of size 3. It tracks which OSDs have each PG's data, and data moves only when a test says so.
+/// </summary>
 internal sealed class OperationWorld
 {
     private readonly Dictionary<PgId, OsdId[]> _holders;
@@ -24,7 +26,13 @@ internal sealed class OperationWorld
 
     public World World { get; }
 
-    public Func<int, OsdStat> Report { get; set; } = static osd => new OsdStat { Osd = osd, CapacityBytes = 100, UsedBytes = 1 };
+    public Func<int, OsdStat> Report { get; set; } =
+        static osd => new OsdStat
+        {
+            Osd = osd,
+            CapacityBytes = 100,
+            UsedBytes = 1,
+        };
 
     public Action<PgStat> EditStat { get; set; } = static _ => { };
 
@@ -33,9 +41,19 @@ internal sealed class OperationWorld
         _holders.Keys.Where(pg => _holders[pg].Count(World.Map.IsUp) < World.Map.Pools[pg.Pool].MinSize);
 
     public static Command Start(OperationKind kind, int osd, bool now = false) =>
-        new() { OperationStart = new OperationStart { Kind = kind, Osds = { osd }, SkipDrain = now } };
+        new()
+        {
+            OperationStart = new OperationStart
+            {
+                Kind = kind,
+                Osds = { osd },
+                SkipDrain = now,
+            },
+        };
 
-    /// <summary>Checks all commands against the same state and applies them in one entry. Those that lose are checked again.</summary>
+    /// <summary>
+    /// Checks all commands against the same state and applies them in one entry. Those that lose are checked again.
+    /// </summary>
     public ChangeResult[] Submit(params Command[] commands)
     {
         Change[] changes = [.. commands.Select(World.Change)];
@@ -54,13 +72,17 @@ internal sealed class OperationWorld
         return results!;
     }
 
-    /// <summary>Runs one iteration of the leader, whose state has been restored from a snapshot. OSDs stop as soon as they may.</summary>
+    /// <summary>
+    /// Runs one iteration of the leader, whose state has been restored from a snapshot. OSDs stop as soon as they may.
+    /// </summary>
     public void Tick()
     {
         World.State = MonitorStateCodec.Decode(MonitorStateCodec.Encode(World.State));
         ClusterObservation seen = Observe();
         OperationPlan[] plans =
-            [.. World.State.Operations.Active.Select(o => OperationPolicy.Plan(World.State, o, seen, static _ => false))];
+        [
+            .. World.State.Operations.Active.Select(o => OperationPolicy.Plan(World.State, o, seen, static _ => false)),
+        ];
         World.Apply([.. plans.Select(static p => p.Step).OfType<Change>()]);
         foreach (OsdId osd in plans.SelectMany(static p => p.OsdsToStop).Where(World.Map.IsUp).ToArray())
         {
@@ -87,20 +109,29 @@ internal sealed class OperationWorld
         }
     }
 
-    public ClusterObservation Observe() => new(
-        [
-            .. from pg in _holders.Keys
-               let mapping = World.Map.MapPg(pg)
-               let complete = mapping.Acting.Intersect(_holders[pg]).Select(static o => o.Value).ToArray()
-               let state = complete.Length == 3 ? "active+clean" : Unavailable.Contains(pg) ? "peered" : "active+degraded"
-               select new PgView(pg, CreateStat(pg, complete), state, PgStateNames.Parse(state), mapping),
-        ],
-        [.. Enumerable.Range(0, World.Map.Osds.Length).Select(Report)],
-        []);
+    public ClusterObservation Observe() =>
+        new(
+            [
+                .. from pg in _holders.Keys
+                let mapping = World.Map.MapPg(pg)
+                let complete = mapping.Acting.Intersect(_holders[pg]).Select(static o => o.Value).ToArray()
+                let state = complete.Length == 3 ? "active+clean"
+                : Unavailable.Contains(pg) ? "peered"
+                : "active+degraded"
+                select new PgView(pg, CreateStat(pg, complete), state, PgStateNames.Parse(state), mapping),
+            ],
+            [.. Enumerable.Range(0, World.Map.Osds.Length).Select(Report)],
+            []
+        );
 
     private PgStat CreateStat(PgId pg, int[] complete)
     {
-        PgStat stat = new() { Pool = pg.Pool, Seed = pg.Seed, CompleteReplicas = { complete } };
+        PgStat stat = new()
+        {
+            Pool = pg.Pool,
+            Seed = pg.Seed,
+            CompleteReplicas = { complete },
+        };
         EditStat(stat);
         return stat;
     }

@@ -22,7 +22,9 @@ public sealed class PreviewTests
         CommandPreview preview = CommandPreviewer.Preview(cluster.World.State, command, cluster.Observe());
 
         ChangeResult result = cluster.Submit(command)[0];
-        int copies = before.EnumeratePgs().Sum(pg => cluster.World.Map.MapPg(pg).Up.Except(before.MapPg(pg).Up).Count());
+        int copies = before
+            .EnumeratePgs()
+            .Sum(pg => cluster.World.Map.MapPg(pg).Up.Except(before.MapPg(pg).Up).Count());
         Assert.Equal((isSafe, isSafe), (result.Status == CommandStatus.Ok, copies > 0));
         Assert.Equal((isSafe ? null : result.Message, 10L * copies), (preview.Refusal, preview.MovedBytes));
     }

@@ -20,8 +20,10 @@ public sealed class CatalogBackupTests
         Ok(_world.Create("v"));
         Assert.Equal(0u, Ok(_world.Run("v", Fence())).Evicted);
 
-        _world.World.State =
-            _world.World.State with { Volumes = _world.Catalog.WithPool(Vms, static p => p with { GraceEndsMs = long.MaxValue / 2 }) };
+        _world.World.State = _world.World.State with
+        {
+            Volumes = _world.Catalog.WithPool(Vms, static p => p with { GraceEndsMs = long.MaxValue / 2 }),
+        };
 
         Assert.Equal(1u, Ok(_world.Run("v", Fence())).Evicted);
     }
@@ -45,8 +47,11 @@ public sealed class CatalogBackupTests
                 (saved, stored) = (current, _world.Save(Vms));
                 Assert.Equal(
                     current.Volumes.Values.Select(static v => (v.Record, string.Join(' ', v.Snapshots.Values))),
-                    VolumeDirectory.Decode(Vms, stored).Select(CatalogVolume.FromWire).Select(
-                        static v => (v.Record, string.Join(' ', v.Snapshots.Values))));
+                    VolumeDirectory
+                        .Decode(Vms, stored)
+                        .Select(CatalogVolume.FromWire)
+                        .Select(static v => (v.Record, string.Join(' ', v.Snapshots.Values)))
+                );
             }
         }
     }
@@ -113,11 +118,26 @@ public sealed class CatalogBackupTests
         (VolumeKey key, ulong opened) = (_world["v"].Key, Ok(_world.Open("v")).OpenedVersion);
         Recover(MonitorState.Empty);
 
-        Assert.Empty(SnapshotScheduleEvaluator.FindDueSchedules(_world.World.Map, _world.Catalog, _world.World.NowMs + 86_400_000));
+        Assert.Empty(
+            SnapshotScheduleEvaluator.FindDueSchedules(
+                _world.World.Map,
+                _world.Catalog,
+                _world.World.NowMs + 86_400_000
+            )
+        );
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Acquire(key, Caller.Admin, opened));
         ResultAssert.Is(
             ErrorCode.Refused,
-            _world.World.Command(new() { SnapshotRemove = new() { Namespace = new() { Pool = Vms, Namespace = key.Namespace.Name } } }));
+            _world.World.Command(
+                new()
+                {
+                    SnapshotRemove = new()
+                    {
+                        Namespace = new() { Pool = Vms, Namespace = key.Namespace.Name },
+                    },
+                }
+            )
+        );
     }
 
     [Fact]
@@ -126,9 +146,16 @@ public sealed class CatalogBackupTests
         Ok(_world.Create("gold/base"));
         Ok(_world.Snapshot("gold/base", "s"));
         Ok(_world.Clone("gold/base", "s", "web"));
-        _world.World.State = _world.World.State with { Volumes = _world.Catalog.WithPool(Gold, static p => p with { IsLoaded = false }) };
+        _world.World.State = _world.World.State with
+        {
+            Volumes = _world.Catalog.WithPool(Gold, static p => p with { IsLoaded = false }),
+        };
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Open("web"));
-        Assert.StartsWith("gold/", Ok(_world.Run("web", new() { Describe = new() })).Volumes[0].Origin, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "gold/",
+            Ok(_world.Run("web", new() { Describe = new() })).Volumes[0].Origin,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -147,7 +174,10 @@ public sealed class CatalogBackupTests
         ResultAssert.Is(ErrorCode.VolumeHasClones, _world.Run("gold/base", new() { Purge = new VolumePurge() }));
         CatalogVolume parent = _world.Catalog.Pools[Gold].Volumes.Values.Single();
         VolumeRecord expired = new(parent.Record) { Trash = new VolumeTrashInfo() };
-        _world.World.State = _world.World.State with { Volumes = _world.Catalog.With(parent with { Record = expired }) };
+        _world.World.State = _world.World.State with
+        {
+            Volumes = _world.Catalog.With(parent with { Record = expired }),
+        };
         Ok(_world.Create("other"));
         Ok(_world.Open("web"));
     }
@@ -159,10 +189,26 @@ public sealed class CatalogBackupTests
         VolumeCommand create = new() { SnapshotCreate = new VolumeSnapshotCreate { Name = "s" } };
         Ok(_world.Run("v", create));
         MonitorState backup = _world.World.State;
-        Ok(_world.Run("v", new() { Handle = create.Handle, SnapshotCommit = new VolumeSnapshotCommit { Name = "s" } }));
+        Ok(
+            _world.Run(
+                "v",
+                new()
+                {
+                    Handle = create.Handle,
+                    SnapshotCommit = new VolumeSnapshotCommit { Name = "s" },
+                }
+            )
+        );
         Recover(backup);
 
-        Ok(_world.World.Apply(new Wire.Change { HandlesExpired = new() { Entity = Caller.Admin.Entity, Client = Caller.Admin.Id } })[0]);
+        Ok(
+            _world.World.Apply(
+                new Wire.Change
+                {
+                    HandlesExpired = new() { Entity = Caller.Admin.Entity, Client = Caller.Admin.Id },
+                }
+            )[0]
+        );
         Assert.Empty(_world["v"].Handles);
         Assert.Single(_world.GetSnapshotIds(_world["v"]));
         Assert.Equal(backup.Volumes.Pools[Vms].Version, _world.Catalog.Pools[Vms].Version);
@@ -200,7 +246,23 @@ public sealed class CatalogBackupTests
         Ok(_world.Remove("db"));
         Ok(_world.Remove(id));
         ResultAssert.Is(ErrorCode.InvalidArgument, _world.Run(id, new() { Purge = new VolumePurge() }), "several");
-        Ok(_world.Run(new() { Volumes = { new VolumeTarget { Pool = Vms, Id = id, Name = id } }, Purge = new VolumePurge() }));
+        Ok(
+            _world.Run(
+                new()
+                {
+                    Volumes =
+                    {
+                        new VolumeTarget
+                        {
+                            Pool = Vms,
+                            Id = id,
+                            Name = id,
+                        },
+                    },
+                    Purge = new VolumePurge(),
+                }
+            )
+        );
     }
 
     [Fact]
@@ -221,7 +283,9 @@ public sealed class CatalogBackupTests
         Ok(_world.Create("v"));
         Ok(_world.Snapshot("v", "s"));
         Dictionary<string, byte[]> directory = _world.Save(Vms);
-        Assert.All(Enumerable.Range(0, 20), i => Ok(_world.Update("v", new VolumeUpdate { BytesPerSecond = (ulong)i })));
+        Assert.All(Enumerable.Range(0, 20), i =>
+            Ok(_world.Update("v", new VolumeUpdate { BytesPerSecond = (ulong)i }))
+        );
         ulong opened = Ok(_world.Open("v")).OpenedVersion;
         Recover(MonitorState.Empty);
         _world.Load(directory);
@@ -247,7 +311,10 @@ public sealed class CatalogBackupTests
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Begin("v", VolumeJobKind.Restore, "s"));
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.RemoveSnapshot("v", "s"));
         _world.Advance(35);
-        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Acquire(_world["v"].Key, new Caller(9, "host9"), opened));
+        ResultAssert.Is(
+            ErrorCode.VolumeCatalogLoading,
+            _world.Acquire(_world["v"].Key, new Caller(9, "host9"), opened)
+        );
         _world.Advance(60);
         Ok(_world.Remove("v"));
     }
@@ -283,7 +350,8 @@ public sealed class CatalogBackupTests
         Ok(_world.Run("v", new() { Undelete = new VolumeUndelete() }));
     }
 
-    private void Unload(long pool) => _world.World.State = _world.World.State with { Volumes = _world.Catalog.WithoutPool(pool) };
+    private void Unload(long pool) =>
+        _world.World.State = _world.World.State with { Volumes = _world.Catalog.WithoutPool(pool) };
 
     private void Recover(MonitorState saved)
     {

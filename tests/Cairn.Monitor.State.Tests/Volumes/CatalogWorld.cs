@@ -20,7 +20,9 @@ internal sealed record Caller(ulong Id, string Host, string Entity = ClientCaps.
     public static Caller Admin { get; } = new(1, "console");
 }
 
-/// <summary>The leader of a cluster with the pools "vms" and "gold". Volumes are named NAME for the first, and gold/NAME.</summary>
+/// <summary>
+/// The leader of a cluster with the pools "vms" and "gold". Volumes are named NAME for the first, and gold/NAME.
+/// </summary>
 internal sealed class CatalogWorld(World world)
 {
     public const long Vms = 1;
@@ -30,9 +32,7 @@ internal sealed class CatalogWorld(World world)
     private ulong _handles;
 
     public CatalogWorld()
-        : this(CreateCluster(FeatureLevel.Latest))
-    {
-    }
+        : this(CreateCluster(FeatureLevel.Latest)) { }
 
     public World World => world;
 
@@ -51,7 +51,8 @@ internal sealed class CatalogWorld(World world)
         return world;
     }
 
-    public static VolumeTarget GetTarget(string path) => new() { Pool = path.Contains('/') ? Gold : Vms, Name = path.Split('/')[^1] };
+    public static VolumeTarget GetTarget(string path) =>
+        new() { Pool = path.Contains('/') ? Gold : Vms, Name = path.Split('/')[^1] };
 
     public static VolumeReply Ok(ChangeResult result)
     {
@@ -68,7 +69,12 @@ internal sealed class CatalogWorld(World world)
     public ChangeResult Run(VolumeCommand command, Caller? by = null)
     {
         by ??= Caller.Admin;
-        command.Client = new VolumeClientInfo { Id = by.Id, Host = by.Host, Process = "test" };
+        command.Client = new VolumeClientInfo
+        {
+            Id = by.Id,
+            Host = by.Host,
+            Process = "test",
+        };
         command.Handle = command.Handle == 0 ? ++_handles : command.Handle;
         if (VolumeService.IsQuery(command))
         {
@@ -81,25 +87,65 @@ internal sealed class CatalogWorld(World world)
         return world.Apply(change)[0];
     }
 
-    public ChangeResult Create(string path, Caller? by = null) => Run(path, new() { Create = new VolumeCreate { Size = Size } }, by);
+    public ChangeResult Create(string path, Caller? by = null) =>
+        Run(path, new() { Create = new VolumeCreate { Size = Size } }, by);
 
     public ChangeResult Clone(string parent, string snapshot, string path, Caller? by = null) =>
-        Run(path, new() { Volumes = { GetTarget(parent) }, Snapshot = snapshot, Create = new VolumeCreate() }, by);
+        Run(
+            path,
+            new()
+            {
+                Volumes = { GetTarget(parent) },
+                Snapshot = snapshot,
+                Create = new VolumeCreate(),
+            },
+            by
+        );
 
-    public ChangeResult Update(string path, VolumeUpdate update, Caller? by = null) => Run(path, new() { Update = update }, by);
+    public ChangeResult Update(string path, VolumeUpdate update, Caller? by = null) =>
+        Run(path, new() { Update = update }, by);
 
     public ChangeResult Open(string path, Caller? by = null, bool writable = true, string snapshot = "") =>
-        Run(path, new() { Open = new VolumeOpen { Writable = writable }, Snapshot = snapshot }, by);
+        Run(
+            path,
+            new()
+            {
+                Open = new VolumeOpen { Writable = writable },
+                Snapshot = snapshot,
+            },
+            by
+        );
 
-    public ChangeResult Remove(string path, Caller? by = null, bool force = false, ulong retentionMs = 7 * 86_400_000) =>
-        Run(path, new() { Remove = new VolumeRemove { RetentionMs = retentionMs }, Force = force }, by);
+    public ChangeResult Remove(
+        string path,
+        Caller? by = null,
+        bool force = false,
+        ulong retentionMs = 7 * 86_400_000
+    ) =>
+        Run(
+            path,
+            new()
+            {
+                Remove = new VolumeRemove { RetentionMs = retentionMs },
+                Force = force,
+            },
+            by
+        );
 
     public ChangeResult Snapshot(string path, string name, Caller? by = null)
     {
         VolumeCommand create = new() { SnapshotCreate = new VolumeSnapshotCreate { Name = name } };
         return Run(path, create, by) is { Status: not CommandStatus.Ok } refusal
             ? refusal
-            : Run(path, new() { Handle = create.Handle, SnapshotCommit = new VolumeSnapshotCommit { Name = name } }, by);
+            : Run(
+                path,
+                new()
+                {
+                    Handle = create.Handle,
+                    SnapshotCommit = new VolumeSnapshotCommit { Name = name },
+                },
+                by
+            );
     }
 
     public ChangeResult RemoveSnapshot(string path, string snapshot, Caller? by = null) =>
@@ -108,18 +154,43 @@ internal sealed class CatalogWorld(World world)
     public ChangeResult Schedule(string path, string? rule, Caller? by = null)
     {
         VolumeSnapshotSchedule schedule = new();
-        schedule.Rules.AddRange(RetentionRule.TryParse(rule ?? "", out RetentionRule parsed) ? [SnapshotScheduleCodec.ToWire(parsed)] : []);
+        schedule.Rules.AddRange(
+            RetentionRule.TryParse(rule ?? "", out RetentionRule parsed) ? [SnapshotScheduleCodec.ToWire(parsed)] : []
+        );
         return Run(path, new() { SnapshotSchedule = schedule }, by);
     }
 
-    public ChangeResult Begin(string path, VolumeJobKind kind, string snapshot = "", Caller? by = null, bool force = false) =>
-        Run(path, new() { BeginJob = new VolumeBeginJob { Kind = kind, Size = Size / 2 }, Snapshot = snapshot, Force = force }, by);
+    public ChangeResult Begin(
+        string path,
+        VolumeJobKind kind,
+        string snapshot = "",
+        Caller? by = null,
+        bool force = false
+    ) =>
+        Run(
+            path,
+            new()
+            {
+                BeginJob = new VolumeBeginJob { Kind = kind, Size = Size / 2 },
+                Snapshot = snapshot,
+                Force = force,
+            },
+            by
+        );
 
     /// <param name="openedVersion">The version of the caller's handle, or null if it has none.</param>
     public ChangeResult Acquire(VolumeKey volume, Caller by, ulong? openedVersion)
     {
-        Command acquire =
-            TakeoverProtocol.CreateAcquireCommand(volume.Namespace, world.Map.Epoch, by.Entity, by.Id, by.Host, false, "", false);
+        Command acquire = TakeoverProtocol.CreateAcquireCommand(
+            volume.Namespace,
+            world.Map.Epoch,
+            by.Entity,
+            by.Id,
+            by.Host,
+            false,
+            "",
+            false
+        );
         if (openedVersion is { } version)
         {
             acquire.NamespaceAcquire.OpenedVersion = version;
@@ -134,17 +205,40 @@ internal sealed class CatalogWorld(World world)
         VolumeHandle handle = volume.LiveHandles.Last(static h => h.RunsJob);
         Caller by = new(handle.Client.Id, handle.Client.Host, handle.Entity);
         Acquire(volume.Key, by, handle.OpenedVersion);
-        VolumeFinishJob finish =
-            new() { Kind = volume.Record.Job.Kind, OpenedVersion = handle.OpenedVersion, LockEpoch = world.Map.Epoch.Value };
-        return Run(new() { Volumes = { new VolumeTarget { Pool = volume.Pool, Id = volume.Record.Id } }, Handle = handle.Number,
-            FinishJob = finish }, by);
+        VolumeFinishJob finish = new()
+        {
+            Kind = volume.Record.Job.Kind,
+            OpenedVersion = handle.OpenedVersion,
+            LockEpoch = world.Map.Epoch.Value,
+        };
+        return Run(
+            new()
+            {
+                Volumes =
+                {
+                    new VolumeTarget { Pool = volume.Pool, Id = volume.Record.Id },
+                },
+                Handle = handle.Number,
+                FinishJob = finish,
+            },
+            by
+        );
     }
 
     /// <summary>Sends the commands of a move, until one is refused or the client dies after this many steps.</summary>
     public ChangeResult Move(string path, string to, Caller? by = null, int steps = 4)
     {
         (by, VolumeTarget source) = (by ?? Caller.Admin, GetTarget(path));
-        ChangeResult result = Run(to, new() { Volumes = { source }, MoveBegin = new(), Force = true }, by);
+        ChangeResult result = Run(
+            to,
+            new()
+            {
+                Volumes = { source },
+                MoveBegin = new(),
+                Force = true,
+            },
+            by
+        );
         if (result.Status != CommandStatus.Ok || steps == 1)
         {
             return result;
@@ -153,18 +247,59 @@ internal sealed class CatalogWorld(World world)
         VolumeTarget copy = new() { Pool = GetTarget(to).Pool, Id = result.Volume!.Id };
         Acquire(new(copy.Pool, copy.Id), by, result.Volume.OpenedVersion);
         VolumeMoveCommit commit = new() { LockEpoch = world.Map.Epoch.Value };
-        Array.ForEach(GetSnapshotIds(this[path]), id => Run(new() { Volumes = { copy }, MoveStep = new() { Snapshot = id } }, by));
-        result = steps == 2 ? result : Run(path, new() { Volumes = { GetTarget(to) }, MovePace = new() { Paused = true } }, by);
-        return result.Status != CommandStatus.Ok || steps < 4 ? result : Run(new() { Volumes = { copy, source }, MoveCommit = commit }, by);
+        Array.ForEach(GetSnapshotIds(this[path]), id => Run(
+                new()
+                {
+                    Volumes = { copy },
+                    MoveStep = new() { Snapshot = id },
+                },
+                by
+            ));
+        result =
+            steps == 2
+                ? result
+                : Run(
+                    path,
+                    new()
+                    {
+                        Volumes = { GetTarget(to) },
+                        MovePace = new() { Paused = true },
+                    },
+                    by
+                );
+        return result.Status != CommandStatus.Ok || steps < 4
+            ? result
+            : Run(new() { Volumes = { copy, source }, MoveCommit = commit }, by);
     }
 
     public ChangeResult RemovePool(string name, bool force = false) =>
-        world.Command(new Command { PoolRemove = new PoolRemove { Name = name, ConfirmName = name, Confirm = true, Force = force } });
+        world.Command(
+            new Command
+            {
+                PoolRemove = new PoolRemove
+                {
+                    Name = name,
+                    ConfirmName = name,
+                    Confirm = true,
+                    Force = force,
+                },
+            }
+        );
 
     public Caller AddClient(string name, string profile)
     {
-        Ok(world.Command(
-            new Command { AuthAdd = new AuthAdd { Entity = "client." + name, Caps = new Capabilities { Mon = profile, Osd = profile } } }));
+        Ok(
+            world.Command(
+                new Command
+                {
+                    AuthAdd = new AuthAdd
+                    {
+                        Entity = "client." + name,
+                        Caps = new Capabilities { Mon = profile, Osd = profile },
+                    },
+                }
+            )
+        );
         return new Caller(100 + (ulong)world.Map.Auth.Count, name, "client." + name);
     }
 
@@ -178,7 +313,9 @@ internal sealed class CatalogWorld(World world)
         {
             world.NowMs += 1000;
             bool isDue = SnapshotScheduleEvaluator.FindDueSchedules(world.Map, Catalog, world.NowMs).Any();
-            Change periodic = isDue ? new Change { SnapshotsDue = new SnapshotsDue() } : new Change { Expire = new Expire() };
+            Change periodic = isDue
+                ? new Change { SnapshotsDue = new SnapshotsDue() }
+                : new Change { Expire = new Expire() };
             world.Apply([.. Service.Evaluate(world.State, world.NowMs), periodic]);
         }
     }
@@ -186,16 +323,21 @@ internal sealed class CatalogWorld(World world)
     /// <summary>Returns the details of a health check, or an empty string if it is not raised.</summary>
     public string GetHealth(string code)
     {
-        HealthInput input =
-            new(world.State, world.Map, [], new ClusterStats(), ["a"], ["a"], 3, 60_000) { BlockedVolumes = Service.GetBlockedVolumes() };
+        HealthInput input = new(world.State, world.Map, [], new ClusterStats(), ["a"], ["a"], 3, 60_000)
+        {
+            BlockedVolumes = Service.GetBlockedVolumes(),
+        };
         HealthReport report = HealthEvaluator.Evaluate(input);
         return string.Join('\n', report.Checks.Where(c => c.Code == code).SelectMany(static c => c.Detail));
     }
 
     /// <summary>Returns the volume directory that the leader would save now.</summary>
-    public Dictionary<string, byte[]> Save(long pool) => Catalog.Pools[pool].GetDirectoryChanges([])
-        .Append(new(VolumeDirectory.VersionKey, VolumeDirectory.EncodeVersion(Catalog.Pools[pool].Version)))
-        .ToDictionary(static e => e.Key, static e => e.Value!);
+    public Dictionary<string, byte[]> Save(long pool) =>
+        Catalog
+            .Pools[pool]
+            .GetDirectoryChanges([])
+            .Append(new(VolumeDirectory.VersionKey, VolumeDirectory.EncodeVersion(Catalog.Pools[pool].Version)))
+            .ToDictionary(static e => e.Key, static e => e.Value!);
 
     /// <summary>Loads every pool that is pending from its volume directory, in the leader's steps.</summary>
     /// <param name="directories">The directories of "vms" and "gold".</param>
@@ -206,15 +348,24 @@ internal sealed class CatalogWorld(World world)
         foreach (Pool pool in Catalog.GetPendingPools(world.Map).ToArray())
         {
             IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool.Id, Read(pool.Id));
-            if (!pool.Flags.HasFlag(PoolFlags.VolumeCatalog) && (volumes.Count > 0 || CatalogLoader.HasVolumeState(world.Map, pool.Id)))
+            if (
+                !pool.Flags.HasFlag(PoolFlags.VolumeCatalog)
+                && (volumes.Count > 0 || CatalogLoader.HasVolumeState(world.Map, pool.Id))
+            )
             {
                 Ok(world.Apply(new Change { CatalogFreeze = new CatalogFreeze { Pool = pool.Id } })[0]);
             }
 
             PoolCatalog? own = Catalog.Pools.GetValueOrDefault(pool.Id);
             CatalogLoader.DropUntrustedParents(world.Map, pool.Id, own, volumes);
-            foreach (Change change in CatalogLoader.CreateChanges(
-                pool.Id, own, volumes, Read(pool.Id).GetValueOrDefault(VolumeDirectory.VersionKey)))
+            foreach (
+                Change change in CatalogLoader.CreateChanges(
+                    pool.Id,
+                    own,
+                    volumes,
+                    Read(pool.Id).GetValueOrDefault(VolumeDirectory.VersionKey)
+                )
+            )
             {
                 Ok(world.Apply(change)[0]);
             }

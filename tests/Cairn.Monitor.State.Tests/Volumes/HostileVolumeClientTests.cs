@@ -31,12 +31,36 @@ public sealed class HostileVolumeClientTests
     [Fact]
     public void A_session_and_an_export_name_stay_indexed_until_their_last_handle_is_closed()
     {
-        Assert.All<ulong>([1, 2], number => Ok(_world.Run("v", new() { Handle = number, Open = new() { ExportName = "v" } }, _reader)));
+        Assert.All<ulong>([1, 2], number => Ok(
+                _world.Run(
+                    "v",
+                    new()
+                    {
+                        Handle = number,
+                        Open = new() { ExportName = "v" },
+                    },
+                    _reader
+                )
+            ));
         VolumeTarget target = new() { Pool = Vms, Id = _world["v"].Record.Id };
         (int, int, int) Close(ulong number)
         {
-            Ok(_world.Run(new() { Volumes = { target }, Handle = number, Close = new() }, _reader));
-            return (_world.Catalog.Sessions.Count, _world.Catalog.Exports.Count, _world.Catalog.HandleCounts.Values.Sum());
+            Ok(
+                _world.Run(
+                    new()
+                    {
+                        Volumes = { target },
+                        Handle = number,
+                        Close = new(),
+                    },
+                    _reader
+                )
+            );
+            return (
+                _world.Catalog.Sessions.Count,
+                _world.Catalog.Exports.Count,
+                _world.Catalog.HandleCounts.Values.Sum()
+            );
         }
 
         Assert.Equal([(1, 1, 1), (0, 0, 0)], [Close(1), Close(2)]);
@@ -46,7 +70,11 @@ public sealed class HostileVolumeClientTests
     public void A_reply_describes_a_volume_only_once()
     {
         VolumeTarget byId = new() { Pool = Vms, Id = _world["v"].Record.Id };
-        ResultAssert.Is(ErrorCode.InvalidArgument, _world.Run("v", new() { Volumes = { byId }, Describe = new() }), "more than once");
+        ResultAssert.Is(
+            ErrorCode.InvalidArgument,
+            _world.Run("v", new() { Volumes = { byId }, Describe = new() }),
+            "more than once"
+        );
 
         VolumeCommand commit = new() { Volumes = { byId, byId }, SnapshotCommit = new() };
         CommandResult result = new() { Status = CommandStatus.Ok, Volume = new() };
@@ -59,14 +87,30 @@ public sealed class HostileVolumeClientTests
     public void Rejected_heartbeats_keep_a_temporary_snapshot_only_while_the_client_exists(bool isRemoved)
     {
         Ok(_world.Run("v", new() { SnapshotCreate = new() { ReadOnly = true } }, _reader));
-        Ok(_world.World.Command(isRemoved
-            ? new Command { AuthRemove = new() { Entity = _reader.Entity, Confirm = true } }
-            : new Command { AuthRevoke = new() { Entity = _reader.Entity, Confirm = true } }));
+        Ok(
+            _world.World.Command(
+                isRemoved
+                    ? new Command
+                    {
+                        AuthRemove = new() { Entity = _reader.Entity, Confirm = true },
+                    }
+                    : new Command
+                    {
+                        AuthRevoke = new() { Entity = _reader.Entity, Confirm = true },
+                    }
+            )
+        );
         VolumeCommand heartbeat = new() { Client = new() { Id = _reader.Id } };
         for (int i = 0; i < 2; i++)
         {
             _world.Advance(25);
-            _world.Service.RecordRejectedHeartbeat(_world.World.State, _reader.Entity, heartbeat, "revoked", _world.World.NowMs);
+            _world.Service.RecordRejectedHeartbeat(
+                _world.World.State,
+                _reader.Entity,
+                heartbeat,
+                "revoked",
+                _world.World.NowMs
+            );
         }
 
         Assert.Equal(isRemoved, _world.World.Map.Snapshots.IsEmpty);
@@ -86,11 +130,26 @@ public sealed class HostileVolumeClientTests
     public void The_namespaces_of_one_pool_do_not_block_locks_in_another()
     {
         World world = new CatalogWorld().World;
-        var full = world.Map.Namespaces.AddRange(Enumerable.Range(0, 50_000).Select(static i => new NamespaceId(Vms, $"{i}"))
-            .Select(static id => KeyValuePair.Create(id, new NamespaceState(id))));
+        var full = world.Map.Namespaces.AddRange(
+            Enumerable
+                .Range(0, 50_000)
+                .Select(static i => new NamespaceId(Vms, $"{i}"))
+                .Select(static id => KeyValuePair.Create(id, new NamespaceState(id)))
+        );
         world.State = world.State with { Map = world.Map with { Namespaces = full } };
-        ChangeResult Acquire(long pool) => world.Command(
-            TakeoverProtocol.CreateAcquireCommand(new NamespaceId(pool, "new"), world.Map.Epoch, "client.a", 1, "a", false, "", false));
+        ChangeResult Acquire(long pool) =>
+            world.Command(
+                TakeoverProtocol.CreateAcquireCommand(
+                    new NamespaceId(pool, "new"),
+                    world.Map.Epoch,
+                    "client.a",
+                    1,
+                    "a",
+                    false,
+                    "",
+                    false
+                )
+            );
 
         ResultAssert.Is(ErrorCode.LimitExceeded, Acquire(Vms), "too many namespaces");
         Ok(Acquire(Gold));
@@ -101,7 +160,17 @@ public sealed class HostileVolumeClientTests
     {
         Caller backup = _world.AddClient("backup", "profile volumes-read-only pool=vms");
         void Mark(Caller by, ulong snapshot, ulong previous) =>
-            Ok(_world.Run("v", new() { Snapshot = $"{snapshot}", MarkDiffBase = new() { Previous = previous } }, by));
+            Ok(
+                _world.Run(
+                    "v",
+                    new()
+                    {
+                        Snapshot = $"{snapshot}",
+                        MarkDiffBase = new() { Previous = previous },
+                    },
+                    by
+                )
+            );
         Ok(_world.Schedule("v", "10s=1"));
         _world.Advance(1);
         ulong exported = _world.GetSnapshotIds(_world["v"])[^1];
@@ -119,16 +188,38 @@ public sealed class HostileVolumeClientTests
     }
 
     [Fact]
-    public void A_volume_cannot_be_created_with_two_parents() => ResultAssert.Is(
-        ErrorCode.InvalidArgument,
-        _world.Run("new", new() { Volumes = { GetTarget("v"), GetTarget("v") }, Create = new() { Size = Size } }));
+    public void A_volume_cannot_be_created_with_two_parents() =>
+        ResultAssert.Is(
+            ErrorCode.InvalidArgument,
+            _world.Run(
+                "new",
+                new()
+                {
+                    Volumes = { GetTarget("v"), GetTarget("v") },
+                    Create = new() { Size = Size },
+                }
+            )
+        );
 
     [Fact]
     public void A_release_with_an_oversized_or_unprintable_name_is_refused()
     {
         (string ns, string huge) = (_world["v"].Key.Namespace.Name, new string('x', 100_000));
-        Assert.All<(string Namespace, string Entity)>([(ns, huge), (ns, "a\nb"), (ns + huge, "client.a")], names => ResultAssert.Is(
-            ErrorCode.InvalidArgument,
-            _world.World.Command(new() { NamespaceRelease = new() { Pool = Vms, Namespace = names.Namespace, Entity = names.Entity } })));
+        Assert.All<(string Namespace, string Entity)>([(ns, huge), (ns, "a\nb"), (ns + huge, "client.a")], names =>
+            ResultAssert.Is(
+                ErrorCode.InvalidArgument,
+                _world.World.Command(
+                    new()
+                    {
+                        NamespaceRelease = new()
+                        {
+                            Pool = Vms,
+                            Namespace = names.Namespace,
+                            Entity = names.Entity,
+                        },
+                    }
+                )
+            )
+        );
     }
 }

@@ -15,11 +15,26 @@ public sealed class OpenVolumeRevocationTests
         CatalogWorld world = new();
         Caller host = world.AddClient("host1", "profile volumes pool=vms");
         ChangeResult Revoke(bool confirm) =>
-            world.World.Command(new Command { AuthRevoke = new() { Entity = host.Entity, Confirm = confirm } });
+            world.World.Command(
+                new Command
+                {
+                    AuthRevoke = new() { Entity = host.Entity, Confirm = confirm },
+                }
+            );
         ChangeResult CreateToken(bool keepsOld)
         {
-            JoinTokenEntry token = new() { TokenHash = ByteString.CopyFrom(new byte[32]), Entity = host.Entity, KeepExisting = keepsOld };
-            return world.World.Command(new Command { AuthCreateToken = new() { Token = token, DurationMs = 1000 } });
+            JoinTokenEntry token = new()
+            {
+                TokenHash = ByteString.CopyFrom(new byte[32]),
+                Entity = host.Entity,
+                KeepExisting = keepsOld,
+            };
+            return world.World.Command(
+                new Command
+                {
+                    AuthCreateToken = new() { Token = token, DurationMs = 1000 },
+                }
+            );
         }
 
         Command remove = new() { AuthRemove = new() { Entity = host.Entity } };
@@ -28,7 +43,9 @@ public sealed class OpenVolumeRevocationTests
         CatalogWorld.Ok(world.Open("db", host, writable: false));
         Assert.All(
             [Revoke(confirm: false), CreateToken(keepsOld: false), world.World.Command(remove)],
-            static refusal => ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "vms/db on host1"));
+            static refusal =>
+                ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "vms/db on host1")
+        );
         CatalogWorld.Ok(CreateToken(keepsOld: true));
         CatalogWorld.Ok(Revoke(confirm: true));
     }
@@ -39,18 +56,35 @@ public sealed class OpenVolumeRevocationTests
     [InlineData("profile volumes-read-only pool=vms", "profile volumes pool=vms", true)]
     [InlineData("profile volumes pool=vms", "profile volumes-read-only pool=vms", true)]
     [InlineData("profile volumes pool=vms, profile volumes pool=gold", "allow rw", false)]
-    public void New_capabilities_that_take_an_open_volume_from_a_client_require_confirmation(string mon, string osd, bool losesAccess)
+    public void New_capabilities_that_take_an_open_volume_from_a_client_require_confirmation(
+        string mon,
+        string osd,
+        bool losesAccess
+    )
     {
         CatalogWorld world = new();
         Caller host = world.AddClient("host1", "profile volumes pool=vms");
-        ChangeResult SetCaps(bool confirm) => world.World.Command(
-            new Command { AuthCaps = new() { Entity = host.Entity, Caps = new() { Mon = mon, Osd = osd }, Confirm = confirm } });
+        ChangeResult SetCaps(bool confirm) =>
+            world.World.Command(
+                new Command
+                {
+                    AuthCaps = new()
+                    {
+                        Entity = host.Entity,
+                        Caps = new() { Mon = mon, Osd = osd },
+                        Confirm = confirm,
+                    },
+                }
+            );
         CatalogWorld.Ok(world.Create("db"));
         CatalogWorld.Ok(world.Open("db", host));
 
         ChangeResult result = SetCaps(confirm: false);
 
-        Assert.Equal(losesAccess, result.Code == ErrorCode.ConfirmationRequired && result.Message.Contains("vms/db on host1"));
+        Assert.Equal(
+            losesAccess,
+            result.Code == ErrorCode.ConfirmationRequired && result.Message.Contains("vms/db on host1")
+        );
         CatalogWorld.Ok(SetCaps(confirm: losesAccess));
     }
 
@@ -60,13 +94,30 @@ public sealed class OpenVolumeRevocationTests
         CatalogWorld world = new();
         Caller host = world.AddClient("host1", "profile volumes pool=vms, profile volumes-read-only pool=gold");
         Capabilities vmsOnly = new() { Mon = "profile volumes pool=vms", Osd = "profile volumes pool=vms" };
-        Command Rename(string pool, bool confirm = false) => new() { PoolRename = new() { Name = pool, NewName = "x", Confirm = confirm } };
+        Command Rename(string pool, bool confirm = false) =>
+            new()
+            {
+                PoolRename = new()
+                {
+                    Name = pool,
+                    NewName = "x",
+                    Confirm = confirm,
+                },
+            };
         CatalogWorld.Ok(world.Create("gold/base"));
         CatalogWorld.Ok(world.Snapshot("gold/base", "s"));
         CatalogWorld.Ok(world.Clone("gold/base", "s", "db"));
         CatalogWorld.Ok(world.Open("db", host));
 
-        Command[] commands = [new() { AuthCaps = new() { Entity = host.Entity, Caps = vmsOnly } }, Rename("gold"), Rename("vms")];
+        Command[] commands =
+        [
+            new()
+            {
+                AuthCaps = new() { Entity = host.Entity, Caps = vmsOnly },
+            },
+            Rename("gold"),
+            Rename("vms"),
+        ];
         foreach (Command command in commands)
         {
             ChangeResult refusal = world.World.Command(command);
@@ -89,7 +140,12 @@ public sealed class OpenVolumeRevocationTests
         CatalogWorld.Ok(world.Finish(world["db"]));
         CatalogWorld.Ok(world.Open("db", host, writable: false, snapshot: "old"));
 
-        ChangeResult refusal = world.World.Command(new Command { PoolRename = new() { Name = "gold", NewName = "x" } });
+        ChangeResult refusal = world.World.Command(
+            new Command
+            {
+                PoolRename = new() { Name = "gold", NewName = "x" },
+            }
+        );
 
         ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "vms/db on host1");
     }
@@ -98,7 +154,11 @@ public sealed class OpenVolumeRevocationTests
     public void Adding_the_administrator_does_not_replace_its_implicit_capabilities()
     {
         World world = new CatalogWorld().World;
-        AuthAdd add = new() { Entity = Caller.Admin.Entity, Caps = new() { Mon = "allow *", Osd = "allow r" } };
+        AuthAdd add = new()
+        {
+            Entity = Caller.Admin.Entity,
+            Caps = new() { Mon = "allow *", Osd = "allow r" },
+        };
         Assert.Equal(CommandStatus.Exists, world.Command(new Command { AuthAdd = add }).Status);
     }
 
@@ -110,19 +170,56 @@ public sealed class OpenVolumeRevocationTests
         CatalogWorld world = new();
         Caller host = world.AddClient("host1", "profile volumes pool=vms");
         (ByteString old, ByteString next) = (ByteString.CopyFrom(1), ByteString.CopyFrom(2));
-        CertificateRecord IssuedBy(ulong ca) => new() { Entity = host.Entity, KeyId = 7, IssuerKeyId = ca, ExpiresUnixMs = long.MaxValue };
-        ChangeResult Trust(TrustedCaList list, bool confirm = false) => world.World.Command(
-            new Command { AuthSetTrustedCas = new() { TrustedCas = list, CurrentKeyId = list.Current[0], Confirm = confirm } });
+        CertificateRecord IssuedBy(ulong ca) =>
+            new()
+            {
+                Entity = host.Entity,
+                KeyId = 7,
+                IssuerKeyId = ca,
+                ExpiresUnixMs = long.MaxValue,
+            };
+        ChangeResult Trust(TrustedCaList list, bool confirm = false) =>
+            world.World.Command(
+                new Command
+                {
+                    AuthSetTrustedCas = new()
+                    {
+                        TrustedCas = list,
+                        CurrentKeyId = list.Current[0],
+                        Confirm = confirm,
+                    },
+                }
+            );
         CatalogWorld.Ok(world.World.Command(new Command { AuthIssue = new() { Certificate = IssuedBy(1) } }));
         CatalogWorld.Ok(world.Create("db"));
         CatalogWorld.Ok(world.Open("db", host));
-        CatalogWorld.Ok(Trust(new() { Version = 1, Current = old, Next = next }));
-        CatalogWorld.Ok(Trust(new() { Version = 2, Current = next, Previous = old }));
+        CatalogWorld.Ok(
+            Trust(
+                new()
+                {
+                    Version = 1,
+                    Current = old,
+                    Next = next,
+                }
+            )
+        );
+        CatalogWorld.Ok(
+            Trust(
+                new()
+                {
+                    Version = 2,
+                    Current = next,
+                    Previous = old,
+                }
+            )
+        );
 
         ChangeResult refusal = Trust(new() { Version = 3, Current = next });
 
         ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "vms/db on host1");
-        CatalogWorld.Ok(world.World.Command(new Command { AuthRenew = new() { Certificate = IssuedBy(renews ? 2ul : 1) } }));
+        CatalogWorld.Ok(
+            world.World.Command(new Command { AuthRenew = new() { Certificate = IssuedBy(renews ? 2ul : 1) } })
+        );
         CatalogWorld.Ok(Trust(new() { Version = 3, Current = next }, confirm: !renews));
     }
 
@@ -147,7 +244,17 @@ public sealed class OpenVolumeRevocationTests
         World world = new CatalogWorld().World;
         CertificateRecord certificate = new() { Entity = Caller.Admin.Entity, KeyId = 1 };
         ChangeResult Issue(bool keepsOld = false, bool confirm = false) =>
-            world.Command(new Command { AuthIssue = new() { Certificate = certificate, KeepExisting = keepsOld, Confirm = confirm } });
+            world.Command(
+                new Command
+                {
+                    AuthIssue = new()
+                    {
+                        Certificate = certificate,
+                        KeepExisting = keepsOld,
+                        Confirm = confirm,
+                    },
+                }
+            );
 
         ChangeResult refusal = Issue();
 

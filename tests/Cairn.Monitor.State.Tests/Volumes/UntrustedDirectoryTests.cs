@@ -9,13 +9,19 @@ using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
 
 namespace Cairn.Monitor.State.Tests.Volumes;
 
-/// <summary>Tests loading volume directories that the recovered map does not reserve, so that any client may have written them.</summary>
+/// <summary>
+/// Tests loading volume directories that the recovered map does not reserve, so that any client may have written them.
+/// </summary>
 public sealed class UntrustedDirectoryTests
 {
     private const ulong Size = CatalogWorld.Size;
 
     private readonly CatalogWorld _world = new();
-    private readonly Dictionary<string, byte[]>[] _directories = [[], []];
+    private readonly Dictionary<string, byte[]>[] _directories =
+    [
+        [],
+        [],
+    ];
 
     public UntrustedDirectoryTests() => _world.World.State = _world.World.State with { Volumes = VolumeCatalog.Empty };
 
@@ -34,7 +40,14 @@ public sealed class UntrustedDirectoryTests
     public void A_clone_whose_parent_pool_was_removed_is_damaged_unless_it_has_been_flattened()
     {
         VolumeRecord flattened = CreateRecord(3, "flat", parentPool: 99, 1, 1);
-        flattened.SizeHistory.Add(new SizeHistoryEntry { UpTo = AddSnapshot(Vms, 3, "old"), Size = Size, ParentSize = Size });
+        flattened.SizeHistory.Add(
+            new SizeHistoryEntry
+            {
+                UpTo = AddSnapshot(Vms, 3, "old"),
+                Size = Size,
+                ParentSize = Size,
+            }
+        );
         flattened.Parent.Size = 0;
         Put(Vms, flattened);
         Put(Vms, CreateRecord(2, "web", parentPool: 99, 1, 1));
@@ -42,7 +55,10 @@ public sealed class UntrustedDirectoryTests
 
         ResultAssert.Is(ErrorCode.VolumeDamaged, _world.Open("web"));
         ErrorAssert.Mentions(_world.GetHealth("VOLUME_DAMAGED"), "vms/web");
-        Assert.Equal("", Ok(_world.Run("flat", new() { Describe = new VolumeDescribe { Snapshots = true } })).Volumes[0].Damage);
+        Assert.Equal(
+            "",
+            Ok(_world.Run("flat", new() { Describe = new VolumeDescribe { Snapshots = true } })).Volumes[0].Damage
+        );
         Ok(_world.Open("flat"));
         ResultAssert.Is(ErrorCode.VolumeDamaged, _world.Open("flat", snapshot: "old"));
     }
@@ -52,10 +68,40 @@ public sealed class UntrustedDirectoryTests
     {
         _world.World.CreatePool("new");
         VolumeTarget target = new() { Pool = 3, Name = "v" };
-        Ok(_world.Run(new() { Volumes = { target }, Create = new VolumeCreate { Size = Size } }));
-        Ok(_world.Run(new() { Volumes = { target }, Handle = 7, SnapshotCreate = new VolumeSnapshotCreate() }));
-        Ok(_world.Run(new() { Volumes = { target }, Handle = 7, SnapshotCommit = new VolumeSnapshotCommit { Name = "s" } }));
-        VolumeCommand remove = new() { Volumes = { target }, SnapshotRemove = new VolumeSnapshotRemove { Snapshots = { "s" } } };
+        Ok(
+            _world.Run(
+                new()
+                {
+                    Volumes = { target },
+                    Create = new VolumeCreate { Size = Size },
+                }
+            )
+        );
+        Ok(
+            _world.Run(
+                new()
+                {
+                    Volumes = { target },
+                    Handle = 7,
+                    SnapshotCreate = new VolumeSnapshotCreate(),
+                }
+            )
+        );
+        Ok(
+            _world.Run(
+                new()
+                {
+                    Volumes = { target },
+                    Handle = 7,
+                    SnapshotCommit = new VolumeSnapshotCommit { Name = "s" },
+                }
+            )
+        );
+        VolumeCommand remove = new()
+        {
+            Volumes = { target },
+            SnapshotRemove = new VolumeSnapshotRemove { Snapshots = { "s" } },
+        };
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Run(remove));
         _world.Load();
         Ok(_world.Run(remove));
@@ -112,7 +158,10 @@ public sealed class UntrustedDirectoryTests
         Put(Vms, CreateRecord(9, "good"));
         _world.Load(_directories);
 
-        string[] names = [.. Ok(_world.Run("", new() { List = new VolumeList() })).Volumes.Select(static v => v.Record.Name)];
+        string[] names =
+        [
+            .. Ok(_world.Run("", new() { List = new VolumeList() })).Volumes.Select(static v => v.Record.Name),
+        ];
         Assert.Equal(["damaged-" + Id(1), "damaged-" + Id(2), "twin", "self", "hen", "egg", "good"], names);
         ErrorAssert.Mentions(_world.GetHealth("VOLUME_DAMAGED"), names[..^1]);
         Assert.All(names[..^1], name => ResultAssert.Is(ErrorCode.VolumeDamaged, _world.Open(name)));
@@ -141,22 +190,43 @@ public sealed class UntrustedDirectoryTests
 
     [Fact]
     [Soak]
-    public void Hundreds_of_random_directories_can_be_loaded_and_emptied() => LoadAndRemoveRandomDirectories(iterations: 300);
+    public void Hundreds_of_random_directories_can_be_loaded_and_emptied() =>
+        LoadAndRemoveRandomDirectories(iterations: 300);
 
     private static void LoadAndRemoveRandomDirectories(int iterations) =>
-        Gen.Int[0, 1_000_000].Sample(
-            static seed => new UntrustedDirectoryTests().LoadAndRemove(new Random(seed)), iter: iterations, threads: 1);
+        Gen.Int[0, 1_000_000]
+            .Sample(
+                static seed => new UntrustedDirectoryTests().LoadAndRemove(new Random(seed)),
+                iter: iterations,
+                threads: 1
+            );
 
     private static string Id(int number) => $"{number:x32}";
 
-    private static VolumeRecord CreateRecord(int id, string name, long parentPool = 0, int parent = 0, ulong snapshot = 0) => new()
-    {
-        Id = Id(id),
-        Name = name,
-        Size = Size,
-        ObjectSize = 4 << 20,
-        Parent = parent == 0 ? null : new VolumeParent { Pool = parentPool, Id = Id(parent), Snapshot = snapshot, Size = Size },
-    };
+    private static VolumeRecord CreateRecord(
+        int id,
+        string name,
+        long parentPool = 0,
+        int parent = 0,
+        ulong snapshot = 0
+    ) =>
+        new()
+        {
+            Id = Id(id),
+            Name = name,
+            Size = Size,
+            ObjectSize = 4 << 20,
+            Parent =
+                parent == 0
+                    ? null
+                    : new VolumeParent
+                    {
+                        Pool = parentPool,
+                        Id = Id(parent),
+                        Snapshot = snapshot,
+                        Size = Size,
+                    },
+        };
 
     private static VolumeRecord CreateHostileRecord(Random random, int id)
     {
@@ -164,18 +234,47 @@ public sealed class UntrustedDirectoryTests
         ulong Number() => Pick(Size, 0ul, 1ul, 2 * Size, VolumeNames.MaxSize, ulong.MaxValue);
         ulong Snapshot() => (ulong)random.Next(5);
 
-        VolumeRecord record =
-            CreateRecord(id, Pick($"v{id}", "v1", "duplicate-" + Id(2), "damaged-" + Id(3), new string('a', 96) + Id(id)));
-        record.Parent =
-            new VolumeParent { Pool = Pick(Vms, Gold, 9), Id = Id(random.Next(1, 5)), Snapshot = Snapshot(), Size = Pick(Size, 0ul) };
+        VolumeRecord record = CreateRecord(
+            id,
+            Pick($"v{id}", "v1", "duplicate-" + Id(2), "damaged-" + Id(3), new string('a', 96) + Id(id))
+        );
+        record.Parent = new VolumeParent
+        {
+            Pool = Pick(Vms, Gold, 9),
+            Id = Id(random.Next(1, 5)),
+            Snapshot = Snapshot(),
+            Size = Pick(Size, 0ul),
+        };
         record.PreviousSize = Pick(0ul, Number());
         record.ValidFrom = Pick(0ul, Number());
         record.SizeHistory.AddRange(
-            Pick<SizeHistoryEntry[]>([], [new() { UpTo = Snapshot(), Size = Number(), ParentSize = Pick(0ul, Number()) }]));
-        record.Job = Pick(null,
-            new VolumeJob { Kind = (VolumeJobKind)random.Next(8), Snapshot = Snapshot(), UndoSnapshot = Snapshot(), Size = Number() });
-        record.Trash =
-            Pick(null, null, new VolumeTrashInfo { PurgeAtMs = Pick(long.MaxValue, long.MinValue), RemovedUnixMs = (long)Number() });
+            Pick<SizeHistoryEntry[]>(
+                [],
+                [
+                    new()
+                    {
+                        UpTo = Snapshot(),
+                        Size = Number(),
+                        ParentSize = Pick(0ul, Number()),
+                    },
+                ]
+            )
+        );
+        record.Job = Pick(
+            null,
+            new VolumeJob
+            {
+                Kind = (VolumeJobKind)random.Next(8),
+                Snapshot = Snapshot(),
+                UndoSnapshot = Snapshot(),
+                Size = Number(),
+            }
+        );
+        record.Trash = Pick(
+            null,
+            null,
+            new VolumeTrashInfo { PurgeAtMs = Pick(long.MaxValue, long.MinValue), RemovedUnixMs = (long)Number() }
+        );
         record.Damage = Pick("", "", "", "forged");
         return record;
     }
@@ -183,7 +282,11 @@ public sealed class UntrustedDirectoryTests
     private void LoadAndRemove(Random random)
     {
         NamespaceName[] all =
-            [.. Enumerable.Range(1, 4).Select(static id => new NamespaceName { Pool = Vms, Namespace = "volume:" + Id(id) })];
+        [
+            .. Enumerable
+                .Range(1, 4)
+                .Select(static id => new NamespaceName { Pool = Vms, Namespace = "volume:" + Id(id) }),
+        ];
         for (int i = 0; i < 3; i++)
         {
             Ok(_world.World.Command(new Command { SnapshotCreate = new SnapshotCreate { Namespaces = { all } } }));
@@ -194,9 +297,14 @@ public sealed class UntrustedDirectoryTests
             byte[] bytes = CreateHostileRecord(random, id).ToByteArray();
             bytes[random.Next(bytes.Length)] ^= (byte)(random.Next(5) == 0 ? random.Next(256) : 0);
             _directories[0][(random.Next(9) == 0 ? "trash/" : "volume/") + Id(id)] = bytes;
-            SnapshotRecord snapshot =
-                new() { Snapshot = (ulong)random.Next(5), Name = random.Next(2) == 0 ? "s" : "/", Temporary = random.Next(4) == 0 };
-            _directories[0][VolumeDirectory.GetSnapshotKey(Id(random.Next(1, 6)), snapshot.Snapshot)] = snapshot.ToByteArray();
+            SnapshotRecord snapshot = new()
+            {
+                Snapshot = (ulong)random.Next(5),
+                Name = random.Next(2) == 0 ? "s" : "/",
+                Temporary = random.Next(4) == 0,
+            };
+            _directories[0][VolumeDirectory.GetSnapshotKey(Id(random.Next(1, 6)), snapshot.Snapshot)] =
+                snapshot.ToByteArray();
         }
 
         _directories[0][VolumeDirectory.VersionKey] = "18446744073709551615"u8.ToArray();
@@ -219,7 +327,14 @@ public sealed class UntrustedDirectoryTests
             foreach (string id in _world.Catalog.Pools[Vms].Volumes.Keys)
             {
                 VolumeTarget target = new() { Pool = Vms, Id = id };
-                _world.Run(new() { Volumes = { target }, Remove = new VolumeRemove(), Force = true });
+                _world.Run(
+                    new()
+                    {
+                        Volumes = { target },
+                        Remove = new VolumeRemove(),
+                        Force = true,
+                    }
+                );
                 _world.Run(new() { Volumes = { target }, Purge = new VolumePurge() });
             }
 
@@ -235,9 +350,14 @@ public sealed class UntrustedDirectoryTests
     private ulong AddSnapshot(long pool, int id, string name)
     {
         NamespaceName ns = new() { Pool = pool, Namespace = "volume:" + Id(id) };
-        ulong snapshot = _world.World.Command(new Command { SnapshotCreate = new SnapshotCreate { Namespaces = { ns } } }).Snapshot;
-        _directories[pool - 1][VolumeDirectory.GetSnapshotKey(Id(id), snapshot)] =
-            new SnapshotRecord { Snapshot = snapshot, Name = name }.ToByteArray();
+        ulong snapshot = _world
+            .World.Command(new Command { SnapshotCreate = new SnapshotCreate { Namespaces = { ns } } })
+            .Snapshot;
+        _directories[pool - 1][VolumeDirectory.GetSnapshotKey(Id(id), snapshot)] = new SnapshotRecord
+        {
+            Snapshot = snapshot,
+            Name = name,
+        }.ToByteArray();
         return snapshot;
     }
 }

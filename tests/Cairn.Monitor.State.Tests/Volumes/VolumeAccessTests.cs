@@ -18,7 +18,8 @@ public sealed class VolumeAccessTests
         ["list"] = static (w, by) => w.Run("", new() { List = new VolumeList() }, by),
         ["describe"] = static (w, by) => w.Run("v", new() { Describe = new VolumeDescribe() }, by),
         ["read"] = static (w, by) => w.Open("v", by, writable: false),
-        ["export"] = static (w, by) => w.Run("v", new() { SnapshotCreate = new VolumeSnapshotCreate { ReadOnly = true } }, by),
+        ["export"] = static (w, by) =>
+            w.Run("v", new() { SnapshotCreate = new VolumeSnapshotCreate { ReadOnly = true } }, by),
         ["write"] = static (w, by) => w.Open("v", by),
         ["snapshot"] = static (w, by) => w.Snapshot("v", "t", by),
         ["grow"] = static (w, by) => w.Update("v", new VolumeUpdate { Size = 2 * Size }, by),
@@ -61,13 +62,19 @@ public sealed class VolumeAccessTests
         Caller host = world.AddClient("host", profile);
         MonitorState start = world.World.State;
 
-        Assert.Equal(allowed, string.Join(", ", Actions.Keys.Where(action =>
-        {
-            world.World.State = start;
-            ChangeResult result = Actions[action](world, host);
-            Assert.True(result.Code is null or ErrorCode.PermissionDenied, $"{action}: {result.Message}");
-            return result.Status == CommandStatus.Ok;
-        })));
+        Assert.Equal(
+            allowed,
+            string.Join(
+                ", ",
+                Actions.Keys.Where(action =>
+                {
+                    world.World.State = start;
+                    ChangeResult result = Actions[action](world, host);
+                    Assert.True(result.Code is null or ErrorCode.PermissionDenied, $"{action}: {result.Message}");
+                    return result.Status == CommandStatus.Ok;
+                })
+            )
+        );
     }
 
     [Fact]
@@ -82,7 +89,10 @@ public sealed class VolumeAccessTests
         Ok(world.Open("db.old", host));
         ResultAssert.Is(ErrorCode.PermissionDenied, world.Open("db", host));
         ResultAssert.Is(ErrorCode.PermissionDenied, world.Open("absent", host));
-        Assert.Equal("db.old", Assert.Single(Ok(world.Run("", new() { List = new VolumeList() }, host)).Volumes).Record.Name);
+        Assert.Equal(
+            "db.old",
+            Assert.Single(Ok(world.Run("", new() { List = new VolumeList() }, host)).Volumes).Record.Name
+        );
         OsdCaps caps = OsdCaps.Parse(ClientCaps.Get(world.World.Map, host.Entity).Osd);
         Assert.True(caps.Allows(Access.Write, "vms", world["db.old"].Key.Namespace.Name, "0"));
         Assert.False(caps.Allows(Access.Read, "vms", world["db"].Key.Namespace.Name, "0"));
@@ -101,7 +111,9 @@ public sealed class VolumeAccessTests
 
         ChangeResult[] refused =
         [
-            world.Clone("gold/secret", "s", "loot", host), world.Clone("child", "s", "loot", host), world.Open("child", host),
+            world.Clone("gold/secret", "s", "loot", host),
+            world.Clone("child", "s", "loot", host),
+            world.Open("child", host),
             world.Begin("child", VolumeJobKind.Flatten, by: host),
         ];
         Assert.All(refused, static result => ResultAssert.Is(ErrorCode.PermissionDenied, result, "pool=gold"));

@@ -24,20 +24,30 @@ public sealed class VolumeCatalogTests
     public void A_hundred_thousand_volumes_do_not_change_the_map()
     {
         OsdMap before = _world.World.Map;
-        VolumeCommand create = new() { Client = new VolumeClientInfo { Id = 1 }, Create = new VolumeCreate { Size = Size } };
+        VolumeCommand create = new()
+        {
+            Client = new VolumeClientInfo { Id = 1 },
+            Create = new VolumeCreate { Size = Size },
+        };
         foreach (int[] batch in Enumerable.Range(0, 100_000).Chunk(500))
         {
-            _world.World.Apply(
-            [
-                .. batch.Select(
-                    i => _world.World.Change(new Command { Volume = new VolumeCommand(create) { Volumes = { GetTarget($"v{i}") } } })),
+            _world.World.Apply([
+                .. batch.Select(i =>
+                    _world.World.Change(
+                        new Command { Volume = new VolumeCommand(create) { Volumes = { GetTarget($"v{i}") } } }
+                    )
+                ),
             ]);
         }
 
         Ok(_world.Open("v99999"));
         Assert.Equal(before.Encode(), _world.World.Map.Encode());
         HashSet<string> listed = [];
-        for (VolumeReply? page = null; page is not { NextId.Length: 0 }; listed.UnionWith(page.Volumes.Select(static v => v.Record.Name)))
+        for (
+            VolumeReply? page = null;
+            page is not { NextId.Length: 0 };
+            listed.UnionWith(page.Volumes.Select(static v => v.Record.Name))
+        )
         {
             page = Ok(_world.Run("", new() { List = new VolumeList { AfterId = page?.NextId ?? "" } }));
         }
@@ -45,13 +55,22 @@ public sealed class VolumeCatalogTests
         Assert.Equal(100_001, listed.Count);
     }
 
-    /// <summary>Standbys are identified by the volume's ID, and backups by its first half, also after a move or a removal.</summary>
+    /// <summary>
+    /// Standbys are identified by the volume's ID, and backups by its first half, also after a move or a removal.
+    /// </summary>
     [Fact]
     public void The_leader_determines_the_first_half_of_a_volume_ID()
     {
         CatalogWorld world = new();
-        VolumeCommand create = new() { Client = new() { Id = 1 }, Create = new() { Size = Size }, Volumes = { GetTarget("w") } };
-        Change change = world.World.Change(new Command { Id = ByteString.CopyFromUtf8("0123456789abcdef"), Volume = create });
+        VolumeCommand create = new()
+        {
+            Client = new() { Id = 1 },
+            Create = new() { Size = Size },
+            Volumes = { GetTarget("w") },
+        };
+        Change change = world.World.Change(
+            new Command { Id = ByteString.CopyFromUtf8("0123456789abcdef"), Volume = create }
+        );
         change.Sender.Salt = ulong.MaxValue;
         Ok(world.World.Apply(change)[0]);
         Assert.Equal("cfcecdcccbcac9c83839616263646566", world["w"].Record.Id);
@@ -147,7 +166,12 @@ public sealed class VolumeCatalogTests
         {
             _world.Advance(30);
             _world.Service.RecordRejectedHeartbeat(
-                _world.World.State, Guest.Entity, new VolumeCommand { Client = handle.Client }, "its key was revoked", _world.World.NowMs);
+                _world.World.State,
+                Guest.Entity,
+                new VolumeCommand { Client = handle.Client },
+                "its key was revoked",
+                _world.World.NowMs
+            );
         }
 
         ErrorAssert.Mentions(_world.GetHealth("VOLUME_IO_BLOCKED"), "vms/v", Guest.Entity, "its key was revoked");
@@ -159,7 +183,9 @@ public sealed class VolumeCatalogTests
     public void The_snapshot_of_a_process_that_died_before_naming_it_is_never_listed_and_disappears()
     {
         Ok(_world.Run("v", new() { SnapshotCreate = new VolumeSnapshotCreate { Name = "s" } }, Guest));
-        Assert.Empty(Ok(_world.Run("v", new() { Describe = new VolumeDescribe { Snapshots = true } })).Volumes[0].Snapshots);
+        Assert.Empty(
+            Ok(_world.Run("v", new() { Describe = new VolumeDescribe { Snapshots = true } })).Volumes[0].Snapshots
+        );
         _world.Advance(42);
         Assert.Empty(_world.World.Map.Snapshots);
     }
@@ -214,7 +240,16 @@ public sealed class VolumeCatalogTests
         Assert.Equal([cloned, exported], _world.GetSnapshotIds(_world["v"])[..^1]);
 
         ulong next = _world.GetSnapshotIds(_world["v"])[^1];
-        Ok(_world.Run("v", new() { Snapshot = $"{next}", MarkDiffBase = new VolumeMarkDiffBase { Previous = exported } }));
+        Ok(
+            _world.Run(
+                "v",
+                new()
+                {
+                    Snapshot = $"{next}",
+                    MarkDiffBase = new VolumeMarkDiffBase { Previous = exported },
+                }
+            )
+        );
         Ok(_world.Remove("c", retentionMs: 0));
         _world.Advance(30);
         Assert.Equal([next], _world.GetSnapshotIds(_world["v"])[..^1]);
@@ -244,7 +279,17 @@ public sealed class VolumeCatalogTests
         ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.Acquire(absent, Guest, ulong.MaxValue));
         Command[] bypassing =
         [
-            new() { SnapshotCreate = new SnapshotCreate { Namespaces = { new NamespaceName { Pool = Vms, Namespace = "plain" }, name } } },
+            new()
+            {
+                SnapshotCreate = new SnapshotCreate
+                {
+                    Namespaces =
+                    {
+                        new NamespaceName { Pool = Vms, Namespace = "plain" },
+                        name,
+                    },
+                },
+            },
             new() { SnapshotScheduleSet = new SnapshotScheduleSet { Namespace = name } },
         ];
         Assert.All(bypassing, command => ResultAssert.Is(ErrorCode.Refused, _world.World.Command(command)));
@@ -257,8 +302,13 @@ public sealed class VolumeCatalogTests
         Ok(_world.Create("gold/base"));
         OsdMap map = _world.World.Map;
         SnapshotSet one = SnapshotSet.Empty.With(new Snapshot(1, 0));
-        var filler = Enumerable.Range(0, 33_000).Select(i => KeyValuePair.Create(new NamespaceId(Vms, $"{i,256}"), one));
-        _world.World.State = _world.World.State with { Map = map with { Snapshots = map.Snapshots.AddRange(filler), NewestSnapshot = 1 } };
+        var filler = Enumerable
+            .Range(0, 33_000)
+            .Select(i => KeyValuePair.Create(new NamespaceId(Vms, $"{i, 256}"), one));
+        _world.World.State = _world.World.State with
+        {
+            Map = map with { Snapshots = map.Snapshots.AddRange(filler), NewestSnapshot = 1 },
+        };
 
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Snapshot("v", "s"));
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Schedule("v", "hourly=1"));
@@ -272,13 +322,31 @@ public sealed class VolumeCatalogTests
     {
         Ok(_world.Acquire(_world["v"].Key, Guest, Ok(_world.Open("v", Guest)).OpenedVersion));
         OsdMap map = _world.World.Map;
-        var filler = Enumerable.Range(0, 21).Select(static i => new NamespaceId(Vms, $"{i}")).Select(static id => KeyValuePair.Create(
-            id, new NamespaceState(id) { PreviousServers = [new(new string('x', 256 << 10), false, false)] }));
-        _world.World.State = _world.World.State with { Map = map with { Namespaces = map.Namespaces.AddRange(filler) } };
+        var filler = Enumerable
+            .Range(0, 21)
+            .Select(static i => new NamespaceId(Vms, $"{i}"))
+            .Select(static id =>
+                KeyValuePair.Create(
+                    id,
+                    new NamespaceState(id) { PreviousServers = [new(new string('x', 256 << 10), false, false)] }
+                )
+            );
+        _world.World.State = _world.World.State with
+        {
+            Map = map with { Namespaces = map.Namespaces.AddRange(filler) },
+        };
         ChangeResult Acquire(string host, bool joins)
         {
             Command acquire = TakeoverProtocol.CreateAcquireCommand(
-                _world["v"].Key.Namespace, _world.World.Map.Epoch, Guest.Entity, 3, host, joins, "", joins);
+                _world["v"].Key.Namespace,
+                _world.World.Map.Epoch,
+                Guest.Entity,
+                3,
+                host,
+                joins,
+                "",
+                joins
+            );
             acquire.NamespaceAcquire.OpenedVersion = _world["v"].Record.Version;
             return _world.World.Command(acquire);
         }
@@ -291,18 +359,41 @@ public sealed class VolumeCatalogTests
     [Fact]
     public void A_full_catalog_refuses_only_what_makes_it_larger()
     {
-        VolumeUpdate SetLabel(string value) => new() { Labels = { new Maps.Wire.Option { Name = "a", Value = value } } };
+        VolumeUpdate SetLabel(string value) =>
+            new()
+            {
+                Labels =
+                {
+                    new Maps.Wire.Option { Name = "a", Value = value },
+                },
+            };
         Ok(_world.Update("v", SetLabel("x")));
         MonitorSnapshot state = MonitorSnapshot.Parser.ParseFrom(MonitorStateCodec.Encode(_world.World.State));
         string large = new('x', 1 << 20);
-        state.Volumes.AddRange(Enumerable.Range(0, 64).Select(
-            i => new VolumeState { Pool = Vms, Record = new() { Id = $"{i}", Name = $"{i}", Labels = { SetLabel(large).Labels } } }));
+        state.Volumes.AddRange(
+            Enumerable
+                .Range(0, 64)
+                .Select(i => new VolumeState
+                {
+                    Pool = Vms,
+                    Record = new()
+                    {
+                        Id = $"{i}",
+                        Name = $"{i}",
+                        Labels = { SetLabel(large).Labels },
+                    },
+                })
+        );
         _world.World.State = MonitorStateCodec.Decode(state.ToByteArray());
 
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Create("w"));
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Update("v", SetLabel("xx")));
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Snapshot("v", "s"));
-        VolumeCommand describe = new() { Describe = new(), Volumes = { Enumerable.Range(0, 64).Select(static i => GetTarget($"{i}")) } };
+        VolumeCommand describe = new()
+        {
+            Describe = new(),
+            Volumes = { Enumerable.Range(0, 64).Select(static i => GetTarget($"{i}")) },
+        };
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Run(describe));
         ErrorAssert.Mentions(_world.GetHealth("POOL_NEAR_MAP_LIMIT"), "volume records");
         Ok(_world.Update("v", SetLabel("")));
@@ -325,11 +416,23 @@ public sealed class VolumeCatalogTests
     {
         Caller reader = AddReader();
         ChangeResult Open(Caller by, string endpoint) =>
-            _world.Run("v", new() { Open = new VolumeOpen { Endpoint = endpoint, Resuming = true } }, by);
+            _world.Run(
+                "v",
+                new()
+                {
+                    Open = new VolumeOpen { Endpoint = endpoint, Resuming = true },
+                },
+                by
+            );
         Ok(Open(Guest, "0"));
         Ok(_world.Begin("v", VolumeJobKind.Shrink, force: true));
         Assert.All(Enumerable.Range(0, 40), i => Ok(Open(reader, $"{i}")));
-        _world.World.Apply(new Change { HandlesExpired = new HandlesExpired { Entity = reader.Entity, Client = reader.Id } });
+        _world.World.Apply(
+            new Change
+            {
+                HandlesExpired = new HandlesExpired { Entity = reader.Entity, Client = reader.Id },
+            }
+        );
 
         ResultAssert.Is(ErrorCode.VolumeInvalidated, Open(Guest, "0"));
         Assert.Equal(32, _world.Catalog.TombstoneCounts[reader.Entity]);
@@ -339,19 +442,48 @@ public sealed class VolumeCatalogTests
     public void A_client_with_too_many_tombstones_is_refused_instead_of_losing_new_ones()
     {
         Change[] Batch(IEnumerable<int> numbers, Func<int, VolumeCommand> create) =>
-        [
-            .. numbers.Select(i => _world.World.Change(new Command
-            {
-                Volume = new(create(i)) { Client = new() { Id = 9 }, Handle = (ulong)i + 1, Volumes = { GetTarget($"v{i / 8}") } },
-            })),
-        ];
-        _world.World.Apply(Batch(Enumerable.Range(0, 6250).Select(i => 8 * i), static _ => new() { Create = new() { Size = Size } }));
+            [
+                .. numbers.Select(i =>
+                    _world.World.Change(
+                        new Command
+                        {
+                            Volume = new(create(i))
+                            {
+                                Client = new() { Id = 9 },
+                                Handle = (ulong)i + 1,
+                                Volumes = { GetTarget($"v{i / 8}") },
+                            },
+                        }
+                    )
+                ),
+            ];
+        _world.World.Apply(
+            Batch(Enumerable.Range(0, 6250).Select(i => 8 * i), static _ => new() { Create = new() { Size = Size } })
+        );
         Assert.All(Enumerable.Range(0, 50_000).Chunk(500), batch =>
-            _world.World.Apply(Batch(batch, static i => new() { Open = new VolumeOpen { Endpoint = $"{i % 8}" } })));
-        _world.World.Apply(new Change { HandlesExpired = new HandlesExpired { Entity = Caller.Admin.Entity, Client = 9 } });
+            _world.World.Apply(Batch(batch, static i => new() { Open = new VolumeOpen { Endpoint = $"{i % 8}" } }))
+        );
+        _world.World.Apply(
+            new Change
+            {
+                HandlesExpired = new HandlesExpired { Entity = Caller.Admin.Entity, Client = 9 },
+            }
+        );
 
-        ResultAssert.Is(ErrorCode.LimitExceeded, _world.Run("v", new() { Open = new VolumeOpen { Endpoint = "0" } }), "break-lock");
-        Ok(_world.Run("v0", new() { Open = new VolumeOpen { Endpoint = "0", Resuming = true } }));
+        ResultAssert.Is(
+            ErrorCode.LimitExceeded,
+            _world.Run("v", new() { Open = new VolumeOpen { Endpoint = "0" } }),
+            "break-lock"
+        );
+        Ok(
+            _world.Run(
+                "v0",
+                new()
+                {
+                    Open = new VolumeOpen { Endpoint = "0", Resuming = true },
+                }
+            )
+        );
         Ok(_world.Run("v", new() { Open = new VolumeOpen { Endpoint = "0" } }));
     }
 
@@ -361,7 +493,10 @@ public sealed class VolumeCatalogTests
         Assert.All(["a", "long", "longer"], name => Ok(_world.Snapshot("v", name)));
         Ok(_world.RemoveSnapshot("v", "long"));
         CatalogVolume volume = _world["v"];
-        Assert.Equal(volume.Record.CalculateSize() + volume.Snapshots.Values.Sum(s => s.CalculateSize()), _world.Catalog.Pools[Vms].Bytes);
+        Assert.Equal(
+            volume.Record.CalculateSize() + volume.Snapshots.Values.Sum(s => s.CalculateSize()),
+            _world.Catalog.Pools[Vms].Bytes
+        );
     }
 
     [Fact]
@@ -371,8 +506,15 @@ public sealed class VolumeCatalogTests
         Ok(_world.Update("v", new VolumeUpdate { Labels = { labels } }));
         ulong opened = Ok(_world.Open("v", Guest)).OpenedVersion;
         VolumeTarget target = new() { Pool = Vms, Id = _world["v"].Record.Id };
-        HandleReport report = new() { Number = _world["v"].Handles[0].Number, Volume = target, OpenedVersion = opened };
-        VolumeReply reply = Ok(_world.Run(new() { Heartbeat = new() { Handles = { Enumerable.Repeat(report, 2000) } } }, Guest));
+        HandleReport report = new()
+        {
+            Number = _world["v"].Handles[0].Number,
+            Volume = target,
+            OpenedVersion = opened,
+        };
+        VolumeReply reply = Ok(
+            _world.Run(new() { Heartbeat = new() { Handles = { Enumerable.Repeat(report, 2000) } } }, Guest)
+        );
         Assert.InRange(reply.CalculateSize(), 1 << 20, 2 << 20);
     }
 
@@ -392,18 +534,45 @@ public sealed class VolumeCatalogTests
     {
         Ok(_world.Open("v", Guest));
         VolumeCatalog before = _world.Catalog;
-        Ok(_world.Run(new() { Close = new(), Volumes = { new VolumeTarget { Pool = Vms, Id = _world["v"].Record.Id } } }));
+        Ok(
+            _world.Run(
+                new()
+                {
+                    Close = new(),
+                    Volumes =
+                    {
+                        new VolumeTarget { Pool = Vms, Id = _world["v"].Record.Id },
+                    },
+                }
+            )
+        );
         Assert.Same(before, _world.Catalog);
     }
 
     [Fact]
     public void The_cluster_log_shows_what_a_command_does_whatever_else_it_contains()
     {
-        VolumeTarget target = new() { Pool = Vms, Id = _world["v"].Record.Id, Name = "new" };
+        VolumeTarget target = new()
+        {
+            Pool = Vms,
+            Id = _world["v"].Record.Id,
+            Name = "new",
+        };
         string? Format(VolumeCommand command) =>
-            VolumeCommandFormatter.Format(new Command { Volume = new(command) { Volumes = { target } } }, _world.World.State);
+            VolumeCommandFormatter.Format(
+                new Command { Volume = new(command) { Volumes = { target } } },
+                _world.World.State
+            );
         Assert.Equal("volume create vms/new 1", Format(new() { Create = new VolumeCreate { Size = 1 } }));
-        Assert.Equal("volume rename vms/v w; resize vms/v 1", Format(new() { Update = new VolumeUpdate { Name = "w", Size = 1 } }));
+        Assert.Equal(
+            "volume rename vms/v w; resize vms/v 1",
+            Format(
+                new()
+                {
+                    Update = new VolumeUpdate { Name = "w", Size = 1 },
+                }
+            )
+        );
     }
 
     [Fact]
@@ -411,7 +580,11 @@ public sealed class VolumeCatalogTests
     {
         MonitorState backup = _world.World.State;
         Ok(_world.Remove("v"));
-        VolumeCommand command = new() { KnownEpoch = _world.World.Map.Epoch.Value, KnownDigest = _world.World.Map.Digest };
+        VolumeCommand command = new()
+        {
+            KnownEpoch = _world.World.Map.Epoch.Value,
+            KnownDigest = _world.World.Map.Digest,
+        };
         Assert.Null(VolumeService.CheckHistory(_world.World.State, command));
         Assert.Equal(ErrorCode.HistoryDiverged, VolumeService.CheckHistory(backup, command)?.Code);
 
@@ -420,12 +593,23 @@ public sealed class VolumeCatalogTests
         Assert.Equal(ErrorCode.HistoryDiverged, VolumeService.CheckHistory(_world.World.State, command)?.Code);
     }
 
-    /// <summary>Forgetting the previous servers readmits their clients, which may not know what was written since.</summary>
+    /// <summary>
+    /// Forgetting the previous servers readmits their clients, which may not know what was written since.
+    /// </summary>
     [Fact]
     public void Breaking_the_lock_fences_the_writer_or_else_forgets_the_previous_servers()
     {
         NamespaceId id = _world["v"].Key.Namespace;
-        Command acquire = TakeoverProtocol.CreateAcquireCommand(id, _world.World.Map.Epoch, "client.b", 7, "b", false, "there", false);
+        Command acquire = TakeoverProtocol.CreateAcquireCommand(
+            id,
+            _world.World.Map.Epoch,
+            "client.b",
+            7,
+            "b",
+            false,
+            "there",
+            false
+        );
         acquire.NamespaceAcquire.OpenedVersion = _world["v"].Record.Version;
         Ok(_world.World.Command(acquire));
         Ok(_world.Run("v", new() { BreakLock = new VolumeBreakLock() }));
@@ -449,7 +633,11 @@ public sealed class VolumeCatalogTests
 
         ResultAssert.Is(ErrorCode.VolumeInvalidated, Serve(process: 11));
         Ok(Serve(process: 20, endpoint: "elsewhere"));
-        Ok(isLockBroken ? _world.Run("v", new() { BreakLock = new VolumeBreakLock() }) : Serve(process: 11, isResuming: false));
+        Ok(
+            isLockBroken
+                ? _world.Run("v", new() { BreakLock = new VolumeBreakLock() })
+                : Serve(process: 11, isResuming: false)
+        );
         Ok(Serve(process: 12));
     }
 
@@ -469,10 +657,24 @@ public sealed class VolumeCatalogTests
     public void Neither_a_restore_nor_an_import_starts_in_a_pool_that_has_reached_its_quota()
     {
         Ok(_world.Snapshot("v", "s"));
-        _world.World.Apply(new Change { PoolFull = new PoolFull { Pool = Vms, Full = true } });
+        _world.World.Apply(
+            new Change
+            {
+                PoolFull = new PoolFull { Pool = Vms, Full = true },
+            }
+        );
 
         ResultAssert.Is(ErrorCode.QuotaExceeded, _world.Begin("v", VolumeJobKind.Restore, "s"));
-        ResultAssert.Is(ErrorCode.QuotaExceeded, _world.Run("new", new() { Create = new() { Size = 4096, Import = new() } }));
+        ResultAssert.Is(
+            ErrorCode.QuotaExceeded,
+            _world.Run(
+                "new",
+                new()
+                {
+                    Create = new() { Size = 4096, Import = new() },
+                }
+            )
+        );
     }
 
     [Fact]
@@ -481,7 +683,10 @@ public sealed class VolumeCatalogTests
         Ok(_world.Schedule("v", "hourly=24"));
         Command command = _world.World.Log[^1].Changes[0].Command.Clone();
         command.Volume.Volumes[0] = new VolumeTarget { Pool = Vms, Id = _world["v"].Record.Id };
-        Assert.Equal("volume snapshot schedule vms/v hourly=24", VolumeCommandFormatter.Format(command, _world.World.State));
+        Assert.Equal(
+            "volume snapshot schedule vms/v hourly=24",
+            VolumeCommandFormatter.Format(command, _world.World.State)
+        );
     }
 
     [Fact]
@@ -493,8 +698,12 @@ public sealed class VolumeCatalogTests
         _world.Advance(10);
 
         Assert.Equal(
-            [$"volume snapshot create vms/v@{first}", $"volume snapshot create vms/v@{first + 1}; removed vms/v@{first}"],
-            _world.World.State.Log.Find(new() { Sender = "schedule" }).Take(2).Select(static r => r.Command.CommandLine));
+            [
+                $"volume snapshot create vms/v@{first}",
+                $"volume snapshot create vms/v@{first + 1}; removed vms/v@{first}",
+            ],
+            _world.World.State.Log.Find(new() { Sender = "schedule" }).Take(2).Select(static r => r.Command.CommandLine)
+        );
     }
 
     [Fact]
@@ -521,7 +730,11 @@ public sealed class VolumeCatalogTests
     [InlineData("", 5, false)]
     [InlineData("host2", 4, true)]
     [InlineData("host2", 5, false)]
-    public void A_restore_waits_for_the_lease_of_an_owner_that_has_just_been_fenced(string host, int seconds, bool waits)
+    public void A_restore_waits_for_the_lease_of_an_owner_that_has_just_been_fenced(
+        string host,
+        int seconds,
+        bool waits
+    )
     {
         Ok(_world.Snapshot("v", "s"));
         Ok(_world.Acquire(_world["v"].Key, Guest, Ok(_world.Open("v", Guest)).OpenedVersion));
@@ -530,12 +743,16 @@ public sealed class VolumeCatalogTests
         Assert.Equal(waits, Ok(_world.Begin("v", VolumeJobKind.Restore, "s")).Evicted > 0);
     }
 
-    /// <summary>Otherwise one client could make the list too large for a reply, and nobody could list the pool.</summary>
+    /// <summary>
+    /// Otherwise one client could make the list too large for a reply, and nobody could list the pool.
+    /// </summary>
     [Fact]
     public void A_page_of_the_list_is_limited_in_bytes()
     {
         VolumeUpdate labels = new();
-        labels.Labels.AddRange(Enumerable.Range(0, 32).Select(static i => new Maps.Wire.Option { Name = $"{i}", Value = new('x', 255) }));
+        labels.Labels.AddRange(
+            Enumerable.Range(0, 32).Select(static i => new Maps.Wire.Option { Name = $"{i}", Value = new('x', 255) })
+        );
         Ok(_world.Update("v", labels));
         Ok(_world.Snapshot("v", "s"));
         Assert.All(Enumerable.Range(0, 50), i => Ok(_world.Clone("v", "s", $"c{i}")));
@@ -546,7 +763,9 @@ public sealed class VolumeCatalogTests
         Assert.Equal((51, ""), (first.Volumes.Count + second.Volumes.Count, second.NextId));
     }
 
-    /// <summary>The indexes are not stored, so a monitor that starts from a Raft snapshot must rebuild the same ones.</summary>
+    /// <summary>
+    /// The indexes are not stored, so a monitor that starts from a Raft snapshot must rebuild the same ones.
+    /// </summary>
     [Theory]
     [InlineData(1)]
     public void A_monitor_that_restarts_from_a_snapshot_before_each_command_reaches_the_same_state(int seed)
@@ -561,11 +780,14 @@ public sealed class VolumeCatalogTests
             Assert.Equal(_world.Catalog.Released, follower.Volumes.Released);
             _world.World.Log.Clear();
             commands.Step();
-            follower = _world.World.Log.Aggregate(follower, static (state, entry) => state.Apply(LogEntry.Parser.ParseFrom(
-                entry.ToByteArray())).State);
+            follower = _world.World.Log.Aggregate(follower, static (state, entry) =>
+                state.Apply(LogEntry.Parser.ParseFrom(entry.ToByteArray())).State
+            );
 
             Assert.True(
-                MonitorStateCodec.Encode(_world.World.State).AsSpan().SequenceEqual(MonitorStateCodec.Encode(follower)), $"step {i}");
+                MonitorStateCodec.Encode(_world.World.State).AsSpan().SequenceEqual(MonitorStateCodec.Encode(follower)),
+                $"step {i}"
+            );
             Assert.Equal("", _world.GetHealth("VOLUME_DAMAGED"));
         }
     }
@@ -578,7 +800,8 @@ public sealed class VolumeCatalogTests
     public void Restarts_from_snapshots_change_nothing_in_several_histories(int seed) =>
         A_monitor_that_restarts_from_a_snapshot_before_each_command_reaches_the_same_state(seed);
 
-    private ChangeResult Fence(string host) => _world.Run("v", new() { BreakLock = new VolumeBreakLock { Host = host } });
+    private ChangeResult Fence(string host) =>
+        _world.Run("v", new() { BreakLock = new VolumeBreakLock { Host = host } });
 
     private VolumeReply SendHeartbeat(VolumeHandle handle)
     {
@@ -593,15 +816,37 @@ public sealed class VolumeCatalogTests
         return Ok(_world.Run(new() { Heartbeat = new VolumeHeartbeat { Handles = { report } } }, Guest));
     }
 
-    private ChangeResult Serve(ulong process, string endpoint = "here", bool isResuming = true) => _world.Run(
-        "v",
-        new() { Open = new VolumeOpen { Writable = true, Endpoint = endpoint, Resuming = isResuming, ExportName = "vms/v" } },
-        new Caller(process, "host"));
+    private ChangeResult Serve(ulong process, string endpoint = "here", bool isResuming = true) =>
+        _world.Run(
+            "v",
+            new()
+            {
+                Open = new VolumeOpen
+                {
+                    Writable = true,
+                    Endpoint = endpoint,
+                    Resuming = isResuming,
+                    ExportName = "vms/v",
+                },
+            },
+            new Caller(process, "host")
+        );
 
     private Caller AddReader()
     {
         const string Profile = "profile volumes-read-only pool=vms";
-        Ok(_world.World.Command(new Command { AuthAdd = new() { Entity = "client.ro", Caps = new() { Mon = Profile, Osd = Profile } } }));
+        Ok(
+            _world.World.Command(
+                new Command
+                {
+                    AuthAdd = new()
+                    {
+                        Entity = "client.ro",
+                        Caps = new() { Mon = Profile, Osd = Profile },
+                    },
+                }
+            )
+        );
         return new Caller(3, "host3", "client.ro");
     }
 }

@@ -21,14 +21,18 @@ public sealed class VolumeLoadTests
         _world.Update("v", new() { Name = "w" });
 
         VolumeLoadReport load = Assert.Single(GetLoads());
-        Assert.Equal(("vms", "w", 30, 1.5, 10), (load.Pool, load.Volume, load.Total.ReadOps, load.Total.ReadSeconds, load.Rate.ReadOps));
+        Assert.Equal(
+            ("vms", "w", 30, 1.5, 10),
+            (load.Pool, load.Volume, load.Total.ReadOps, load.Total.ReadSeconds, load.Rate.ReadOps)
+        );
         _world.Advance(5);
         Assert.Equal((30, 0), (GetLoads()[0].Total.ReadOps, GetLoads()[0].Rate.ReadOps));
         _world.Advance(60);
         Assert.Empty(GetLoads());
     }
 
-    private IReadOnlyList<VolumeLoadReport> GetLoads() => _world.Service.GetLoads(_world.World.State, _world.World.NowMs);
+    private IReadOnlyList<VolumeLoadReport> GetLoads() =>
+        _world.Service.GetLoads(_world.World.State, _world.World.NowMs);
 
     private void Report(Caller sender, Caller owner)
     {
@@ -36,9 +40,18 @@ public sealed class VolumeLoadTests
         {
             Number = _world["v"].Handles.Single(handle => handle.Client.Id == owner.Id).Number,
             Volume = new() { Pool = CatalogWorld.Vms, Id = _world["v"].Record.Id },
-            Load = new() { Reads = new() { Ops = 10, LatencyUs = 500_000 }, Writes = new(), IntervalMs = 2000 },
+            Load = new()
+            {
+                Reads = new() { Ops = 10, LatencyUs = 500_000 },
+                Writes = new(),
+                IntervalMs = 2000,
+            },
         };
-        VolumeCommand heartbeat = new() { Client = new() { Id = sender.Id }, Heartbeat = new() { Handles = { report } } };
+        VolumeCommand heartbeat = new()
+        {
+            Client = new() { Id = sender.Id },
+            Heartbeat = new() { Handles = { report } },
+        };
         _world.Service.Answer(_world.World.State, sender.Entity, heartbeat, _world.World.NowMs);
     }
 }

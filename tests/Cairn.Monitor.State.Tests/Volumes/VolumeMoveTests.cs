@@ -15,8 +15,10 @@ public sealed class VolumeMoveTests
     {
         foreach (string other in (string[])["vms", "gold"])
         {
-            Caller half =
-                _world.AddClient(other, $"profile volumes pool=vms, profile volumes pool=gold, profile volumes-admin pool={other}");
+            Caller half = _world.AddClient(
+                other,
+                $"profile volumes pool=vms, profile volumes pool=gold, profile volumes-admin pool={other}"
+            );
             ResultAssert.Is(ErrorCode.PermissionDenied, _world.Move("a", "gold/a", half));
         }
     }
@@ -24,7 +26,14 @@ public sealed class VolumeMoveTests
     [Fact]
     public void A_former_name_refers_to_the_moved_volume_only_until_another_takes_it()
     {
-        ChangeResult Find() => _world.Run("a", new() { Describe = new() { FollowMoves = true, FormerPath = "vms/a" } });
+        ChangeResult Find() =>
+            _world.Run(
+                "a",
+                new()
+                {
+                    Describe = new() { FollowMoves = true, FormerPath = "vms/a" },
+                }
+            );
         string moved = Ok(_world.Move("a", "gold/b")).Id;
         Assert.Equal(moved, Ok(Find()).Volumes[0].Record.Id);
         Ok(_world.Create("a"));
@@ -53,8 +62,11 @@ public sealed class VolumeMoveTests
         Ok(_world.RemoveSnapshot("a", "cairn-backup-x-1", service));
         ChangeResult[] refused =
         [
-            _world.Snapshot("a", "other", service), _world.RemoveSnapshot("a", "monday", service), _world.Remove("a", service),
-            _world.RemoveSnapshot("a", $"{_world.GetSnapshotIds(_world["a"])[0]}", service), _world.Open("a", service),
+            _world.Snapshot("a", "other", service),
+            _world.RemoveSnapshot("a", "monday", service),
+            _world.Remove("a", service),
+            _world.RemoveSnapshot("a", $"{_world.GetSnapshotIds(_world["a"])[0]}", service),
+            _world.Open("a", service),
             _world.Snapshot("a", "cairn-mirror-1", service),
         ];
         Assert.All(refused, static result => ResultAssert.Is(ErrorCode.PermissionDenied, result));

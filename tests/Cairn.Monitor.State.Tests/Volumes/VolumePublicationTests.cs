@@ -48,7 +48,10 @@ public sealed class VolumePublicationTests
         ulong opened = Ok(_world.Open("v", _node)).OpenedVersion;
         Ok(Unpublish(Version));
         Ok(Publish(Version));
-        Assert.Equal(ErrorCode.VolumeInvalidated, _world.Run("v", new() { Open = new() { OpenedVersion = opened } }, _node).Code);
+        Assert.Equal(
+            ErrorCode.VolumeInvalidated,
+            _world.Run("v", new() { Open = new() { OpenedVersion = opened } }, _node).Code
+        );
     }
 
     [Fact]
@@ -56,17 +59,38 @@ public sealed class VolumePublicationTests
     {
         Ok(_world.Snapshot("v", "s"));
         Ok(_world.Clone("v", "s", "clone"));
-        Ok(_world.Run("clone", new() { Publish = new() { Entity = _node.Entity, Version = _world["clone"].Record.Version } }));
+        Ok(
+            _world.Run(
+                "clone",
+                new()
+                {
+                    Publish = new() { Entity = _node.Entity, Version = _world["clone"].Record.Version },
+                }
+            )
+        );
         Ok(Publish(Version));
         Ok(_world.Acquire(_world["v"].Key, _node, Ok(_world.Open("v", _node)).OpenedVersion));
 
-        ChangeResult removed = _world.World.Command(new() { AuthRemove = new() { Entity = _node.Entity, Confirm = true } });
+        ChangeResult removed = _world.World.Command(
+            new()
+            {
+                AuthRemove = new() { Entity = _node.Entity, Confirm = true },
+            }
+        );
 
         Assert.Empty(_world.World.Map.Namespaces.Values.SelectMany(static n => n.Publications));
         Assert.Equal("removed client.node, and unpublished 2 volume(s) from it", removed.Message);
         Assert.Equal(ErrorCode.VolumeNotFound, _world.Open("v", _world.AddClient("node", "profile volume-host")).Code);
         Caller other = _world.AddClient("other", "profile volume-host");
-        Ok(_world.Run("v", new() { Publish = new() { Entity = other.Entity, Version = Version } }));
+        Ok(
+            _world.Run(
+                "v",
+                new()
+                {
+                    Publish = new() { Entity = other.Entity, Version = Version },
+                }
+            )
+        );
         Ok(_world.Acquire(_world["v"].Key, other, Ok(_world.Open("v", other)).OpenedVersion));
     }
 
@@ -85,13 +109,36 @@ public sealed class VolumePublicationTests
     public void A_reader_keeps_a_shared_volume_however_many_other_hosts_come_and_go()
     {
         void Share(Caller host) =>
-            Ok(_world.Run("v", new() { Publish = new() { Entity = host.Entity, Shared = true, Version = Version } }));
+            Ok(
+                _world.Run(
+                    "v",
+                    new()
+                    {
+                        Publish = new()
+                        {
+                            Entity = host.Entity,
+                            Shared = true,
+                            Version = Version,
+                        },
+                    }
+                )
+            );
         Share(_node);
         ulong opened = Ok(_world.Open("v", _node)).OpenedVersion;
-        foreach (Caller other in Enumerable.Range(0, 70).Select(i => _world.AddClient($"other{i}", "profile volume-host")))
+        foreach (
+            Caller other in Enumerable.Range(0, 70).Select(i => _world.AddClient($"other{i}", "profile volume-host"))
+        )
         {
             Share(other);
-            Ok(_world.Run("v", new() { Unpublish = new() { Entity = other.Entity, Version = Version } }));
+            Ok(
+                _world.Run(
+                    "v",
+                    new()
+                    {
+                        Unpublish = new() { Entity = other.Entity, Version = Version },
+                    }
+                )
+            );
         }
 
         Ok(_world.Run("v", new() { Open = new() { OpenedVersion = opened } }, _node));
@@ -131,11 +178,21 @@ public sealed class VolumePublicationTests
         }
 
         Ok(_world.Run("v", new() { RemoveDeferred = new() { RetentionMs = 0 } }));
-        Assert.Equal(name.Length == 0 ? ErrorCode.VolumeHasClones : ErrorCode.Refused, _world.Run("v", new() { Purge = new() }).Code);
+        Assert.Equal(
+            name.Length == 0 ? ErrorCode.VolumeHasClones : ErrorCode.Refused,
+            _world.Run("v", new() { Purge = new() }).Code
+        );
         Assert.True(_world.Catalog.Find(key)!.Record.IsKeptForSnapshots);
     }
 
-    private ChangeResult Publish(ulong version) => _world.Run("v", new() { Publish = new() { Entity = _node.Entity, Version = version } });
+    private ChangeResult Publish(ulong version) =>
+        _world.Run(
+            "v",
+            new()
+            {
+                Publish = new() { Entity = _node.Entity, Version = version },
+            }
+        );
 
     private ChangeResult Unpublish(ulong version) => _world.Run("v", new() { Unpublish = new() { Version = version } });
 }

@@ -11,11 +11,17 @@ public sealed class NbdCommandLineTests
     {
         using StringWriter error = new();
         ParseResult parsed = NbdCommandLine.Build().Parse(["--json", "--conf", "/nonexistent/\"a\".conf"]);
-        Assert.Equal(1, await parsed.InvokeAsync(new InvocationConfiguration { Error = error, ProcessTerminationTimeout = null }));
+        Assert.Equal(
+            1,
+            await parsed.InvokeAsync(new InvocationConfiguration { Error = error, ProcessTerminationTimeout = null })
+        );
         using JsonDocument printed = JsonDocument.Parse(error.ToString());
         Assert.Equal("CONFIG_UNREADABLE", printed.RootElement.GetProperty("code").GetString());
         ErrorAssert.Mentions(printed.RootElement.GetProperty("message").GetString(), "\"a\".conf");
 
-        Assert.Equal("""{"listening":["/run/a.sock","[::1]:10809"]}""", NbdCommandLine.FormatReady(["/run/a.sock", "[::1]:10809"]));
+        Assert.Equal(
+            """{"listening":["/run/a.sock","[::1]:10809"]}""",
+            NbdCommandLine.FormatReady(["/run/a.sock", "[::1]:10809"])
+        );
     }
 }

@@ -34,7 +34,10 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
     {
         await ConnectAsync();
         byte[] data = [.. Enumerable.Range(0, Block).Select(static i => (byte)i)];
-        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Write, Block, Block, data).WaitAsync(Limit)).Error);
+        Assert.Equal(
+            NbdError.None,
+            (await _driver.SendRequestAsync(CommandCode.Write, Block, Block, data).WaitAsync(Limit)).Error
+        );
         for (int i = 0; i < 3; i++)
         {
             _driver.BreakSocket();
@@ -50,7 +53,10 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
         await ConnectAsync();
         _driver.PendingFailures = 1;
         _driver.BreakSocket();
-        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error);
+        Assert.Equal(
+            NbdError.None,
+            (await _driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error
+        );
         Assert.Equal(0, _driver.PendingFailures);
     }
 
@@ -73,7 +79,10 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
             _driver.BreakSocket();
         }
 
-        Assert.Equal(new byte[Block], (await _driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Data);
+        Assert.Equal(
+            new byte[Block],
+            (await _driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Data
+        );
     }
 
     [Fact]
@@ -94,11 +103,17 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
     public async Task Reads_also_fail_after_another_process_takes_over_the_volume()
     {
         AttachedDevice device = await ConnectAsync();
-        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Write, 0, Block, new byte[Block]).WaitAsync(Limit)).Error);
+        Assert.Equal(
+            NbdError.None,
+            (await _driver.SendRequestAsync(CommandCode.Write, 0, Block, new byte[Block]).WaitAsync(Limit)).Error
+        );
         Assert.Equal("", device.Problem);
         await _world.TakeOverAsync();
         await _volume!.Lost.WaitAsync(Limit);
-        Assert.Equal(NbdError.NotPermitted, (await _driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error);
+        Assert.Equal(
+            NbdError.NotPermitted,
+            (await _driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error
+        );
         Assert.Equal(ErrorCode.VolumeFenced, device.Code);
     }
 
@@ -119,10 +134,18 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
         Export export = CreateExport();
         DeviceContext host = Host;
         await AttachedDevice.ConnectAsync(host, Backend, export).WaitAsync(Limit);
-        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Write, 0, Block, new byte[Block]).WaitAsync(Limit)).Error);
+        Assert.Equal(
+            NbdError.None,
+            (await _driver.SendRequestAsync(CommandCode.Write, 0, Block, new byte[Block]).WaitAsync(Limit)).Error
+        );
         _world.IsIgnored = static op => op.IsWrite;
         int received = _world.Requests;
-        Task[] silent = [.. Enumerable.Range(0, 200).Select(i => _driver.SendRequestAsync(CommandCode.Write, i * 512, 512, new byte[512]))];
+        Task[] silent =
+        [
+            .. Enumerable
+                .Range(0, 200)
+                .Select(i => _driver.SendRequestAsync(CommandCode.Write, i * 512, 512, new byte[512])),
+        ];
         using CancellationTokenSource limit = new(Limit);
         while (_world.Requests < received + 128)
         {
@@ -137,10 +160,18 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
         await _world.Client.DisposeAsync(); // Otherwise closing the volume would wait for the stalled writes.
     }
 
-    private DeviceContext Host => new(
-        _driver, new RequestBudget(1 << 20), new LocalWriterRegistry(), TimeProvider.System, NullLogger.Instance, _stopping.Token);
+    private DeviceContext Host =>
+        new(
+            _driver,
+            new RequestBudget(1 << 20),
+            new LocalWriterRegistry(),
+            TimeProvider.System,
+            NullLogger.Instance,
+            _stopping.Token
+        );
 
     private Export CreateExport() => new(_volume!);
 
-    private Task<AttachedDevice> ConnectAsync() => AttachedDevice.ConnectAsync(Host, Backend, CreateExport()).WaitAsync(Limit);
+    private Task<AttachedDevice> ConnectAsync() =>
+        AttachedDevice.ConnectAsync(Host, Backend, CreateExport()).WaitAsync(Limit);
 }

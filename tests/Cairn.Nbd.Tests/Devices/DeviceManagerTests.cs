@@ -69,7 +69,9 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         DeviceManager devices = Start(_cluster!);
         await AttachAsync(devices);
         _driver.IsInUse = true;
-        AttachException error = await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, force: false).WaitAsync(Limit));
+        AttachException error = await Assert.ThrowsAsync<AttachException>(() =>
+            devices.DetachAsync(Name, force: false).WaitAsync(Limit)
+        );
         ErrorAssert.Is(ErrorCode.VolumeMounted, error);
         Assert.False(_driver.IsDisconnected);
 
@@ -89,7 +91,9 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     {
         DeviceManager devices = Start(_cluster!);
         await AttachAsync(devices);
-        await Assert.ThrowsAsync<OperationCanceledException>(() => devices.DetachAsync(Name, force: false, "", new(canceled: true)));
+        await Assert.ThrowsAsync<OperationCanceledException>(() =>
+            devices.DetachAsync(Name, force: false, "", new(canceled: true))
+        );
         Assert.Null(Assert.Single(devices.List()).Code);
     }
 
@@ -205,7 +209,10 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
         _cluster!.LockConflict = "is locked by client.b on b";
         DeviceManager devices = Start(_cluster);
-        Assert.Equal(NbdError.NotPermitted, (await _driver.SendRequestAsync(CommandCode.Read, 0, 4096).WaitAsync(Limit)).Error);
+        Assert.Equal(
+            NbdError.NotPermitted,
+            (await _driver.SendRequestAsync(CommandCode.Read, 0, 4096).WaitAsync(Limit)).Error
+        );
         DeviceStatus state = Assert.Single(devices.List());
         ErrorAssert.Is(ErrorCode.VolumeFenced, state.Code, state.Problem, "client.b");
         AttachException error = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, take: true));
@@ -244,15 +251,33 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     {
         VolumeSnapshot created = await _world.Pool.Snapshots.CreateAsync("v", "monday").WaitAsync(Limit);
         await using Volume snapshot = await _world.Pool.Snapshots.OpenAsync("v", "monday").WaitAsync(Limit);
-        DeviceManager devices = Start(new FakeDeviceVolumeProvider(snapshot) { LockConflict = "is locked by client.b on b" });
-        DeviceStatus status = await devices.AttachAsync($"{Name}@monday", false, false, CancellationToken.None).WaitAsync(Limit);
-        Assert.Equal(CreateBackend() with { Volume = $"{Name}@monday", IsReadOnly = true, Snapshot = created.Id }, status.Backend);
+        DeviceManager devices = Start(
+            new FakeDeviceVolumeProvider(snapshot) { LockConflict = "is locked by client.b on b" }
+        );
+        DeviceStatus status = await devices
+            .AttachAsync($"{Name}@monday", false, false, CancellationToken.None)
+            .WaitAsync(Limit);
+        Assert.Equal(
+            CreateBackend() with
+            {
+                Volume = $"{Name}@monday",
+                IsReadOnly = true,
+                Snapshot = created.Id,
+            },
+            status.Backend
+        );
         Assert.NotEqual(CreateBackend().Key, status.Backend.Key);
-        Assert.Equal($"/dev/nbd{FakeDriver.Device}", new FileInfo(Path.Combine(_directory, $"{Name}@monday")).LinkTarget);
+        Assert.Equal(
+            $"/dev/nbd{FakeDriver.Device}",
+            new FileInfo(Path.Combine(_directory, $"{Name}@monday")).LinkTarget
+        );
         Assert.Equal([status], devices.List());
         Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Read, 0, 4096).WaitAsync(Limit)).Error);
 
-        ErrorAssert.Is(ErrorCode.VolumeNotAttached, await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, false)));
+        ErrorAssert.Is(
+            ErrorCode.VolumeNotAttached,
+            await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, false))
+        );
         await devices.DetachAsync(byName ? $"{Name}@monday" : $"{Name}@{created.Id}", force: false).WaitAsync(Limit);
         Assert.Empty(devices.List());
     }
@@ -275,9 +300,15 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     {
         DeviceManager devices = Start(_cluster!);
         await AttachAsync(devices, new Guest("a"));
-        ErrorAssert.Is(ErrorCode.VolumeAttached, await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("b"))));
+        ErrorAssert.Is(
+            ErrorCode.VolumeAttached,
+            await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("b")))
+        );
         ErrorAssert.Is(ErrorCode.VolumeAttached, await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices)));
-        ErrorAssert.Is(ErrorCode.VolumeMounted, await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, force: false)));
+        ErrorAssert.Is(
+            ErrorCode.VolumeMounted,
+            await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, force: false))
+        );
         await devices.ReleaseAsync("b", "");
         Assert.False(_driver.IsDisconnected);
         await devices.ReleaseAsync("a", "");
@@ -288,7 +319,10 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     public async Task A_guest_does_not_get_another_volume_that_has_taken_its_disks_name()
     {
         (DeviceManager devices, Guest guest) = (Start(_cluster!), new("a", ExpectedId: "ffff"));
-        ErrorAssert.Is(ErrorCode.VolumeNotFound, await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, guest, true)));
+        ErrorAssert.Is(
+            ErrorCode.VolumeNotFound,
+            await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, guest, true))
+        );
         await AttachAsync(devices, guest with { ExpectedId = _volume!.Info.Id[..20] });
     }
 
@@ -308,9 +342,16 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     public async Task A_guest_starts_only_if_no_other_host_runs_it_and_arrives_only_if_one_does()
     {
         DeviceManager devices = Start(_cluster!);
-        ErrorAssert.Is(ErrorCode.Refused, await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("a", true))));
+        ErrorAssert.Is(
+            ErrorCode.Refused,
+            await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("a", true)))
+        );
         _cluster!.OtherWriters = [new() { Client = new() { Host = "hv2" } }];
-        ErrorAssert.Is(ErrorCode.VolumeInUse, await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("a"))), "hv2");
+        ErrorAssert.Is(
+            ErrorCode.VolumeInUse,
+            await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("a"))),
+            "hv2"
+        );
         (_cluster.OtherWriters, _cluster.LockConflict) = ([], "is locked by a host that has crashed");
         Assert.Equal("", (await AttachAsync(devices, new Guest("a"))).Problem);
     }
@@ -328,7 +369,10 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         await using Volume owner = intruder == "" ? source : await _world.TakeOverAsync(intruder);
 
         NbdError error = (await _driver.SendRequestAsync(CommandCode.Write, 0, 512, new byte[512])).Error;
-        Assert.Equal((intruder == "", intruder), (error == NbdError.None, _world.Pool.GetLockOwners(owner.Info)[0].Endpoint));
+        Assert.Equal(
+            (intruder == "", intruder),
+            (error == NbdError.None, _world.Pool.GetLockOwners(owner.Info)[0].Endpoint)
+        );
     }
 
     private static Task<DeviceStatus> AttachAsync(DeviceManager devices, Guest guest, bool isReadOnly = false) =>
@@ -344,11 +388,23 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     private DeviceManager Start(IDeviceVolumeProvider? cluster, TimeProvider? time = null)
     {
         time ??= TimeProvider.System;
-        DeviceContext host = new(_driver, new RequestBudget(1 << 20), _writers, time, NullLogger.Instance, _stopping.Token);
+        DeviceContext host = new(
+            _driver,
+            new RequestBudget(1 << 20),
+            _writers,
+            time,
+            NullLogger.Instance,
+            _stopping.Token
+        );
         Task<IDeviceVolumeProvider> answer = cluster is null
             ? new TaskCompletionSource<IDeviceVolumeProvider>().Task
             : Task.FromResult(cluster);
-        DeviceManager devices = new(host, new DeviceSymlinkManager(host, _directory, "/no-udev"), new DeviceMarkers(_directory), answer);
+        DeviceManager devices = new(
+            host,
+            new DeviceSymlinkManager(host, _directory, "/no-udev"),
+            new DeviceMarkers(_directory),
+            answer
+        );
         devices.Start();
         return devices;
     }

@@ -30,7 +30,8 @@ internal sealed class FakeDeviceVolumeProvider(Volume volume) : IDeviceVolumePro
 
     public int CloseCount { get; private set; }
 
-    public Task<Export> OpenAsync(string name, CancellationToken cancellationToken) => Task.FromResult(new Export(volume));
+    public Task<Export> OpenAsync(string name, CancellationToken cancellationToken) =>
+        Task.FromResult(new Export(volume));
 
     public Task<Export> OpenAsync(DeviceBackendId backend, CancellationToken cancellationToken)
     {
@@ -56,7 +57,8 @@ internal sealed class FakeDeviceVolumeProvider(Volume volume) : IDeviceVolumePro
         return Outage is { } outage ? Task.FromException<string?>(outage) : Task.FromResult(LockConflict);
     }
 
-    public Task<VolumeHandle[]> ListOtherWritersAsync(Export export, CancellationToken cancellationToken) => Task.FromResult(OtherWriters);
+    public Task<VolumeHandle[]> ListOtherWritersAsync(Export export, CancellationToken cancellationToken) =>
+        Task.FromResult(OtherWriters);
 
     public Task<string?> ReacquireLockOrGetConflictAsync(Export export, CancellationToken cancellationToken) =>
         AcquireLockOrGetConflictAsync(export, force: false, cancellationToken);

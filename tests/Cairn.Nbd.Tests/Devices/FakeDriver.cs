@@ -7,8 +7,8 @@ using Cairn.Nbd.Protocol;
 namespace Cairn.Nbd.Tests.Devices;
 
 /// <summary>
-/// Simulates one device of the kernel's driver. It accepts a new socket only if the previous one is dead, and sends requests without a
-/// handshake.
+/// Simulates one device of the kernel's driver. It accepts a new socket only if the previous one is dead, and sends
+/// requests without a handshake.
 /// </summary>
 internal sealed partial class FakeDriver : INbdDriver, IDisposable
 {
@@ -52,7 +52,12 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
     }
 
     /// <returns>The error code and the data that was read.</returns>
-    public async Task<(NbdError Error, byte[] Data)> SendRequestAsync(CommandCode command, long offset, int length, byte[]? payload = null)
+    public async Task<(NbdError Error, byte[] Data)> SendRequestAsync(
+        CommandCode command,
+        long offset,
+        int length,
+        byte[]? payload = null
+    )
     {
         byte[] request = new byte[NbdRequest.Bytes + (payload?.Length ?? 0)];
         BinaryPrimitives.WriteUInt32BigEndian(request, 0x25609513);
@@ -119,9 +124,7 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
 
     public IDisposable? OpenExclusive(int device, bool flush) => IsInUse ? null : new MemoryStream();
 
-    public void TriggerUevent(int device)
-    {
-    }
+    public void TriggerUevent(int device) { }
 
     public void Dispose()
     {

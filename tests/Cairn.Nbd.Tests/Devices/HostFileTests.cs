@@ -65,7 +65,9 @@ public sealed class HostFileTests : IDisposable
         return path;
     }
 
-    /// <summary>A process on this host that serves a virtual machine may still be alive, as may any other host.</summary>
+    /// <summary>
+    /// A process on this host that serves a virtual machine may still be alive, as may any other host.
+    /// </summary>
     [Fact]
     public void A_lock_is_taken_over_without_confirmation_only_from_dead_processes_of_this_host()
     {
@@ -76,19 +78,38 @@ public sealed class HostFileTests : IDisposable
         NamespaceLockOwner other = before with { ClientId = 5 };
         Assert.Null(DeviceVolumeProvider.FindAcquireConflict(CreateLockedState(), isShared: false, own));
         Assert.Null(DeviceVolumeProvider.FindAcquireConflict(CreateLockedState(before), isShared: false, own));
-        string? conflict = DeviceVolumeProvider.FindAcquireConflict(CreateLockedState(before, other), isShared: true, own);
+        string? conflict = DeviceVolumeProvider.FindAcquireConflict(
+            CreateLockedState(before, other),
+            isShared: true,
+            own
+        );
         Assert.StartsWith("is locked by client.host1 on host1", conflict, StringComparison.Ordinal);
         Assert.Null(
-            DeviceVolumeProvider.FindAcquireConflict(CreateLockedState(before, other with { IsShared = true }), isShared: true, own));
+            DeviceVolumeProvider.FindAcquireConflict(
+                CreateLockedState(before, other with { IsShared = true }),
+                isShared: true,
+                own
+            )
+        );
         Assert.NotNull(
-            DeviceVolumeProvider.FindAcquireConflict(CreateLockedState(before, other with { IsShared = true }), isShared: false, own));
+            DeviceVolumeProvider.FindAcquireConflict(
+                CreateLockedState(before, other with { IsShared = true }),
+                isShared: false,
+                own
+            )
+        );
 
         // An existing device can be resumed only if no other client has written to the volume since.
         Assert.Null(DeviceVolumeProvider.FindResumeConflict(CreateLockedState(before), isShared: false, own));
         Assert.Equal(
-            "was taken over by another process", DeviceVolumeProvider.FindResumeConflict(CreateLockedState(), isShared: false, own));
-        Assert.StartsWith("is locked by", DeviceVolumeProvider.FindResumeConflict(CreateLockedState(other), isShared: false, own),
-            StringComparison.Ordinal);
+            "was taken over by another process",
+            DeviceVolumeProvider.FindResumeConflict(CreateLockedState(), isShared: false, own)
+        );
+        Assert.StartsWith(
+            "is locked by",
+            DeviceVolumeProvider.FindResumeConflict(CreateLockedState(other), isShared: false, own),
+            StringComparison.Ordinal
+        );
     }
 
     private static NamespaceLock CreateLockedState(params NamespaceLockOwner[] owners) => new(1, owners, []);
@@ -98,7 +119,13 @@ public sealed class HostFileTests : IDisposable
     {
         using FakeDriver driver = new();
         DeviceContext host = new(
-            driver, new RequestBudget(1), new LocalWriterRegistry(), TimeProvider.System, NullLogger.Instance, CancellationToken.None);
+            driver,
+            new RequestBudget(1),
+            new LocalWriterRegistry(),
+            TimeProvider.System,
+            NullLogger.Instance,
+            CancellationToken.None
+        );
         DeviceSymlinkManager links = new(host, _directory, Path.Combine(_directory, "no-udev"));
         Directory.CreateDirectory(Path.Combine(_directory, "vms"));
         File.CreateSymbolicLink(links.GetLinkPath(Backend), "/dev/nbd3");
@@ -120,11 +147,24 @@ public sealed class HostFileTests : IDisposable
     {
         using FakeDriver driver = new();
         DeviceContext host = new(
-            driver, new RequestBudget(1), new LocalWriterRegistry(), TimeProvider.System, NullLogger.Instance, CancellationToken.None);
+            driver,
+            new RequestBudget(1),
+            new LocalWriterRegistry(),
+            TimeProvider.System,
+            NullLogger.Instance,
+            CancellationToken.None
+        );
         string victim = WriteFile("victim", "precious");
         string directory = Path.Combine(_directory, "cairn");
         DeviceSymlinkManager links = new(host, directory, Path.Combine(_directory, "no-udev"));
-        await links.AddAsync(5, Backend with { Volume = name.Replace("{0}", _directory, StringComparison.Ordinal), Id = "../../victim" });
+        await links.AddAsync(
+            5,
+            Backend with
+            {
+                Volume = name.Replace("{0}", _directory, StringComparison.Ordinal),
+                Id = "../../victim",
+            }
+        );
         Assert.Null(new FileInfo(victim).LinkTarget);
         Assert.Equal("/dev/nbd5", new FileInfo(Assert.Single(Directory.GetFileSystemEntries(directory))).LinkTarget);
     }

@@ -3,7 +3,9 @@ using Cairn.Nbd.Protocol;
 
 namespace Cairn.Nbd.Tests.Protocol;
 
-/// <summary>The client side of a handshake, which feeds bytes to a server that has one 1 MiB export, "vms/db".</summary>
+/// <summary>
+/// The client side of a handshake, which feeds bytes to a server that has one 1 MiB export, "vms/db".
+/// </summary>
 internal sealed class HandshakeClient(bool requiresTls = false)
 {
     public static readonly ExportInfo Export = new("vms/db", 1 << 20, IsReadOnly: false)
@@ -66,7 +68,11 @@ internal sealed class HandshakeClient(bool requiresTls = false)
     public static byte[] BuildOption(OptionCode option, OptionWriter? data = null)
     {
         ReadOnlyMemory<byte> body = data?.Written ?? default;
-        return [.. new OptionWriter().Add(OptionWriter.OptionMagic).Add((uint)option).Add((uint)body.Length).Written.Span, .. body.Span];
+        return
+        [
+            .. new OptionWriter().Add(OptionWriter.OptionMagic).Add((uint)option).Add((uint)body.Length).Written.Span,
+            .. body.Span,
+        ];
     }
 
     public static OptionWriter BuildGoData(string name, params ushort[] wanted)
@@ -105,7 +111,9 @@ internal sealed class HandshakeClient(bool requiresTls = false)
             Assert.Equal(0x0003E889045565A9UL, BinaryPrimitives.ReadUInt64BigEndian(bytes));
             Assert.Equal((uint)option, BinaryPrimitives.ReadUInt32BigEndian(bytes[8..]));
             int length = (int)BinaryPrimitives.ReadUInt32BigEndian(bytes[16..]);
-            replies.Add(((OptionReplyType)BinaryPrimitives.ReadUInt32BigEndian(bytes[12..]), bytes.Slice(20, length).ToArray()));
+            replies.Add(
+                ((OptionReplyType)BinaryPrimitives.ReadUInt32BigEndian(bytes[12..]), bytes.Slice(20, length).ToArray())
+            );
             bytes = bytes[(20 + length)..];
         }
 

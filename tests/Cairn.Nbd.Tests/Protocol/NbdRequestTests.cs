@@ -8,7 +8,10 @@ public sealed class NbdRequestTests
 
     private static readonly NegotiatedOptions Newest = new(Structured: true, HasAllocation: true);
 
-    /// <summary>As the protocol specifies, a write beyond the end fails with ENOSPC, and other out-of-range requests with EINVAL.</summary>
+    /// <summary>
+    /// As the protocol specifies, a write beyond the end fails with ENOSPC, and other out-of-range requests with
+    /// EINVAL.
+    /// </summary>
     [Theory]
     [InlineData(0, 0, 0, 4096, 0)]
     [InlineData(0, 0, Size - 1, 2, 22)]
@@ -26,10 +29,21 @@ public sealed class NbdRequestTests
     [InlineData(8, 0, 0, 0, 22)]
     [InlineData(5, 0, 0, 4096, 0)]
     [InlineData(5, 64, 0, 4096, 22)]
-    public void Requests_are_validated_as_the_protocol_specifies(ushort command, ushort flags, long offset, uint length, uint error) =>
+    public void Requests_are_validated_as_the_protocol_specifies(
+        ushort command,
+        ushort flags,
+        long offset,
+        uint length,
+        uint error
+    ) =>
         Assert.Equal(
             (NbdError)error,
-            new NbdRequest((CommandFlags)flags, (CommandCode)command, 1, (ulong)offset, length).Validate(Size, isReadOnly: false, Newest));
+            new NbdRequest((CommandFlags)flags, (CommandCode)command, 1, (ulong)offset, length).Validate(
+                Size,
+                isReadOnly: false,
+                Newest
+            )
+        );
 
     [Fact]
     public void Requests_larger_than_32_MiB_are_rejected()
@@ -45,8 +59,14 @@ public sealed class NbdRequestTests
     [Fact]
     public void Block_status_and_unfragmented_reads_require_negotiation()
     {
-        Assert.Equal(NbdError.Invalid, new NbdRequest(0, CommandCode.BlockStatus, 1, 0, 1).Validate(Size, false, default));
-        Assert.Equal(NbdError.Invalid, new NbdRequest(CommandFlags.DontFragment, CommandCode.Read, 1, 0, 1).Validate(Size, false, default));
+        Assert.Equal(
+            NbdError.Invalid,
+            new NbdRequest(0, CommandCode.BlockStatus, 1, 0, 1).Validate(Size, false, default)
+        );
+        Assert.Equal(
+            NbdError.Invalid,
+            new NbdRequest(CommandFlags.DontFragment, CommandCode.Read, 1, 0, 1).Validate(Size, false, default)
+        );
     }
 
     private static NbdRequest Write(uint length) => new(0, CommandCode.Write, 1, 0, length);

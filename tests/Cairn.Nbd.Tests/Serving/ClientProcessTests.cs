@@ -14,12 +14,14 @@ public sealed class ClientProcessTests
     {
         string path = Path.Combine(Path.GetTempPath(), $"cairn-{Guid.NewGuid():N}");
         using Socket listening = new(family, SocketType.Stream, ProtocolType.Unspecified);
-        listening.Bind(family switch
-        {
-            AddressFamily.Unix => new UnixDomainSocketEndPoint(path),
-            AddressFamily.InterNetwork => new IPEndPoint(IPAddress.Loopback, 0),
-            _ => new IPEndPoint(IPAddress.IPv6Loopback, 0),
-        });
+        listening.Bind(
+            family switch
+            {
+                AddressFamily.Unix => new UnixDomainSocketEndPoint(path),
+                AddressFamily.InterNetwork => new IPEndPoint(IPAddress.Loopback, 0),
+                _ => new IPEndPoint(IPAddress.IPv6Loopback, 0),
+            }
+        );
         listening.Listen();
         using Socket client = new(family, SocketType.Stream, ProtocolType.Unspecified);
         await client.ConnectAsync(listening.LocalEndPoint!);

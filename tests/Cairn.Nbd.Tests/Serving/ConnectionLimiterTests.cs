@@ -12,7 +12,8 @@ public sealed class ConnectionLimiterTests
     private readonly ConnectionLimiter _limiter;
     private int _maxHandshakes = 4;
 
-    public ConnectionLimiterTests() => _limiter = new(maxConnections: static () => 8, () => _maxHandshakes, _time, _logger);
+    public ConnectionLimiterTests() =>
+        _limiter = new(maxConnections: static () => 8, () => _maxHandshakes, _time, _logger);
 
     [Fact]
     public void A_limit_that_is_lowered_at_run_time_applies_to_the_next_handshake()
@@ -67,7 +68,8 @@ public sealed class ConnectionLimiterTests
     [InlineData("10.0.0.1", "10.0.0.1")]
     [InlineData("::ffff:10.0.0.1", "10.0.0.1")]
     [InlineData("2001:db8:0:1:2:3:4:5", "2001:db8:0:1::/64")]
-    public void A_host_counts_as_one_client(string address, string name) => Assert.Equal(name, PeerName.Of(IPAddress.Parse(address)));
+    public void A_host_counts_as_one_client(string address, string name) =>
+        Assert.Equal(name, PeerName.Of(IPAddress.Parse(address)));
 
     private ConnectionLimiter.Ticket Begin(string peer) => _limiter.BeginHandshake(peer, CancellationToken.None);
 
@@ -88,6 +90,11 @@ public sealed class ConnectionLimiterTests
         public bool IsEnabled(LogLevel logLevel) => true;
 
         public void Log<TState>(
-            LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) => Lines++;
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        ) => Lines++;
     }
 }

@@ -45,18 +45,25 @@ public sealed class ExportManagerTests : IAsyncLifetime
         Export fresh = await OpenAsync("data/c");
         Assert.Equal(7, await ReadLastByteAsync(fresh));
         await fresh.Volume.WriteAsync(0, new byte[1]);
-        ErrorAssert.Is(ErrorCode.VolumeInvalidated, await Assert.ThrowsAsync<VolumeException>(() => ReadLastByteAsync(idle)));
+        ErrorAssert.Is(
+            ErrorCode.VolumeInvalidated,
+            await Assert.ThrowsAsync<VolumeException>(() => ReadLastByteAsync(idle))
+        );
     }
 
     [Theory]
     [InlineData("data/v", "data/v:shared")]
     [InlineData("data/v:shared", "data/v")]
-    public async Task Each_client_gets_the_mode_that_it_requested_and_only_one_mode_can_write(string first, string second)
+    public async Task Each_client_gets_the_mode_that_it_requested_and_only_one_mode_can_write(
+        string first,
+        string second
+    )
     {
         (Export reader, Export writer) = (await OpenAsync(first), await OpenAsync(second));
         Assert.Equal((first != "data/v", second != "data/v"), (reader.Volume.IsShared, writer.Volume.IsShared));
         WriterAdmissionPolicy policy = _exports.WriterAdmissionPolicy;
-        Task AdmitAsync(Export export) => policy.AdmitAsync(policy.Register(export.Volume, static () => null)).WaitAsync(Hang.Limit);
+        Task AdmitAsync(Export export) =>
+            policy.AdmitAsync(policy.Register(export.Volume, static () => null)).WaitAsync(Hang.Limit);
         await AdmitAsync(writer);
         await writer.Volume.WriteAsync(Size - 1, new byte[] { 9 });
         Assert.Equal(9, await ReadLastByteAsync(reader));
@@ -82,7 +89,10 @@ public sealed class ExportManagerTests : IAsyncLifetime
     [InlineData("data/v", true)]
     [InlineData("data/v:shared", false)]
     [InlineData("data/v:shared", true)]
-    public async Task The_next_server_reclaims_the_lock_for_an_idle_writer_unless_it_was_broken(string name, bool isBroken)
+    public async Task The_next_server_reclaims_the_lock_for_an_idle_writer_unless_it_was_broken(
+        string name,
+        bool isBroken
+    )
     {
         Export writer = await OpenAsync(name);
         await RecordWriterAsync(writer, name);
@@ -97,7 +107,8 @@ public sealed class ExportManagerTests : IAsyncLifetime
         await proxy.Ready.WaitAsync(Hang.Limit);
         Assert.Equal(
             isBroken ? (ClientRole.Displaced, 0) : (ClientRole.Writer, 1),
-            (registry.Inherited[0].Role, Pool.GetLockOwners(writer.Volume.Info).Count));
+            (registry.Inherited[0].Role, Pool.GetLockOwners(writer.Volume.Info).Count)
+        );
         await stopping.CancelAsync();
         await running.WaitAsync(Hang.Limit);
     }
@@ -111,8 +122,15 @@ public sealed class ExportManagerTests : IAsyncLifetime
 
         _exports = StartServer();
         ReconnectRegistry registry = OpenRegistry();
-        DeviceVolumeProvider devices = new(_exports, LocalClientIdSet.Register(Path.Combine(_directory.FullName, "ids"), 1));
-        Assert.Null(await devices.AcquireLockOrGetConflictAsync(await OpenAsync("data/v"), force: false, default).WaitAsync(Hang.Limit));
+        DeviceVolumeProvider devices = new(
+            _exports,
+            LocalClientIdSet.Register(Path.Combine(_directory.FullName, "ids"), 1)
+        );
+        Assert.Null(
+            await devices
+                .AcquireLockOrGetConflictAsync(await OpenAsync("data/v"), force: false, default)
+                .WaitAsync(Hang.Limit)
+        );
         Assert.Equal(ClientRole.Displaced, Assert.Single(registry.Inherited).Role);
     }
 
@@ -162,11 +180,16 @@ public sealed class ExportManagerTests : IAsyncLifetime
 
         Maps.Volumes.VolumeCommand create = new()
         {
-            Volumes = { new Maps.Volumes.VolumeTarget { Pool = 2, Name = "twin" } },
+            Volumes =
+            {
+                new Maps.Volumes.VolumeTarget { Pool = 2, Name = "twin" },
+            },
             Client = new() { Id = 1 },
             Create = new() { Size = Size },
         };
-        _world.Execute(new Command { Id = Google.Protobuf.ByteString.CopyFrom(Convert.FromHexString(victim.Id)), Volume = create });
+        _world.Execute(
+            new Command { Id = Google.Protobuf.ByteString.CopyFrom(Convert.FromHexString(victim.Id)), Volume = create }
+        );
 
         Assert.Equal(7, await ReadLastByteAsync(await OpenAsync("data/v")));
         Export twin = await OpenAsync("other/twin");
@@ -193,7 +216,9 @@ public sealed class ExportManagerTests : IAsyncLifetime
         await Pool.Snapshots.RestoreAsync("v", "s", force: true);
 
         _exports = StartServer();
-        VolumeException error = await Assert.ThrowsAsync<VolumeException>(() => OpenAsync("data/v", isNewClient: false));
+        VolumeException error = await Assert.ThrowsAsync<VolumeException>(() =>
+            OpenAsync("data/v", isNewClient: false)
+        );
         ErrorAssert.Is(ErrorCode.VolumeInvalidated, error, "restart this client");
         await OpenAsync("data/v");
     }
@@ -218,14 +243,16 @@ public sealed class ExportManagerTests : IAsyncLifetime
     {
         await Pool.Snapshots.CreateAsync("c", "s");
         ExportBinding binding = await ConnectAsync(change == "snapshot replaced" ? "data/c@s" : "data/c");
-        await (change switch
-        {
-            "renamed" => Pool.RenameAsync("c", "old"),
-            "removed" => Pool.RemoveAsync("c", force: true),
-            "restored" => Pool.Snapshots.RestoreAsync("c", "s", force: true),
-            "fenced" => Pool.FenceAsync("c", "host"),
-            _ => (Task)Pool.Snapshots.RemoveAsync("c", ["s"], force: true),
-        });
+        await (
+            change switch
+            {
+                "renamed" => Pool.RenameAsync("c", "old"),
+                "removed" => Pool.RemoveAsync("c", force: true),
+                "restored" => Pool.Snapshots.RestoreAsync("c", "s", force: true),
+                "fenced" => Pool.FenceAsync("c", "host"),
+                _ => (Task)Pool.Snapshots.RemoveAsync("c", ["s"], force: true),
+            }
+        );
         await (change is "renamed" or "removed" ? Pool.CreateAsync("c", Size) : Task.CompletedTask);
         await (change is "snapshot replaced" ? Pool.Snapshots.CreateAsync("c", "s") : Task.CompletedTask);
 
@@ -237,13 +264,27 @@ public sealed class ExportManagerTests : IAsyncLifetime
     public async Task A_client_needs_access_to_the_ancestors_of_a_clone_for_as_long_as_it_reads_them()
     {
         await Pool.Clones.CreateAsync(
-            "c", (await Pool.Snapshots.CreateAsync("c")).Label, "loot", await VolumePool.OpenAsync(_world.Client, "other"));
+            "c",
+            (await Pool.Snapshots.CreateAsync("c")).Label,
+            "loot",
+            await VolumePool.OpenAsync(_world.Client, "other")
+        );
         const string Partial = "profile volumes pool=other, profile volumes-read-only pool=data volume=c";
         ClientPermissions caller = AddCaller(Partial + ", profile volumes-read-only pool=data volume=v");
         Export export = await OpenAsync("other/loot", caller);
         Assert.Equal(7, await ReadLastByteAsync(export));
 
-        _world.Execute(new Command { AuthCaps = new() { Entity = caller.Entity, Caps = new() { Osd = Partial }, Confirm = true } });
+        _world.Execute(
+            new Command
+            {
+                AuthCaps = new()
+                {
+                    Entity = caller.Entity,
+                    Caps = new() { Osd = Partial },
+                    Confirm = true,
+                },
+            }
+        );
         Assert.False(_exports.IsAuthorized(export.Volume, caller));
         await Assert.ThrowsAsync<ExportException>(() => OpenAsync("other/loot", caller));
     }
@@ -257,19 +298,26 @@ public sealed class ExportManagerTests : IAsyncLifetime
         HashSet<string> answers = [];
         foreach (string name in new[] { "data/v", "data/absent", "data/v@s", "data/v@absent", "absent/v" })
         {
-            ExportException error =
-                await Assert.ThrowsAsync<ExportException>(() => _exports.GetExportInfoAsync(name, caller, false, null, default));
+            ExportException error = await Assert.ThrowsAsync<ExportException>(() =>
+                _exports.GetExportInfoAsync(name, caller, false, null, default)
+            );
             answers.Add($"{error.Reply}: {error.Message.Replace(name, "", StringComparison.Ordinal)}");
         }
 
         Assert.Single(answers);
-        Assert.DoesNotContain("data/v", (await _exports.ListAsync(caller, default).ToListAsync()).SelectMany(static page => page));
+        Assert.DoesNotContain(
+            "data/v",
+            (await _exports.ListAsync(caller, default).ToListAsync()).SelectMany(static page => page)
+        );
     }
 
     [Fact]
     public async Task A_long_list_arrives_in_pages_and_a_client_that_stops_reading_does_not_block_others()
     {
-        await Pool.UpdateAsync("v", new() { Labels = Enumerable.Range(0, 32).ToDictionary(static i => $"{i}", _ => new string('x', 255)) });
+        await Pool.UpdateAsync(
+            "v",
+            new() { Labels = Enumerable.Range(0, 32).ToDictionary(static i => $"{i}", _ => new string('x', 255)) }
+        );
         await Task.WhenAll(Enumerable.Range(0, 48).Select(i => Pool.Clones.CreateAsync("v", "s", $"c{i}")));
         await OpenAsync("data/v"); // The server's client connects on first use.
         await using IAsyncEnumerator<string[]> stalled = _exports.ListAsync(null, default).GetAsyncEnumerator();
@@ -288,7 +336,15 @@ public sealed class ExportManagerTests : IAsyncLifetime
     }
 
     private ExportManager StartServer() =>
-        new(_world.AddClient(), [], isReadOnly: false, isShared: false, "here", new LocalWriterRegistry(), NullLogger.Instance);
+        new(
+            _world.AddClient(),
+            [],
+            isReadOnly: false,
+            isShared: false,
+            "here",
+            new LocalWriterRegistry(),
+            NullLogger.Instance
+        );
 
     private Task<Export> OpenAsync(string name, ClientPermissions? caller = null, bool isNewClient = true) =>
         _exports.OpenAsync(name, caller, () => isNewClient, null, default).WaitAsync(Hang.Limit);
@@ -298,7 +354,13 @@ public sealed class ExportManagerTests : IAsyncLifetime
 
     private Task RecordWriterAsync(Export export, string name)
     {
-        OpenRegistry().Add(export.Bind(ClientProcess.Identify(Environment.ProcessId)!.Value, name) with { Role = ClientRole.Writer });
+        OpenRegistry()
+            .Add(
+                export.Bind(ClientProcess.Identify(Environment.ProcessId)!.Value, name) with
+                {
+                    Role = ClientRole.Writer,
+                }
+            );
         return export.Volume.AcquireLockAsync().WaitAsync(Hang.Limit);
     }
 
@@ -310,7 +372,11 @@ public sealed class ExportManagerTests : IAsyncLifetime
 
     private ClientPermissions AddCaller(string osdCaps)
     {
-        AuthAdd add = new() { Entity = "client.host1", Caps = new Capabilities { Osd = osdCaps } };
+        AuthAdd add = new()
+        {
+            Entity = "client.host1",
+            Caps = new Capabilities { Osd = osdCaps },
+        };
         Assert.Equal(CommandStatus.Ok, _world.Execute(new Command { AuthAdd = add }).Status);
         return new ClientPermissions(add.Entity);
     }

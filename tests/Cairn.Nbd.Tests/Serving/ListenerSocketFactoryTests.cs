@@ -19,7 +19,11 @@ public sealed class ListenerSocketFactoryTests : IDisposable
         try
         {
             File.WriteAllText(path, "a disk image");
-            ErrorAssert.Is(ErrorCode.WrongFileType, Assert.Throws<ConfigException>(() => ListenerSocketFactory.ListenUnix(path)), path);
+            ErrorAssert.Is(
+                ErrorCode.WrongFileType,
+                Assert.Throws<ConfigException>(() => ListenerSocketFactory.ListenUnix(path)),
+                path
+            );
             Assert.Equal("a disk image", File.ReadAllText(path));
         }
         finally
@@ -42,7 +46,10 @@ public sealed class ListenerSocketFactoryTests : IDisposable
 
         for (int attempt = 0; attempt < 3; attempt++) // The first attempt fills the backlog.
         {
-            ErrorAssert.Mentions(Assert.Throws<IOException>(() => ListenerSocketFactory.ListenUnix(SocketPath)).Message, "another server");
+            ErrorAssert.Mentions(
+                Assert.Throws<IOException>(() => ListenerSocketFactory.ListenUnix(SocketPath)).Message,
+                "another server"
+            );
         }
     }
 
@@ -51,13 +58,16 @@ public sealed class ListenerSocketFactoryTests : IDisposable
     {
         ListenerSocketFactory.ListenUnix(SocketPath).Dispose();
         // A child process started by another test has a copy of the socket until it calls exec.
-        Assert.True(SpinWait.SpinUntil(
-            () =>
-            {
-                ListenerSocketFactory.RemoveIfStale(SocketPath);
-                return !File.Exists(SocketPath);
-            },
-            Hang.Limit));
+        Assert.True(
+            SpinWait.SpinUntil(
+                () =>
+                {
+                    ListenerSocketFactory.RemoveIfStale(SocketPath);
+                    return !File.Exists(SocketPath);
+                },
+                Hang.Limit
+            )
+        );
         using Socket listener = ListenerSocketFactory.ListenUnix(SocketPath);
         Assert.Equal((UnixFileMode)0b110_110_000, File.GetUnixFileMode(SocketPath));
         Assert.Equal(SocketPath, listener.LocalEndPoint!.ToString());

@@ -13,7 +13,9 @@ namespace Cairn.Nbd.Tests.Serving;
 
 public sealed class NbdServerTests
 {
-    /// <summary>The TCP client has to authenticate, although it connects over loopback. The socket's client does not.</summary>
+    /// <summary>
+    /// The TCP client has to authenticate, although it connects over loopback. The socket's client does not.
+    /// </summary>
     [Fact]
     public async Task A_silent_peer_is_disconnected_and_sooner_if_it_has_not_authenticated()
     {
@@ -23,12 +25,25 @@ public sealed class NbdServerTests
         FakeTimeProvider time = new(TimeProvider.System.GetUtcNow());
         using EntityIdentity identity = EntityIdentity.Load(cluster.Directory, name, time: time);
         using Socket unix = ListenerSocketFactory.ListenUnix(Path.Combine(cluster.Directory, "socket"));
-        using Socket tcp = await ListenerSocketFactory.ListenTcpAsync(new HostPort("127.0.0.1", 0), CancellationToken.None);
+        using Socket tcp = await ListenerSocketFactory.ListenTcpAsync(
+            new HostPort("127.0.0.1", 0),
+            CancellationToken.None
+        );
         using CancellationTokenSource stopping = new();
         // No export is looked up, so there is no need for a cluster.
-        ExportManager exports = new(null!, [], isReadOnly: false, isShared: false, "", new LocalWriterRegistry(), NullLogger.Instance);
-        Task running = new NbdServer(exports, new RequestBudget(1), identity, default, NullLogger.Instance)
-            .RunAsync([unix, tcp], stopping.Token);
+        ExportManager exports = new(
+            null!,
+            [],
+            isReadOnly: false,
+            isShared: false,
+            "",
+            new LocalWriterRegistry(),
+            NullLogger.Instance
+        );
+        Task running = new NbdServer(exports, new RequestBudget(1), identity, default, NullLogger.Instance).RunAsync(
+            [unix, tcp],
+            stopping.Token
+        );
 
         using NetworkStream local = await ConnectAsync(unix);
         using NetworkStream remote = await ConnectAsync(tcp);
@@ -47,8 +62,16 @@ public sealed class NbdServerTests
     [InlineData("127.0.0.1", false, true, false)]
     [InlineData("127.0.0.1", true, true, true)]
     [InlineData("10.0.0.1", false, true, true)]
-    public void Plain_TCP_is_accepted_only_on_loopback_and_on_request(string address, bool tls, bool allowAll, bool isRequired) =>
-        Assert.Equal(isRequired, new TlsPolicy(tls, allowAll).IsRequired(new IPEndPoint(IPAddress.Parse(address), 10809)));
+    public void Plain_TCP_is_accepted_only_on_loopback_and_on_request(
+        string address,
+        bool tls,
+        bool allowAll,
+        bool isRequired
+    ) =>
+        Assert.Equal(
+            isRequired,
+            new TlsPolicy(tls, allowAll).IsRequired(new IPEndPoint(IPAddress.Parse(address), 10809))
+        );
 
     [Fact]
     public void A_loopback_listener_requires_a_choice_between_TLS_and_access_for_all_local_users()

@@ -6,7 +6,14 @@ namespace Cairn.Nbd.Tests.Serving;
 
 public sealed class ReconnectRegistryTests : IDisposable
 {
-    private readonly ExportBinding _binding = new(ClientProcess.Identify(Environment.ProcessId)!.Value, "a b\n/é", 1, "id", 2, 3);
+    private readonly ExportBinding _binding = new(
+        ClientProcess.Identify(Environment.ProcessId)!.Value,
+        "a b\n/é",
+        1,
+        "id",
+        2,
+        3
+    );
 
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("cairn-");
 
@@ -80,7 +87,9 @@ public sealed class ReconnectRegistryTests : IDisposable
     [Fact]
     public void A_server_keeps_the_endpoint_ID_of_running_clients_only_on_the_socket_that_it_names()
     {
-        string alias = Directory.CreateSymbolicLink(Path.Combine(_directory.FullName, "alias"), _directory.FullName).FullName;
+        string alias = Directory
+            .CreateSymbolicLink(Path.Combine(_directory.FullName, "alias"), _directory.FullName)
+            .FullName;
         string previous = $"old-name machine  {Path.Combine(_directory.FullName, "first")}";
         foreach (string name in (string[])["first", "second"])
         {
@@ -92,5 +101,6 @@ public sealed class ReconnectRegistryTests : IDisposable
 
     private ExportBinding? Find(ReconnectRegistry server) => server.FindInterrupted(_binding.Process, _binding.Name);
 
-    private ReconnectRegistry StartServer() => new(Path.Combine(_directory.FullName, "socket"), "here", NullLogger.Instance);
+    private ReconnectRegistry StartServer() =>
+        new(Path.Combine(_directory.FullName, "socket"), "here", NullLogger.Instance);
 }

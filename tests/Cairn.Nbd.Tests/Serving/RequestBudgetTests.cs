@@ -40,7 +40,9 @@ public sealed class RequestBudgetTests
     {
         RequestBudget budget = new(256 * Mebibyte);
         ClientUsage greedy = new();
-        int granted = Enumerable.Range(0, 100).Count(_ => budget.CreateShare(greedy).AcquireAsync(32 * Mebibyte).IsCompleted);
+        int granted = Enumerable
+            .Range(0, 100)
+            .Count(_ => budget.CreateShare(greedy).AcquireAsync(32 * Mebibyte).IsCompleted);
         Assert.InRange(granted * 32, 32, 256);
 
         RequestBudget.Share other = budget.CreateShare(new ClientUsage());
@@ -56,9 +58,7 @@ public sealed class RequestBudgetTests
         ClientUsage client = new();
         foreach (RequestBudget.Share stalled in Enumerable.Range(0, 50).Select(_ => budget.CreateShare(client)))
         {
-            while (stalled.AcquireAsync(Mebibyte).IsCompleted)
-            {
-            }
+            while (stalled.AcquireAsync(Mebibyte).IsCompleted) { }
         }
 
         Assert.True(budget.CreateShare(client).AcquireAsync(32 * Mebibyte).IsCompleted);
@@ -74,7 +74,9 @@ public sealed class RequestBudgetTests
         RequestBudget.Share device = budget.CreateShare();
         Assert.True(device.AcquireAsync(32 * Mebibyte).IsCompleted);
 
-        foreach ((RequestBudget.Share share, Task request) in shares.Zip(requests).Prepend((device, Task.CompletedTask)))
+        foreach (
+            (RequestBudget.Share share, Task request) in shares.Zip(requests).Prepend((device, Task.CompletedTask))
+        )
         {
             await request.WaitAsync(Hang.Limit);
             share.Release(1, 32 * Mebibyte);

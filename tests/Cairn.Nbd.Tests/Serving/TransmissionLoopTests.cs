@@ -22,14 +22,17 @@ public sealed class TransmissionLoopTests
         Export export = new(volume);
         ScriptedChannel channel = new(BuildWriteRequest(1 << 20)[..1000], isReset);
         ReplySender sender = new(channel, null, share.Release);
-        TransmissionLoop loop = new(new BufferedChannelReader(channel), sender, export, default, share, static () => true);
+        TransmissionLoop loop = new(new BufferedChannelReader(channel), sender, export, default, share, static () =>
+            true
+        );
         Exception? end = await Record.ExceptionAsync(() => loop.RunAsync().WaitAsync(VolumeTestContext.Limit));
         Assert.Equal(isReset, end is IOException);
         Assert.Equal((0, 0L), (share.Requests, share.Bytes));
     }
 
     /// <summary>
-    /// During an outage, a server that is shutting down cannot wait for all requests. The device's user should see a pause, not an error.
+    /// During an outage, a server that is shutting down cannot wait for all requests. The device's user should see a
+    /// pause, not an error.
     /// </summary>
     [Fact]
     public async Task Requests_that_are_incomplete_at_shutdown_get_no_reply()
@@ -42,8 +45,14 @@ public sealed class TransmissionLoopTests
         Export export = new(volume);
         ScriptedChannel channel = new(BuildWriteRequest(4096), isReset: false);
         ReplySender sender = new(channel, null, share.Release);
-        Task serving =
-            new TransmissionLoop(new BufferedChannelReader(channel), sender, export, default, share, static () => true).RunAsync();
+        Task serving = new TransmissionLoop(
+            new BufferedChannelReader(channel),
+            sender,
+            export,
+            default,
+            share,
+            static () => true
+        ).RunAsync();
         await swallowed.Task.WaitAsync(VolumeTestContext.Limit);
         await world.Client.DisposeAsync();
         await serving.WaitAsync(VolumeTestContext.Limit);
@@ -61,7 +70,9 @@ public sealed class TransmissionLoopTests
         Export export = new(volume);
         ScriptedChannel channel = new(BuildWriteRequest(4096), isReset: false) { HasHungUp = true };
         ReplySender sender = new(channel, null, share.Release);
-        TransmissionLoop loop = new(new BufferedChannelReader(channel), sender, export, default, share, static () => true);
+        TransmissionLoop loop = new(new BufferedChannelReader(channel), sender, export, default, share, static () =>
+            true
+        );
         int objects = world.Objects.Count;
         await loop.RunAsync().WaitAsync(VolumeTestContext.Limit);
         Assert.Equal((objects, 0), (world.Objects.Count, channel.Sent));
@@ -77,8 +88,15 @@ public sealed class TransmissionLoopTests
         ScriptedChannel channel = new([.. BuildWriteRequest(4096), .. BuildWriteRequest(4096)], isReset: false);
         List<string> reasons = [];
         TransmissionLoop loop = new(
-            new BufferedChannelReader(channel), new(channel, null, share.Release), new(volume), default, share, static () => true,
-            admit: static () => throw new InvalidDataException("corrupt"), onFirstIoError: reasons.Add);
+            new BufferedChannelReader(channel),
+            new(channel, null, share.Release),
+            new(volume),
+            default,
+            share,
+            static () => true,
+            admit: static () => throw new InvalidDataException("corrupt"),
+            onFirstIoError: reasons.Add
+        );
         await loop.RunAsync().WaitAsync(VolumeTestContext.Limit);
         Assert.Equal(["corrupt"], reasons);
     }
@@ -126,10 +144,13 @@ public sealed class TransmissionLoopTests
             int count = Math.Min(buffer.Length, bytes.Length - _position);
             bytes.AsMemory(_position, count).CopyTo(buffer);
             _position += count;
-            return count == 0 && isReset ? throw new IOException("connection reset by peer") : ValueTask.FromResult(count);
+            return count == 0 && isReset
+                ? throw new IOException("connection reset by peer")
+                : ValueTask.FromResult(count);
         }
 
-        public ValueTask SendAsync(ReadOnlyMemory<byte> sent, CancellationToken cancellationToken) => ValueTask.CompletedTask;
+        public ValueTask SendAsync(ReadOnlyMemory<byte> sent, CancellationToken cancellationToken) =>
+            ValueTask.CompletedTask;
 
         public ValueTask SendAsync(List<ArraySegment<byte>> parts, CancellationToken cancellationToken)
         {
@@ -139,8 +160,6 @@ public sealed class TransmissionLoopTests
 
         public void Abort() => IsAborted = true;
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 }

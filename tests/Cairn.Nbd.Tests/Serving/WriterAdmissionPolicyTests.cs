@@ -26,7 +26,9 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
 
     /// <param name="wasTakenOver">Whether other clients have written since a client of this server did.</param>
     /// <param name="isLocked">Whether they still own the lock.</param>
-    /// <param name="client">-1 if the client is older than this server, 1 if it is newer, and 0 if that is unknown.</param>
+    /// <param name="client">
+    /// -1 if the client is older than this server, 1 if it is newer, and 0 if that is unknown.
+    /// </param>
     [Theory]
     [InlineData(false, true, -1, true)] // It never had the volume through this server, so its first write acquires the lock.
     [InlineData(true, true, -1, false)]
@@ -37,7 +39,11 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
     [InlineData(true, false, 0, false)] // It may be a client that hung.
     [InlineData(false, false, 0, true)]
     public async Task A_reconnecting_client_cannot_reclaim_the_lock_after_a_takeover(
-        bool wasTakenOver, bool isLocked, int client, bool mayWrite)
+        bool wasTakenOver,
+        bool isLocked,
+        int client,
+        bool mayWrite
+    )
     {
         await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
@@ -45,9 +51,14 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
         Volume other = await world.TakeOverAsync("there");
         await (isLocked ? ValueTask.CompletedTask : other.DisposeAsync());
         WriterAdmissionPolicy writerAdmissionPolicy = new("here", new LocalWriterRegistry());
-        VolumeClient volumeClient = writerAdmissionPolicy.Register(volume, () => client < 0 ? Old : client > 0 ? New : null);
-        Assert.Equal(mayWrite,
-            await Record.ExceptionAsync(() => writerAdmissionPolicy.AdmitAsync(volumeClient).WaitAsync(Limit)) is not VolumeLockException);
+        VolumeClient volumeClient = writerAdmissionPolicy.Register(volume, () => client < 0 ? Old
+            : client > 0 ? New
+            : null);
+        Assert.Equal(
+            mayWrite,
+            await Record.ExceptionAsync(() => writerAdmissionPolicy.AdmitAsync(volumeClient).WaitAsync(Limit))
+                is not VolumeLockException
+        );
         Assert.Equal(mayWrite, world.Pool.GetLockOwners(volume.Info).Any(o => o.ClientId == world.Client.Id));
     }
 
@@ -76,7 +87,10 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
             await world.Pool.BreakLockAsync("v").WaitAsync(Limit);
         }
 
-        Assert.Equal(breaks == 0, await new Server(_directory).TryWriteAsync(volume, Environment.ProcessId, ClientRole.Writer));
+        Assert.Equal(
+            breaks == 0,
+            await new Server(_directory).TryWriteAsync(volume, Environment.ProcessId, ClientRole.Writer)
+        );
     }
 
     /// <summary>The first guest hung while it was reconnecting, so that nothing held the lock for it.</summary>
@@ -84,7 +98,10 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
     [InlineData(false, false)]
     [InlineData(false, true)]
     [InlineData(true, false)] // Breaking the lock erased the monitors' record of the takeover.
-    public async Task A_new_writer_displaces_an_absent_writer_of_the_same_endpoint_permanently(bool wasTakenOver, bool isStrict)
+    public async Task A_new_writer_displaces_an_absent_writer_of_the_same_endpoint_permanently(
+        bool wasTakenOver,
+        bool isStrict
+    )
     {
         await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
@@ -97,7 +114,13 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
         }
 
         await world.Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = isStrict }).WaitAsync(Limit);
-        await using Volume served = await world.Pool.OpenAsync("v", "", VolumeMode.Write, new() { Endpoint = "here" }, default);
+        await using Volume served = await world.Pool.OpenAsync(
+            "v",
+            "",
+            VolumeMode.Write,
+            new() { Endpoint = "here" },
+            default
+        );
         Assert.True(await new Server(_directory).TryWriteAsync(served, Environment.ProcessId));
 
         Server next = new(_directory);
@@ -111,7 +134,13 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
     {
         await using VolumeTestContext world = new();
         await (await world.CreateAsync(1 << 20)).DisposeAsync();
-        await using Volume served = await world.Pool.OpenAsync("v", "", VolumeMode.Write, new() { Endpoint = "here" }, default);
+        await using Volume served = await world.Pool.OpenAsync(
+            "v",
+            "",
+            VolumeMode.Write,
+            new() { Endpoint = "here" },
+            default
+        );
         for (int i = 0; i < 2; i++)
         {
             Server server = new(_directory);
@@ -124,7 +153,9 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_client_that_had_the_volume_open_when_the_lock_was_lost_is_rejected_but_others_may_write(bool isStillConnected)
+    public async Task A_client_that_had_the_volume_open_when_the_lock_was_lost_is_rejected_but_others_may_write(
+        bool isStillConnected
+    )
     {
         await using VolumeTestContext world = new();
         WriterAdmissionPolicy writerAdmissionPolicy = new("here", new LocalWriterRegistry());
@@ -144,10 +175,12 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
         VolumeClient again = writerAdmissionPolicy.Register(volume, static () => New);
         await Assert.ThrowsAsync<VolumeLockException>(() => writerAdmissionPolicy.AdmitAsync(again).WaitAsync(Limit));
         // One client predates the loss but never had the volume open, and the other disconnected cleanly.
-        await writerAdmissionPolicy.AdmitAsync(writerAdmissionPolicy.Register(volume, static () => New - TimeSpan.FromHours(1))).WaitAsync(
-            Limit);
-        await writerAdmissionPolicy.AdmitAsync(writerAdmissionPolicy.Register(volume, static () => New + TimeSpan.FromHours(1))).WaitAsync(
-            Limit);
+        await writerAdmissionPolicy
+            .AdmitAsync(writerAdmissionPolicy.Register(volume, static () => New - TimeSpan.FromHours(1)))
+            .WaitAsync(Limit);
+        await writerAdmissionPolicy
+            .AdmitAsync(writerAdmissionPolicy.Register(volume, static () => New + TimeSpan.FromHours(1)))
+            .WaitAsync(Limit);
     }
 
     [Fact]
@@ -174,8 +207,9 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
         VolumeClient client = writerAdmissionPolicy.Register(volume, static () => New);
         object device = new();
         Assert.True(writers.TryAddDevice(device, client.VolumeId));
-        VolumeLockException error = await Assert.ThrowsAsync<VolumeLockException>(
-            () => writerAdmissionPolicy.AdmitAsync(client).WaitAsync(Limit));
+        VolumeLockException error = await Assert.ThrowsAsync<VolumeLockException>(() =>
+            writerAdmissionPolicy.AdmitAsync(client).WaitAsync(Limit)
+        );
         ErrorAssert.Is(ErrorCode.VolumeAttached, error, "cairn volume detach");
         writers.RemoveDevice(device);
         await writerAdmissionPolicy.AdmitAsync(client).WaitAsync(Limit);
@@ -193,7 +227,10 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
         await world.Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = true }).WaitAsync(Limit);
         WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
         VolumeClient exited = policy.Register(volume, static () => Old);
-        ExportBinding binding = new Export(volume).Bind(new ProcessIdentity(Environment.ProcessId, TimeSpan.Zero), "data/v");
+        ExportBinding binding = new Export(volume).Bind(
+            new ProcessIdentity(Environment.ProcessId, TimeSpan.Zero),
+            "data/v"
+        );
         (exited.Record, exited.IsProxy) = ((new Server(_directory).Registry, binding), true);
         await policy.AdmitAsync(exited).WaitAsync(Limit);
         await policy.AdmitAsync(policy.Register(volume, static () => New)).WaitAsync(Limit);
@@ -201,7 +238,9 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
 
         VolumeClient second = policy.Register(volume, static () => New + TimeSpan.FromHours(1));
         ErrorAssert.Is(
-            ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeLockException>(() => policy.AdmitAsync(second).WaitAsync(Limit)));
+            ErrorCode.VolumeInUse,
+            await Assert.ThrowsAsync<VolumeLockException>(() => policy.AdmitAsync(second).WaitAsync(Limit))
+        );
     }
 
     [Theory]
@@ -213,7 +252,8 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
         await using Volume volume = await world.CreateAsync(1 << 20);
         await world.Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = true }).WaitAsync(Limit);
         WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
-        Task AdmitAsync(string peer) => policy.AdmitAsync(policy.Register(volume, () => isLocal ? New : null, peer)).WaitAsync(Limit);
+        Task AdmitAsync(string peer) =>
+            policy.AdmitAsync(policy.Register(volume, () => isLocal ? New : null, peer)).WaitAsync(Limit);
         await AdmitAsync(first);
         await AdmitAsync(first); // Its second connection.
         ErrorAssert.Is(ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeLockException>(() => AdmitAsync(second)));
@@ -243,7 +283,10 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
 
         public VolumeClient Connect(Volume volume, int process, ClientRole role)
         {
-            ExportBinding binding = new Export(volume).Bind(ClientProcess.Identify(process)!.Value, "data/v") with { Role = role };
+            ExportBinding binding = new Export(volume).Bind(ClientProcess.Identify(process)!.Value, "data/v") with
+            {
+                Role = role,
+            };
             Registry.Add(binding);
             VolumeClient client = _policy.Register(volume, static () => Old, PeerName.OfProcess(process));
             client.Record = (Registry, binding);

@@ -11,11 +11,16 @@ public sealed class StoreTransactionCodecTests
     private static readonly Gen<byte[]> GenBytes = Gen.Byte.Array[0, 40];
     private static readonly Gen<string> GenText = Gen.String[Gen.Char["abcz/_.\u00e9\u20ac"], 0, 12];
 
-    private static readonly Gen<ObjectId> GenObject =
-        Gen.Select(Gen.Long[-2, 3], GenText, GenText, Gen.OneOf(Gen.Const(ObjectId.Head), Gen.Const(0UL), Gen.Const(7UL)))
-            .Select((p, s, n, snap) => new ObjectId(p, s, n, snap));
+    private static readonly Gen<ObjectId> GenObject = Gen.Select(
+            Gen.Long[-2, 3],
+            GenText,
+            GenText,
+            Gen.OneOf(Gen.Const(ObjectId.Head), Gen.Const(0UL), Gen.Const(7UL))
+        )
+        .Select((p, s, n, snap) => new ObjectId(p, s, n, snap));
 
-    private static readonly Gen<Eversion> GenVersion = Gen.Select(Gen.UInt, Gen.ULong).Select((e, v) => new Eversion(new Epoch(e), v));
+    private static readonly Gen<Eversion> GenVersion = Gen.Select(Gen.UInt, Gen.ULong)
+        .Select((e, v) => new Eversion(new Epoch(e), v));
 
     private static readonly Gen<StoreOp> GenOp = Gen.OneOf(
         Gen.Const((StoreOp)new CreateCollection()),
@@ -42,23 +47,27 @@ public sealed class StoreTransactionCodecTests
         Gen.Select(GenVersion, GenBytes).Select((v, b) => (StoreOp)new SetLog(v, b)),
         GenVersion.Select(v => (StoreOp)new RemoveLog(v)),
         GenVersion.Select(v => (StoreOp)new TrimLog(v)),
-        Gen.Const((StoreOp)new ClearLog()));
+        Gen.Const((StoreOp)new ClearLog())
+    );
 
-    private static readonly Gen<StoreTransaction> GenTransaction = GenOp.List[0, 30].Select(ops =>
-    {
-        var transaction = new StoreTransaction();
-        ops.ForEach(op => transaction.Add(op));
-        return transaction;
-    });
+    private static readonly Gen<StoreTransaction> GenTransaction = GenOp
+        .List[0, 30]
+        .Select(ops =>
+        {
+            var transaction = new StoreTransaction();
+            ops.ForEach(op => transaction.Add(op));
+            return transaction;
+        });
 
     [Fact]
-    public void A_transaction_round_trips() => GenTransaction.Sample(before =>
-    {
-        (byte[] header, byte[] payload) = Encode(before);
-        StoreTransaction after = StoreTransactionCodec.Decode(header, payload);
-        Assert.Equal(before.Ops.Select(Describe), after.Ops.Select(Describe));
-        Assert.Equal(before.DataBytes, after.DataBytes);
-    });
+    public void A_transaction_round_trips() =>
+        GenTransaction.Sample(before =>
+        {
+            (byte[] header, byte[] payload) = Encode(before);
+            StoreTransaction after = StoreTransactionCodec.Decode(header, payload);
+            Assert.Equal(before.Ops.Select(Describe), after.Ops.Select(Describe));
+            Assert.Equal(before.DataBytes, after.DataBytes);
+        });
 
     [Fact]
     public void Data_is_encoded_and_decoded_without_copying()
@@ -75,36 +84,49 @@ public sealed class StoreTransactionCodecTests
     }
 
     [Fact]
-    public void Any_truncation_of_the_header_or_payload_is_malformed() => GenTransaction.Sample(transaction =>
-    {
-        (byte[] header, byte[] payload) = Encode(transaction);
-        for (int cut = 0; cut < header.Length; cut++)
-        {
-            Assert.Throws<MalformedDataException>(() => StoreTransactionCodec.Decode(header.AsSpan(0, cut), payload));
-        }
+    public void Any_truncation_of_the_header_or_payload_is_malformed() =>
+        GenTransaction.Sample(
+            transaction =>
+            {
+                (byte[] header, byte[] payload) = Encode(transaction);
+                for (int cut = 0; cut < header.Length; cut++)
+                {
+                    Assert.Throws<MalformedDataException>(() =>
+                        StoreTransactionCodec.Decode(header.AsSpan(0, cut), payload)
+                    );
+                }
 
-        Assert.Throws<MalformedDataException>(() => StoreTransactionCodec.Decode(header, new byte[payload.Length + 1]));
-        if (payload.Length > 0)
-        {
-            Assert.Throws<MalformedDataException>(() => StoreTransactionCodec.Decode(header, payload.AsMemory(1)));
-        }
-    }, iter: 200);
+                Assert.Throws<MalformedDataException>(() =>
+                    StoreTransactionCodec.Decode(header, new byte[payload.Length + 1])
+                );
+                if (payload.Length > 0)
+                {
+                    Assert.Throws<MalformedDataException>(() =>
+                        StoreTransactionCodec.Decode(header, payload.AsMemory(1))
+                    );
+                }
+            },
+            iter: 200
+        );
 
     [Fact]
     public void Corrupted_bytes_either_decode_or_throw_MalformedDataException() =>
-        Gen.Select(GenTransaction, Gen.Int[0, 1 << 20], Gen.Byte).Sample((transaction, at, value) =>
-        {
-            (byte[] header, byte[] payload) = Encode(transaction);
-            header[at % header.Length] ^= value;
-            try
-            {
-                StoreTransactionCodec.Decode(header, payload);
-            }
-            catch (MalformedDataException)
-            {
-                // The only exception that the codec may throw.
-            }
-        });
+        Gen.Select(GenTransaction, Gen.Int[0, 1 << 20], Gen.Byte)
+            .Sample(
+                (transaction, at, value) =>
+                {
+                    (byte[] header, byte[] payload) = Encode(transaction);
+                    header[at % header.Length] ^= value;
+                    try
+                    {
+                        StoreTransactionCodec.Decode(header, payload);
+                    }
+                    catch (MalformedDataException)
+                    {
+                        // The only exception that the codec may throw.
+                    }
+                }
+            );
 
     [Fact]
     public void A_small_write_has_a_small_header()
@@ -127,13 +149,14 @@ public sealed class StoreTransactionCodecTests
     }
 
     /// <summary>Records compare buffers by reference, so both sides are compared as text.</summary>
-    private static string Describe(StoreOp op) => op switch
-    {
-        WriteData w => $"{w.Object} {w.Offset} {Convert.ToHexString(w.Data.Span)}",
-        SetXattr s => $"xattr {s.Object} {s.Name} {Convert.ToHexString(s.Value.Span)}",
-        SetOmap s => $"omap {s.Object} {s.Key} {Convert.ToHexString(s.Value.Span)}",
-        SetMeta s => $"meta {s.Key} {Convert.ToHexString(s.Value.Span)}",
-        SetLog s => $"log {s.Version} {Convert.ToHexString(s.Value.Span)}",
-        _ => op.ToString(),
-    };
+    private static string Describe(StoreOp op) =>
+        op switch
+        {
+            WriteData w => $"{w.Object} {w.Offset} {Convert.ToHexString(w.Data.Span)}",
+            SetXattr s => $"xattr {s.Object} {s.Name} {Convert.ToHexString(s.Value.Span)}",
+            SetOmap s => $"omap {s.Object} {s.Key} {Convert.ToHexString(s.Value.Span)}",
+            SetMeta s => $"meta {s.Key} {Convert.ToHexString(s.Value.Span)}",
+            SetLog s => $"log {s.Version} {Convert.ToHexString(s.Value.Span)}",
+            _ => op.ToString(),
+        };
 }

@@ -32,20 +32,34 @@ public sealed class DiskTests : IDisposable
         string directory = CreateStore(AddDisk("sdg"), Osd1);
         CreateStore(AddDisk("sdh"), Osd1 with { Fsid = Guid.NewGuid() });
 
-        await using ObjectStore running = await ObjectStore.OpenAsync(directory, new StoreOptions(), TestContext.Current.CancellationToken);
+        await using ObjectStore running = await ObjectStore.OpenAsync(
+            directory,
+            new StoreOptions(),
+            TestContext.Current.CancellationToken
+        );
         Assert.Equal(
             [
-                "sda ", "sdb contains a file system or other data", "sdc contains a file system or other data", "sdd has partitions",
-                "sde is in use by another block device", "sdf is removable", "sdg osd.1", "sdh osd.1 of another cluster",
+                "sda ",
+                "sdb contains a file system or other data",
+                "sdc contains a file system or other data",
+                "sdd has partitions",
+                "sde is in use by another block device",
+                "sdf is removable",
+                "sdg osd.1",
+                "sdh osd.1 of another cluster",
             ],
-            new DiskInventory(Path.Combine(_host, "dev"), _sysfsPaths.GetValueOrDefault, Osd1.Fsid).List()
-                .Select(static d => $"{Path.GetFileName(d.Path)} {d.UnavailableReason}"));
+            new DiskInventory(Path.Combine(_host, "dev"), _sysfsPaths.GetValueOrDefault, Osd1.Fsid)
+                .List()
+                .Select(static d => $"{Path.GetFileName(d.Path)} {d.UnavailableReason}")
+        );
 
         // A reinstalled host has no configuration yet, and must not call its own disks foreign.
         Assert.Contains(
             $"osd.1 of cluster {Osd1.Fsid}",
-            new DiskInventory(Path.Combine(_host, "dev"), _sysfsPaths.GetValueOrDefault, Guid.Empty).List()
-                .Select(static d => d.UnavailableReason));
+            new DiskInventory(Path.Combine(_host, "dev"), _sysfsPaths.GetValueOrDefault, Guid.Empty)
+                .List()
+                .Select(static d => d.UnavailableReason)
+        );
         Assert.Throws<StoreInUseException>(() => DiskTool.OpenExclusive(Path.Combine(_host, "dev/sdg")));
     }
 
@@ -86,7 +100,11 @@ public sealed class DiskTests : IDisposable
     public void A_disk_is_wiped_without_confirmation_only_if_the_cluster_no_longer_uses_it()
     {
         DiskContent store = new(DiskContentKind.Store, Osd1);
-        Assert.Contains("cairn osd replace 1", GetRefusalReason(store, new OsdState { Uuid = Osd1.OsdUuid }), StringComparison.Ordinal);
+        Assert.Contains(
+            "cairn osd replace 1",
+            GetRefusalReason(store, new OsdState { Uuid = Osd1.OsdUuid }),
+            StringComparison.Ordinal
+        );
         Assert.Null(GetRefusalReason(store, new OsdState { Uuid = Osd1.OsdUuid, Destroyed = true }));
         Assert.Null(GetRefusalReason(store, new OsdState { Uuid = Guid.NewGuid() }));
         Assert.Null(GetRefusalReason(store, null));
@@ -95,8 +113,18 @@ public sealed class DiskTests : IDisposable
         Assert.NotNull(GetRefusalReason(new DiskContent(DiskContentKind.Unreadable), null));
     }
 
-    private static string? GetRefusalReason(DiskContent content, OsdState? osd1) => ZapPolicy.GetRefusalReason(
-        content, Osd1.Fsid, new OsdMap { Fsid = Osd1.Fsid, Epoch = new Epoch(1), Crush = CrushMap.CreateDefault(), Osds = [null, osd1] });
+    private static string? GetRefusalReason(DiskContent content, OsdState? osd1) =>
+        ZapPolicy.GetRefusalReason(
+            content,
+            Osd1.Fsid,
+            new OsdMap
+            {
+                Fsid = Osd1.Fsid,
+                Epoch = new Epoch(1),
+                Crush = CrushMap.CreateDefault(),
+                Osds = [null, osd1],
+            }
+        );
 
     private static void WriteMarker(string disk, long at)
     {
@@ -120,7 +148,9 @@ public sealed class DiskTests : IDisposable
             file.SetLength(Bytes);
         }
 
-        string sys = _sysfsPaths[node] = Directory.CreateDirectory(Path.Combine(_host, "sys", sysfsPath ?? name)).FullName;
+        string sys = _sysfsPaths[node] = Directory
+            .CreateDirectory(Path.Combine(_host, "sys", sysfsPath ?? name))
+            .FullName;
         File.WriteAllText(Path.Combine(sys, "size"), $"{Bytes / 512}\n");
         if (attribute is not null)
         {

@@ -78,7 +78,8 @@ public sealed class DiskKeyManagerTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task An_outdated_map_does_not_undo_a_rotation() => Assert.False(await Manager.AdvanceRotationAsync(Policy(0), Token));
+    public async Task An_outdated_map_does_not_undo_a_rotation() =>
+        Assert.False(await Manager.AdvanceRotationAsync(Policy(0), Token));
 
     [Fact]
     public async Task A_key_that_the_monitors_have_lost_is_stored_again_before_any_new_one()
@@ -87,7 +88,9 @@ public sealed class DiskKeyManagerTests : IAsyncLifetime
         _store.Secrets.Clear();
 
         ErrorAssert.Is(
-            ErrorCode.WrongKey, await Assert.ThrowsAsync<OsdStartException>(() => Manager.AdvanceRotationAsync(Policy(2), Token)));
+            ErrorCode.WrongKey,
+            await Assert.ThrowsAsync<OsdStartException>(() => Manager.AdvanceRotationAsync(Policy(2), Token))
+        );
         Assert.Empty(_store.Secrets);
 
         _store.CanUnseal = true;
@@ -98,7 +101,10 @@ public sealed class DiskKeyManagerTests : IAsyncLifetime
     [Fact]
     public void A_locked_device_is_identified_and_wiping_it_erases_all_keyslots()
     {
-        Assert.Equal(new DiskContent(DiskContentKind.WalAndIndex, Owner) { IsEncrypted = true }, DiskTool.Inspect(Devices[1].Path));
+        Assert.Equal(
+            new DiskContent(DiskContentKind.WalAndIndex, Owner) { IsEncrypted = true },
+            DiskTool.Inspect(Devices[1].Path)
+        );
         using (LockedDisk disk = DiskTool.OpenExclusive(Devices[0].Path))
         {
             Assert.Equal(new DiskContent(DiskContentKind.Store, Owner) { IsEncrypted = true }, disk.Content);
@@ -116,8 +122,14 @@ public sealed class DiskKeyManagerTests : IAsyncLifetime
 
         public bool CanUnseal { get; set; }
 
-        public Task<GetSecretsReply> GetAsync(IEnumerable<ByteString> sealedKeys, CancellationToken token) => Task.FromResult(
-            new GetSecretsReply { Secrets = { Secrets }, Unsealed = { sealedKeys.Where(_ => CanUnseal).Select(Recovery.TryUnseal) } });
+        public Task<GetSecretsReply> GetAsync(IEnumerable<ByteString> sealedKeys, CancellationToken token) =>
+            Task.FromResult(
+                new GetSecretsReply
+                {
+                    Secrets = { Secrets },
+                    Unsealed = { sealedKeys.Where(_ => CanUnseal).Select(Recovery.TryUnseal) },
+                }
+            );
 
         public Task ApplyAsync(Command command, CancellationToken token)
         {

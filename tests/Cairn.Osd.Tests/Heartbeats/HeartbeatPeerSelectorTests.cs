@@ -8,11 +8,19 @@ namespace Cairn.Osd.Tests.Heartbeats;
 
 public sealed class HeartbeatPeerSelectorTests
 {
-    /// <summary>A new OSD has no PGs yet, so only its neighbors by ID monitor it, regardless of how many peers they have.</summary>
+    /// <summary>
+    /// A new OSD has no PGs yet, so only its neighbors by ID monitor it, regardless of how many peers they have.
+    /// </summary>
     [Fact]
     public void Each_OSD_is_monitored_by_its_neighbors_regardless_of_their_other_peers()
     {
-        OsdState up = new() { Uuid = Guid.Empty, Up = true, UpFrom = new Epoch(1), Weight = OsdState.FullWeight };
+        OsdState up = new()
+        {
+            Uuid = Guid.Empty,
+            Up = true,
+            UpFrom = new Epoch(1),
+            Weight = OsdState.FullWeight,
+        };
         OsdMap map = new()
         {
             Fsid = Guid.Empty,
@@ -24,7 +32,8 @@ public sealed class HeartbeatPeerSelectorTests
 
         int[] peers =
         [
-            .. HeartbeatPeerSelector.Select(map, new OsdId(5), Enumerable.Range(12, 12).Select(static i => new OsdId(i)))
+            .. HeartbeatPeerSelector
+                .Select(map, new OsdId(5), Enumerable.Range(12, 12).Select(static i => new OsdId(i)))
                 .Select(static p => p.Osd.Value),
         ];
 
@@ -33,8 +42,8 @@ public sealed class HeartbeatPeerSelectorTests
     }
 
     /// <summary>
-    /// With two hosts whose OSDs were created alternately, an OSD's PG peers and neighbors by ID are all on the other host, and count as
-    /// one reporter.
+    /// With two hosts whose OSDs were created alternately, an OSD's PG peers and neighbors by ID are all on the other
+    /// host, and count as one reporter.
     /// </summary>
     [Fact]
     public void Each_OSD_is_monitored_by_an_OSD_on_its_own_host()
@@ -43,15 +52,30 @@ public sealed class HeartbeatPeerSelectorTests
         for (int osd = 0; osd < 24; osd++)
         {
             crush.CreateOrMoveDevice(
-                osd, 0x10000, [new CrushLocation("root", "default"), new CrushLocation("host", osd % 2 == 0 ? "a" : "b")]);
+                osd,
+                0x10000,
+                [new CrushLocation("root", "default"), new CrushLocation("host", osd % 2 == 0 ? "a" : "b")]
+            );
         }
 
-        OsdState up = new() { Uuid = Guid.Empty, Up = true, UpFrom = new Epoch(1), Weight = OsdState.FullWeight };
-        OsdMap map =
-            new() { Fsid = Guid.Empty, Crush = crush.ToMap(), Epoch = new Epoch(1), Osds = [.. Enumerable.Repeat<OsdState?>(up, 24)] };
+        OsdState up = new()
+        {
+            Uuid = Guid.Empty,
+            Up = true,
+            UpFrom = new Epoch(1),
+            Weight = OsdState.FullWeight,
+        };
+        OsdMap map = new()
+        {
+            Fsid = Guid.Empty,
+            Crush = crush.ToMap(),
+            Epoch = new Epoch(1),
+            Osds = [.. Enumerable.Repeat<OsdState?>(up, 24)],
+        };
         int[] peers =
         [
-            .. HeartbeatPeerSelector.Select(map, new OsdId(4), Enumerable.Range(0, 12).Select(static i => new OsdId((2 * i) + 1)))
+            .. HeartbeatPeerSelector
+                .Select(map, new OsdId(4), Enumerable.Range(0, 12).Select(static i => new OsdId((2 * i) + 1)))
                 .Select(static p => p.Osd.Value),
         ];
         Assert.Equal([6], peers.Where(static p => p % 2 == 0));
@@ -68,7 +92,16 @@ public sealed class HeartbeatPeerSelectorTests
             Fsid = Guid.Empty,
             Crush = CrushMap.CreateDefault(),
             Epoch = new Epoch(1),
-            Osds = [.. isUp.Select(static up => new OsdState { Uuid = Guid.Empty, Up = up, New = false, UpFrom = new Epoch(1) })],
+            Osds =
+            [
+                .. isUp.Select(static up => new OsdState
+                {
+                    Uuid = Guid.Empty,
+                    Up = up,
+                    New = false,
+                    UpFrom = new Epoch(1),
+                }),
+            ],
         };
 
         Assert.Equal(expected, HeartbeatPeerSelector.Select(map, new OsdId(0), []).Select(static p => p.Osd.Value));

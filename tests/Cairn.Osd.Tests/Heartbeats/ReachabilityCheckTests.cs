@@ -12,7 +12,10 @@ public sealed class ReachabilityCheckTests
     [InlineData(true, DialBackResult.NotTried, DialBackResult.NotTried)]
     [InlineData(false, DialBackResult.Unreachable, DialBackResult.Unreachable)]
     [InlineData(false, DialBackResult.NotTried, DialBackResult.Unreachable)] // The other peer does not reply in time.
-    public async Task An_OSD_is_unreachable_only_if_every_attempted_probe_failed(bool isReached, params DialBackResult[] answers)
+    public async Task An_OSD_is_unreachable_only_if_every_attempted_probe_failed(
+        bool isReached,
+        params DialBackResult[] answers
+    )
     {
         var inquiry = new ReachabilityCheck(answers.Length);
         foreach (DialBackResult answer in answers)
@@ -20,6 +23,9 @@ public sealed class ReachabilityCheckTests
             inquiry.RecordResult(answer);
         }
 
-        Assert.Equal(isReached, await inquiry.IsReachableAsync(TimeSpan.FromMilliseconds(1), TimeProvider.System, CancellationToken.None));
+        Assert.Equal(
+            isReached,
+            await inquiry.IsReachableAsync(TimeSpan.FromMilliseconds(1), TimeProvider.System, CancellationToken.None)
+        );
     }
 }

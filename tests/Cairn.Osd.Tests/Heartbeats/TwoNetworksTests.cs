@@ -20,8 +20,9 @@ public sealed class TwoNetworksTests
     [InlineData(true)]
     public void A_peer_that_is_silent_on_one_network_has_failed_until_it_replies_on_that_network(bool isCluster)
     {
-        (PeerNetwork broken, PeerNetwork working) =
-            isCluster ? (PeerNetwork.Cluster, PeerNetwork.Public) : (PeerNetwork.Public, PeerNetwork.Cluster);
+        (PeerNetwork broken, PeerNetwork working) = isCluster
+            ? (PeerNetwork.Cluster, PeerNetwork.Public)
+            : (PeerNetwork.Public, PeerNetwork.Cluster);
         AdvanceTime(seconds: 6, working);
         Assert.Equal(broken, Assert.Single(_table.GetFailures(_nowMs)).FailedNetwork);
         Assert.False(_table.RecordReply(Peer, _nowMs, working));
@@ -55,20 +56,30 @@ public sealed class TwoNetworksTests
     [Fact]
     public void The_cluster_network_is_used_only_if_both_OSDs_are_on_it()
     {
-        OsdState both = new() { Uuid = Guid.Empty, DataAddress = "10.0.0.1:1", HeartbeatAddress = "10.1.0.1:1" };
+        OsdState both = new()
+        {
+            Uuid = Guid.Empty,
+            DataAddress = "10.0.0.1:1",
+            HeartbeatAddress = "10.1.0.1:1",
+        };
         Assert.Equal("10.1.0.1:1", new PeerAddressSelector(true).GetReplicationAddress(both));
         Assert.Equal("10.0.0.1:1", new PeerAddressSelector(false).GetReplicationAddress(both));
         Assert.Equal(2, new PeerAddressSelector(true).GetHeartbeatAddresses(both).Count());
         Assert.Single(new PeerAddressSelector(false).GetHeartbeatAddresses(both));
-        Assert.Single(new PeerAddressSelector(true).GetHeartbeatAddresses(both with { HeartbeatAddress = both.DataAddress }));
+        Assert.Single(
+            new PeerAddressSelector(true).GetHeartbeatAddresses(both with { HeartbeatAddress = both.DataAddress })
+        );
     }
 
     [Fact]
     public void An_OSD_listens_on_its_cluster_network_address_or_fails_to_start()
     {
-        static HostPort? Choose(string networks) => PeerAddressSelector.SelectClusterAddress(
-            OptionValueParser.ParseNetworks(networks), new HostPort("10.0.0.5", 6806),
-            [IPAddress.Parse("10.0.0.5"), IPAddress.Parse("10.1.0.5")]);
+        static HostPort? Choose(string networks) =>
+            PeerAddressSelector.SelectClusterAddress(
+                OptionValueParser.ParseNetworks(networks),
+                new HostPort("10.0.0.5", 6806),
+                [IPAddress.Parse("10.0.0.5"), IPAddress.Parse("10.1.0.5")]
+            );
         Assert.Equal(new HostPort("10.1.0.5", 6806), Choose("fd00::/64, 10.1.0.0/16"));
         Assert.Null(Choose(""));
         Assert.Null(Choose("10.0.0.0/8"));

@@ -15,11 +15,24 @@ public sealed class PersistentMapStoreTests : IDisposable
     [Fact]
     public async Task The_last_saved_map_is_read_back_after_any_number_of_epochs_and_restarts()
     {
-        ObjectStore.Create(_directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), 0), new StoreOptions { CapacityBytes = 64 << 20 });
-        OsdMap map = new() { Fsid = Guid.NewGuid(), Epoch = new Epoch(1), Crush = CrushMap.CreateDefault() };
+        ObjectStore.Create(
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), 0),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
+        OsdMap map = new()
+        {
+            Fsid = Guid.NewGuid(),
+            Epoch = new Epoch(1),
+            Crush = CrushMap.CreateDefault(),
+        };
         for (int start = 0; start < 3; start++)
         {
-            await using ObjectStore store = await ObjectStore.OpenAsync(_directory, new StoreOptions(), CancellationToken.None);
+            await using ObjectStore store = await ObjectStore.OpenAsync(
+                _directory,
+                new StoreOptions(),
+                CancellationToken.None
+            );
             OsdMap? known = PersistentMapStore.ReadNewest(store);
             Assert.Equal(start == 0 ? null : map, known);
             Assert.Equal(start == 0 ? 0 : map.Digest, known?.Digest ?? 0);

@@ -58,10 +58,15 @@ public sealed class CacheAutotunerTests
     public void Garbage_is_collected_when_the_cache_needs_the_memory()
     {
         Assert.False(
-            Evaluate(nonCache: 300, cache: 58, garbage: 60, evicts: true).Collect, "the last full collection may have been a moment ago");
+            Evaluate(nonCache: 300, cache: 58, garbage: 60, evicts: true).Collect,
+            "the last full collection may have been a moment ago"
+        );
         _clock.Advance(CacheAutotuner.GcTimeDivisor * Pause);
         Assert.True(Evaluate(nonCache: 300, cache: 58, garbage: 60, evicts: true).Collect);
-        Assert.False(Evaluate(nonCache: 300, cache: 58, garbage: 60, evicts: true).Collect, "collections must not run twice in a row");
+        Assert.False(
+            Evaluate(nonCache: 300, cache: 58, garbage: 60, evicts: true).Collect,
+            "collections must not run twice in a row"
+        );
     }
 
     [Fact]
@@ -106,8 +111,15 @@ public sealed class CacheAutotunerTests
     private long GetCacheLimit(long nonCache, long cache) => Evaluate(nonCache, cache, garbage: 0).CacheBytesMax;
 
     private (long CacheBytesMax, bool Collect) Evaluate(
-        long nonCache, long cache, long garbage, int collections = 0, bool evicts = false) =>
-        _autotuner.Evaluate(new MemorySample((nonCache + cache) * MiB, cache * MiB, evicts, garbage * MiB, collections, Pause));
+        long nonCache,
+        long cache,
+        long garbage,
+        int collections = 0,
+        bool evicts = false
+    ) =>
+        _autotuner.Evaluate(
+            new MemorySample((nonCache + cache) * MiB, cache * MiB, evicts, garbage * MiB, collections, Pause)
+        );
 
     private sealed class ManualClock : TimeProvider
     {

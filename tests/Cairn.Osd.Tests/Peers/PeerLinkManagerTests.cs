@@ -23,8 +23,8 @@ public sealed class PeerLinkManagerTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     /// <summary>
-    /// The first connection attempt never completes here. On a network that has recovered it would, but only after TCP's next
-    /// retransmission.
+    /// The first connection attempt never completes here. On a network that has recovered it would, but only after
+    /// TCP's next retransmission.
     /// </summary>
     [Fact]
     public async Task An_OSD_that_is_up_again_does_not_wait_for_connections_of_its_previous_incarnation()
@@ -36,24 +36,46 @@ public sealed class PeerLinkManagerTests : IDisposable
         }
 
         using EntityIdentity identity = EntityIdentity.Load(_directory, EntityName.Osd(Self.Value));
-        using TcpListener silent = new(IPAddress.Loopback, 0); // The kernel accepts connections, but nothing ever responds.
+
+        // The kernel accepts connections, but nothing ever responds.
+        using TcpListener silent = new(IPAddress.Loopback, 0);
         silent.Start();
         PeerLinkManager links = new(
             Self,
             new DataConnector(
-                new DataPlaneOptions { Fsid = fsid, Identity = identity, LocalSockets = false, ConnectTimeout = TimeSpan.FromHours(1) }),
-            NullLogger.Instance);
-        OsdMap CreateMap(uint epoch, bool isUp, uint upFrom) => new()
-        {
-            Fsid = fsid,
-            Epoch = new Epoch(epoch),
-            Crush = CrushMap.CreateDefault(),
-            Osds =
-            [
-                new OsdState { Uuid = Guid.Empty, Up = isUp, UpFrom = new Epoch(upFrom) },
-                new OsdState { Uuid = Guid.Empty, Up = true, UpFrom = new Epoch(1), DataAddress = silent.LocalEndpoint.ToString()! },
-            ],
-        };
+                new DataPlaneOptions
+                {
+                    Fsid = fsid,
+                    Identity = identity,
+                    LocalSockets = false,
+                    ConnectTimeout = TimeSpan.FromHours(1),
+                }
+            ),
+            NullLogger.Instance
+        );
+        OsdMap CreateMap(uint epoch, bool isUp, uint upFrom) =>
+            new()
+            {
+                Fsid = fsid,
+                Epoch = new Epoch(epoch),
+                Crush = CrushMap.CreateDefault(),
+                Osds =
+                [
+                    new OsdState
+                    {
+                        Uuid = Guid.Empty,
+                        Up = isUp,
+                        UpFrom = new Epoch(upFrom),
+                    },
+                    new OsdState
+                    {
+                        Uuid = Guid.Empty,
+                        Up = true,
+                        UpFrom = new Epoch(1),
+                        DataAddress = silent.LocalEndpoint.ToString()!,
+                    },
+                ],
+            };
         Frame CreateMessage() => new OpRejectedFrame(new RequestId(1, 1), new Epoch(1), new Epoch(1));
 
         links.SetMap(CreateMap(2, isUp: true, upFrom: 2));

@@ -26,5 +26,12 @@ public sealed class PgStatsTableTests
     }
 
     private static PgStats CreateStats(PgId pg, long objects) =>
-        new() { Pg = pg, ReportedBy = new OsdId(0), State = "active", RecoveredObjects = objects, RecoveredBytes = 100 * objects };
+        new()
+        {
+            Pg = pg,
+            ReportedBy = new OsdId(0),
+            State = "active",
+            RecoveredObjects = objects,
+            RecoveredBytes = 100 * objects,
+        };
 }

@@ -20,7 +20,12 @@ public sealed class CommitDelayPolicyTests
     [InlineData(5, 3, 4096, 1)] // Another primary is waiting for this commit.
     [InlineData(5, 1, 4096, 0)] // No replica will acknowledge these, so there may be no further iteration.
     [InlineData(5, 3, 65_536, 0)]
-    public void A_commit_is_not_delayed_if_that_gains_nothing_or_blocks_another_OSD(int writes, int replicas, int bytes, int others)
+    public void A_commit_is_not_delayed_if_that_gains_nothing_or_blocks_another_OSD(
+        int writes,
+        int replicas,
+        int bytes,
+        int others
+    )
     {
         Assert.False(ShouldDelay(writes, replicas, bytes, others));
         Assert.False(ShouldDelay(writes, replicas, bytes, others));

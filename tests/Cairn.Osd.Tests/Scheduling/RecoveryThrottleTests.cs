@@ -154,5 +154,4 @@ public sealed class RecoveryThrottleTests
 
         _throttle.OnWrite(tookUs, _nowUs);
     }
-
 }

@@ -26,6 +26,8 @@ public sealed class SchedulingPolicyTunerTests
         Assert.Equal(("3", "0"), (batchPolicy, GetThreadPolicy()));
     }
 
-    /// <summary>Reads field 41 of the thread's stat file; see proc(5). The second field is a name that may contain spaces.</summary>
+    /// <summary>
+    /// Reads field 41 of the thread's stat file; see proc(5). The second field is a name that may contain spaces.
+    /// </summary>
     private static string GetThreadPolicy() => File.ReadAllText("/proc/thread-self/stat").Split(')')[^1].Split(' ')[39];
 }

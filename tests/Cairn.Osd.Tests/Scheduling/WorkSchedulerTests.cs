@@ -51,10 +51,17 @@ public sealed class WorkSchedulerTests
         WorkScheduler<WorkClass> scheduler = CreateScheduler<WorkClass>(client: new(0, 3, 0), recovery: new(0, 1, 1));
         Fill(scheduler, WorkClass.Client, 400, cost: 1);
         Fill(scheduler, WorkClass.Recovery, 400, cost: 1);
-        Assert.InRange(Dequeue(scheduler, 100, nowUs: 0).Count(static c => c == WorkClass.Recovery), 0, 1); // One per second.
+
+        // One per second.
+        Assert.InRange(Dequeue(scheduler, 100, nowUs: 0).Count(static c => c == WorkClass.Recovery), 0, 1);
 
         scheduler.SetShares(
-            new Dictionary<WorkClass, QosParameters> { [WorkClass.Client] = new(0, 1, 0), [WorkClass.Recovery] = new(0, 1, 0) });
+            new Dictionary<WorkClass, QosParameters>
+            {
+                [WorkClass.Client] = new(0, 1, 0),
+                [WorkClass.Recovery] = new(0, 1, 0),
+            }
+        );
         Assert.InRange(Dequeue(scheduler, 200, nowUs: 0).Count(static c => c == WorkClass.Recovery), 90, 200);
     }
 
@@ -73,8 +80,12 @@ public sealed class WorkSchedulerTests
     [Fact]
     public void A_reservation_is_honored_regardless_of_weights()
     {
-        // Recovery is guaranteed 100 units per second. By weight alone, it would get a thousandth of the 1,000 processed per second.
-        WorkScheduler<WorkClass> scheduler = CreateScheduler<WorkClass>(client: new(0, 1000, 0), recovery: new(100, 1, 0));
+        // Recovery is guaranteed 100 units per second. By weight alone, it would get a thousandth of the 1,000
+        // processed per second.
+        WorkScheduler<WorkClass> scheduler = CreateScheduler<WorkClass>(
+            client: new(0, 1000, 0),
+            recovery: new(100, 1, 0)
+        );
         Fill(scheduler, WorkClass.Client, 5000, cost: 1);
         Fill(scheduler, WorkClass.Recovery, 5000, cost: 1);
 
@@ -90,7 +101,10 @@ public sealed class WorkSchedulerTests
     [Fact]
     public void Work_served_by_weight_does_not_count_against_the_reservation()
     {
-        WorkScheduler<WorkClass> scheduler = CreateScheduler<WorkClass>(client: new(0, 1000, 0), recovery: new(100, 1, 0));
+        WorkScheduler<WorkClass> scheduler = CreateScheduler<WorkClass>(
+            client: new(0, 1000, 0),
+            recovery: new(100, 1, 0)
+        );
         Fill(scheduler, WorkClass.Recovery, 5000, cost: 1);
         Assert.Equal(1000, Dequeue(scheduler, 1000, nowUs: 0).Count); // No other class has work.
 
@@ -137,11 +151,16 @@ public sealed class WorkSchedulerTests
         Assert.InRange(recovered, 20, 22);
     }
 
-    /// <summary>Otherwise, after a minute at a hundredth of its limit, recovery would stay that slow for minutes.</summary>
+    /// <summary>
+    /// Otherwise, after a minute at a hundredth of its limit, recovery would stay that slow for minutes.
+    /// </summary>
     [Fact]
     public void A_class_is_not_penalized_for_having_exceeded_its_limit()
     {
-        WorkScheduler<WorkClass> scheduler = CreateScheduler<WorkClass>(client: new(0, 1, 0), recovery: new(10, 1, 100));
+        WorkScheduler<WorkClass> scheduler = CreateScheduler<WorkClass>(
+            client: new(0, 1, 0),
+            recovery: new(10, 1, 100)
+        );
         Fill(scheduler, WorkClass.Recovery, 5000, cost: 1);
         scheduler.SetLimitFactor(WorkClass.Recovery, 0.01);
         Run(0, 60 * Second);
@@ -212,17 +231,27 @@ public sealed class WorkSchedulerTests
     }
 
     private static WorkScheduler<T> CreateScheduler<T>(
-        QosParameters? client = null, QosParameters? recovery = null, QosParameters? scrub = null) =>
+        QosParameters? client = null,
+        QosParameters? recovery = null,
+        QosParameters? scrub = null
+    ) =>
         new(
-        new Dictionary<WorkClass, QosParameters>
-        {
-            [WorkClass.Client] = client ?? new(0, 1, 0),
-            [WorkClass.Recovery] = recovery ?? new(0, 1, 0),
-            [WorkClass.Scrub] = scrub ?? new(0, 1, 0),
-        },
-        BusyForUs);
+            new Dictionary<WorkClass, QosParameters>
+            {
+                [WorkClass.Client] = client ?? new(0, 1, 0),
+                [WorkClass.Recovery] = recovery ?? new(0, 1, 0),
+                [WorkClass.Scrub] = scrub ?? new(0, 1, 0),
+            },
+            BusyForUs
+        );
 
-    private static void Fill(WorkScheduler<WorkClass> scheduler, WorkClass workClass, int count, double cost, long nowUs = 0)
+    private static void Fill(
+        WorkScheduler<WorkClass> scheduler,
+        WorkClass workClass,
+        int count,
+        double cost,
+        long nowUs = 0
+    )
     {
         for (int i = 0; i < count; i++)
         {
@@ -241,5 +270,6 @@ public sealed class WorkSchedulerTests
         return taken;
     }
 
-    private static List<T> DequeueAll<T>(WorkScheduler<T> scheduler, long nowUs) => Dequeue(scheduler, int.MaxValue, nowUs);
+    private static List<T> DequeueAll<T>(WorkScheduler<T> scheduler, long nowUs) =>
+        Dequeue(scheduler, int.MaxValue, nowUs);
 }

@@ -8,8 +8,8 @@ namespace Cairn.Osd.Tests.Shards;
 public sealed class BackoffTrackerTests
 {
     /// <summary>
-    /// The client held a request back for the first backoff, and then sent it with that backoff's number because of a new map. An earlier
-    /// request was already in flight.
+    /// The client held a request back for the first backoff, and then sent it with that backoff's number because of a
+    /// new map. An earlier request was already in flight.
     /// </summary>
     [Theory]
     [InlineData(false)]
@@ -27,5 +27,8 @@ public sealed class BackoffTrackerTests
     }
 
     private static OsdOp CreateRequest(uint backoff) =>
-        new(new RequestId(1, 1), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new StatOp()]) { Backoff = backoff };
+        new(new RequestId(1, 1), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new StatOp()])
+        {
+            Backoff = backoff,
+        };
 }

@@ -57,12 +57,19 @@ public sealed class BufferRegistryTests
     public void Reply_data_includes_values_that_point_into_the_request()
     {
         byte[] request = new byte[8];
-        OsdOpReply reply = new(default, OpStatus.Ok, default,
-        [
-            StepResult.Done,
-            new StepResult(OpStatus.Ok) { Values = [new("a", request.AsMemory(0, 3)), new("b", request.AsMemory(3, 2))] },
-            new StepResult(OpStatus.Ok) { Data = request.AsMemory(5) },
-        ]);
+        OsdOpReply reply = new(
+            default,
+            OpStatus.Ok,
+            default,
+            [
+                StepResult.Done,
+                new StepResult(OpStatus.Ok)
+                {
+                    Values = [new("a", request.AsMemory(0, 3)), new("b", request.AsMemory(3, 2))],
+                },
+                new StepResult(OpStatus.Ok) { Data = request.AsMemory(5) },
+            ]
+        );
         List<ReadOnlyMemory<byte>> data = [];
         ClientReplySender.CollectReplyBuffers(reply, data);
         Assert.Equal([3, 2, 3], data.Select(static d => d.Length).Where(static length => length > 0));

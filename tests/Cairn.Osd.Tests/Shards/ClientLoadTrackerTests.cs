@@ -7,7 +7,10 @@ namespace Cairn.Osd.Tests.Shards;
 public sealed class ClientLoadTrackerTests
 {
     private static readonly EntityName Busy = EntityName.Client("busy");
-    private static readonly EntityName[] Many = [.. Enumerable.Range(0, 10_000).Select(static i => EntityName.Client($"c{i}"))];
+    private static readonly EntityName[] Many =
+    [
+        .. Enumerable.Range(0, 10_000).Select(static i => EntityName.Client($"c{i}")),
+    ];
 
     private readonly ClientLoadTracker _counts = new(nowMs: 0);
 

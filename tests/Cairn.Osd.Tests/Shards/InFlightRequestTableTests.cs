@@ -15,8 +15,17 @@ public sealed class InFlightRequestTableTests
     {
         long nowMs = 0;
         InFlightRequestTable table = new(_buffers, () => nowMs);
-        OsdOp op = new(new RequestId(1, 1), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new ZeroOp(1, 1 << 20)]);
-        long[] tokens = [.. Enumerable.Range(0, 3).Select(_ => table.Add(new ClientRequest(op, null!, PooledBuffer.Empty, 0)))];
+        OsdOp op = new(
+            new RequestId(1, 1),
+            new PgId(1, 0),
+            new ObjectId(1, "", "o"),
+            new Epoch(1),
+            [new ZeroOp(1, 1 << 20)]
+        );
+        long[] tokens =
+        [
+            .. Enumerable.Range(0, 3).Select(_ => table.Add(new ClientRequest(op, null!, PooledBuffer.Empty, 0))),
+        ];
 
         Assert.True(table.TryReserve(tokens[0], 100 << 20));
         table.Allocate(tokens[0], 1 << 20);

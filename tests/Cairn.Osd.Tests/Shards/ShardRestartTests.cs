@@ -51,7 +51,10 @@ public sealed class ShardRestartTests : IDisposable
         OsdMap split = WithPool(NextEpoch(created), Moved.Pool, pgNum: 2);
         OsdMap moved = NextEpoch(split) with { PgUpmap = split.PgUpmap.SetItem(Moved, [RemoteOsd]) };
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         await using (ObjectStore store = await OpenAsync())
         {
             ShardSet shards = await StartAsync(store, [idle], [created], [split], [moved]);
@@ -79,13 +82,19 @@ public sealed class ShardRestartTests : IDisposable
         OsdMap split = WithPool(NextEpoch(created), Moved.Pool, pgNum: 2);
         split = split with { PgUpmap = split.PgUpmap.SetItem(Moved, [RemoteOsd]) };
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [idle], [created], [split]);
         Assert.Equal([Idle, Child], ListHostedPgs(shards));
 
-        var late = new PgNotify(
-            new PgInfo { Pg = Moved, LastEpochStarted = created.Epoch }, PastIntervals.None, []) { Pg = Moved, Epoch = created.Epoch };
+        var late = new PgNotify(new PgInfo { Pg = Moved, LastEpochStarted = created.Epoch }, PastIntervals.None, [])
+        {
+            Pg = Moved,
+            Epoch = created.Epoch,
+        };
         shards.GetShard(Moved).Post(new PeerMessageWorkItem(RemoteOsd, late, default, new MemoryStream()));
         await DrainAsync(shards);
         Assert.Equal([Idle, Child], ListHostedPgs(shards));
@@ -97,7 +106,10 @@ public sealed class ShardRestartTests : IDisposable
         OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         OsdMap oldest = WithPool(idle with { Epoch = new Epoch(1000) }, Idle.Pool, pgNum: 2);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         await using (ObjectStore store = await OpenAsync())
         {
             await (await StartAsync(store, [idle])).StopAsync();
@@ -106,7 +118,9 @@ public sealed class ShardRestartTests : IDisposable
         await using ObjectStore again = await OpenAsync();
         ShardSet shards = await StartAsync(again, [oldest, NextEpoch(oldest)]);
         Assert.Equal([Idle, new PgId(Idle.Pool, 1)], ListHostedPgs(shards));
-        Assert.All(shards.All.SelectMany(static s => s.PlacementGroups), pg => Assert.Equal(oldest.Epoch.Next, pg.Map.Epoch));
+        Assert.All(shards.All.SelectMany(static s => s.PlacementGroups), pg =>
+            Assert.Equal(oldest.Epoch.Next, pg.Map.Epoch)
+        );
     }
 
     [Fact]
@@ -114,7 +128,10 @@ public sealed class ShardRestartTests : IDisposable
     {
         OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         await using (ObjectStore store = await OpenAsync())
         {
             await (await StartAsync(store, [idle])).StopAsync();
@@ -133,8 +150,8 @@ public sealed class ShardRestartTests : IDisposable
     }
 
     /// <summary>
-    /// The child may split again when it receives the epochs that its shard has seen, so it would be wrong to report a PG as absent before
-    /// then.
+    /// The child may split again when it receives the epochs that its shard has seen, so it would be wrong to report a
+    /// PG as absent before then.
     /// </summary>
     [Fact]
     public async Task A_split_child_that_has_not_reached_its_shard_is_not_treated_as_absent()
@@ -142,11 +159,15 @@ public sealed class ShardRestartTests : IDisposable
         OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         OsdMap split = WithPool(NextEpoch(idle), Idle.Pool, pgNum: 2);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         await using ObjectStore store = await OpenAsync();
         _shardCount = 2;
         ShardSet shards = await StartAsync(store, [idle]);
-        Shard parent = shards.GetShard(Idle), child = shards.GetShard(new PgId(Idle.Pool, 1));
+        Shard parent = shards.GetShard(Idle),
+            child = shards.GetShard(new PgId(Idle.Pool, 1));
         Assert.NotSame(parent, child);
 
         Action releaseParent = Block(parent);
@@ -181,12 +202,17 @@ public sealed class ShardRestartTests : IDisposable
     {
         OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [idle]);
         await shards.StopAsync();
         await store.DisposeAsync();
-        shards.PostToAllShards(new NewMapWorkItem(LocalPgMapping.Create(WithPool(NextEpoch(idle), Idle.Pool, pgNum: 2), LocalOsd, null)));
+        shards.PostToAllShards(
+            new NewMapWorkItem(LocalPgMapping.Create(WithPool(NextEpoch(idle), Idle.Pool, pgNum: 2), LocalOsd, null))
+        );
         await DrainAsync(shards);
         Assert.Equal([Idle], ListHostedPgs(shards));
     }
@@ -196,12 +222,25 @@ public sealed class ShardRestartTests : IDisposable
     {
         OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [idle]);
         var fakeClient = new FakeClient();
-        var stat = new OsdOp(new RequestId(1, 1), Idle, new ObjectId(Idle.Pool, "", "o"), new Epoch(uint.MaxValue), [new StatOp()]);
-        PooledBuffer payload = await PooledBuffer.CopyAsync(new byte[1], _requests.CreateClientBudget(), CancellationToken.None);
+        var stat = new OsdOp(
+            new RequestId(1, 1),
+            Idle,
+            new ObjectId(Idle.Pool, "", "o"),
+            new Epoch(uint.MaxValue),
+            [new StatOp()]
+        );
+        PooledBuffer payload = await PooledBuffer.CopyAsync(
+            new byte[1],
+            _requests.CreateClientBudget(),
+            CancellationToken.None
+        );
         shards.GetShard(Idle).Post(new ClientRequestWorkItem(new ClientRequest(stat, fakeClient, payload, 0)));
         shards.PostToAllShards(TickWorkItem.AllPgs);
         await DrainAsync(shards);
@@ -218,16 +257,27 @@ public sealed class ShardRestartTests : IDisposable
     {
         OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [idle]);
         var fakeClient = new FakeClient();
         for (uint i = 1; i <= 2; i++)
         {
-            var list = new OsdOp(new RequestId(7, i), Idle, null, new Epoch(uint.MaxValue), [new ListObjectsOp(null, 1, null)]);
+            var list = new OsdOp(
+                new RequestId(7, i),
+                Idle,
+                null,
+                new Epoch(uint.MaxValue),
+                [new ListObjectsOp(null, 1, null)]
+            );
             // One arrived long ago, and one in the future.
             long arrivedUs = i == 1 ? -RequestDispatcher.MapTimeoutMs * 1000 : long.MaxValue;
-            shards.GetShard(Idle).Post(new ClientRequestWorkItem(new ClientRequest(list, fakeClient, PooledBuffer.Empty, arrivedUs)));
+            shards
+                .GetShard(Idle)
+                .Post(new ClientRequestWorkItem(new ClientRequest(list, fakeClient, PooledBuffer.Empty, arrivedUs)));
         }
 
         await DrainAsync(shards);
@@ -243,41 +293,86 @@ public sealed class ShardRestartTests : IDisposable
     public async Task A_request_that_precedes_its_pg_is_admitted_once_another_replica_reports_the_pg()
     {
         // The monitors have trimmed the map that created the pool.
-        OsdMap map = WithPool(CreateMap() with { Epoch = new Epoch(5) }, Idle.Pool, pgNum: 1) with { Epoch = new Epoch(10) };
+        OsdMap map = WithPool(CreateMap() with { Epoch = new Epoch(5) }, Idle.Pool, pgNum: 1) with
+        {
+            Epoch = new Epoch(10),
+        };
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [map]);
-        void Post(ulong sequence) => shards.GetShard(Idle).Post(new ClientRequestWorkItem(new ClientRequest(
-            new OsdOp(new RequestId(1, sequence), Idle, new ObjectId(Idle.Pool, "", "o"), map.Epoch, [new CreateOp(false)]),
-            new FakeClient(), PooledBuffer.Empty, 0)));
+        void Post(ulong sequence) =>
+            shards
+                .GetShard(Idle)
+                .Post(
+                    new ClientRequestWorkItem(
+                        new ClientRequest(
+                            new OsdOp(
+                                new RequestId(1, sequence),
+                                Idle,
+                                new ObjectId(Idle.Pool, "", "o"),
+                                map.Epoch,
+                                [new CreateOp(false)]
+                            ),
+                            new FakeClient(),
+                            PooledBuffer.Empty,
+                            0
+                        )
+                    )
+                );
 
         Post(1);
-        var stray = new PgNotify(
-            new PgInfo { Pg = Idle, LastEpochStarted = new Epoch(6) }, PastIntervals.None, []) { Pg = Idle, Epoch = map.Epoch };
+        var stray = new PgNotify(new PgInfo { Pg = Idle, LastEpochStarted = new Epoch(6) }, PastIntervals.None, [])
+        {
+            Pg = Idle,
+            Epoch = map.Epoch,
+        };
         shards.GetShard(Idle).Post(new PeerMessageWorkItem(RemoteOsd, stray, default, new MemoryStream()));
         await DrainAsync(shards);
         Post(2);
         await DrainAsync(shards);
         Assert.Equal(
-            [(1UL, "in pg"), (2UL, "in pg")], shards.GetShard(Idle).OpsInFlight.Select(static o => (o.Request.Op.Id.Sequence, o.Where)));
+            [(1UL, "in pg"), (2UL, "in pg")],
+            shards.GetShard(Idle).OpsInFlight.Select(static o => (o.Request.Op.Id.Sequence, o.Where))
+        );
     }
 
     /// <summary>This OSD was paused, and the peer has since resent all those messages and more.</summary>
     [Fact]
     public async Task Messages_from_a_replaced_connection_are_dropped()
     {
-        OsdMap map = WithPool(CreateMap() with { Epoch = new Epoch(5) }, Idle.Pool, pgNum: 1) with { Epoch = new Epoch(10) };
+        OsdMap map = WithPool(CreateMap() with { Epoch = new Epoch(5) }, Idle.Pool, pgNum: 1) with
+        {
+            Epoch = new Epoch(10),
+        };
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [map]);
         bool isClosed = false;
-        void Post(long connection, PgMessage message) => shards.GetShard(Idle).Post(
-            new PeerMessageWorkItem(
-                RemoteOsd, message, default, new MemoryStream(), new PeerConnection(connection, () => isClosed = true)));
-        var stray = new PgNotify(
-            new PgInfo { Pg = Idle, LastEpochStarted = new Epoch(6) }, PastIntervals.None, []) { Pg = Idle, Epoch = map.Epoch };
+        void Post(long connection, PgMessage message) =>
+            shards
+                .GetShard(Idle)
+                .Post(
+                    new PeerMessageWorkItem(
+                        RemoteOsd,
+                        message,
+                        default,
+                        new MemoryStream(),
+                        new PeerConnection(connection, () => isClosed = true)
+                    )
+                );
+        var stray = new PgNotify(new PgInfo { Pg = Idle, LastEpochStarted = new Epoch(6) }, PastIntervals.None, [])
+        {
+            Pg = Idle,
+            Epoch = map.Epoch,
+        };
 
         Post(2, new PgRemove { Pg = Idle, Epoch = map.Epoch });
         Post(1, stray);
@@ -294,15 +389,26 @@ public sealed class ShardRestartTests : IDisposable
     {
         OsdMap idle = WithPool(CreateMap(), Idle.Pool, pgNum: 1);
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [idle]);
         byte[] data = new byte[10 << 20];
         MemoryStream[] payloads = [.. Enumerable.Range(0, 10).Select(_ => new MemoryStream(data))];
         foreach (MemoryStream payload in payloads)
         {
-            shards.GetShard(Idle).Post(
-                new PeerMessageWorkItem(RemoteOsd, new PgRemove { Pg = Idle, Epoch = idle.Epoch.Next }, data, payload));
+            shards
+                .GetShard(Idle)
+                .Post(
+                    new PeerMessageWorkItem(
+                        RemoteOsd,
+                        new PgRemove { Pg = Idle, Epoch = idle.Epoch.Next },
+                        data,
+                        payload
+                    )
+                );
         }
 
         await DrainAsync(shards);
@@ -313,20 +419,56 @@ public sealed class ShardRestartTests : IDisposable
     public async Task A_reply_holds_its_budget_until_the_client_has_received_it()
     {
         OsdMap map = WithPool(
-            CreateMap() with { Osds = [CreateUpOsd() with { UpThru = new Epoch(10) }, CreateUpOsd()] }, Idle.Pool, pgNum: 1);
+            CreateMap() with
+            {
+                Osds = [CreateUpOsd() with { UpThru = new Epoch(10) }, CreateUpOsd()],
+            },
+            Idle.Pool,
+            pgNum: 1
+        );
         ObjectStore.Create(
-            _directory, new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value), new StoreOptions { CapacityBytes = 64 << 20 });
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [map]);
         var fakeClient = new FakeClient { ConsumesReplies = false };
         var id = new ObjectId(Idle.Pool, "", "o");
-        PooledBuffer data = await PooledBuffer.CopyAsync(new byte[1000], _requests.CreateClientBudget(), CancellationToken.None);
-        shards.GetShard(Idle).Post(new ClientRequestWorkItem(
-            new ClientRequest(new OsdOp(new RequestId(1, 1), Idle, id, map.Epoch, [new WriteFullOp(data.Memory)]), fakeClient, data, 0)));
-        PooledBuffer none = await PooledBuffer.CopyAsync(default, _requests.CreateClientBudget(), CancellationToken.None);
-        shards.GetShard(Idle).Post(
-            new ClientRequestWorkItem(
-                new ClientRequest(new OsdOp(new RequestId(1, 2), Idle, id, map.Epoch, [new ReadOp(0, 0)]), fakeClient, none, 0)));
+        PooledBuffer data = await PooledBuffer.CopyAsync(
+            new byte[1000],
+            _requests.CreateClientBudget(),
+            CancellationToken.None
+        );
+        shards
+            .GetShard(Idle)
+            .Post(
+                new ClientRequestWorkItem(
+                    new ClientRequest(
+                        new OsdOp(new RequestId(1, 1), Idle, id, map.Epoch, [new WriteFullOp(data.Memory)]),
+                        fakeClient,
+                        data,
+                        0
+                    )
+                )
+            );
+        PooledBuffer none = await PooledBuffer.CopyAsync(
+            default,
+            _requests.CreateClientBudget(),
+            CancellationToken.None
+        );
+        shards
+            .GetShard(Idle)
+            .Post(
+                new ClientRequestWorkItem(
+                    new ClientRequest(
+                        new OsdOp(new RequestId(1, 2), Idle, id, map.Epoch, [new ReadOp(0, 0)]),
+                        fakeClient,
+                        none,
+                        0
+                    )
+                )
+            );
         while (fakeClient.Frames.Count < 2)
         {
             await DrainAsync(shards); // Wait for the write to become durable.
@@ -349,14 +491,16 @@ public sealed class ShardRestartTests : IDisposable
             Space = new StoreSpacePolicy(store, maps, TimeProvider.System, NullLogger.Instance),
             PgOptions = new PgOptions(),
             Maps = maps,
-            Peers = new PeerLinkManager(LocalOsd, null!, NullLogger.Instance), // It never receives a map, so it never connects.
+            // It never receives a map, so it never connects.
+            Peers = new PeerLinkManager(LocalOsd, null!, NullLogger.Instance),
             Monitors = new MonitorRequestBatcher(LocalOsd, null!, maps, NullLogger.Instance), // It is never started.
             Stats = new PgStatsTable(),
             Scheduling = new SchedulerOptions
             {
                 BytesPerIo = 1 << 20,
                 MaxDepth = 8,
-                Shares = Enum.GetValues<WorkClass>().ToDictionary(static c => c, static _ => new QosParameters(0, 1, 1000)),
+                Shares = Enum.GetValues<WorkClass>()
+                    .ToDictionary(static c => c, static _ => new QosParameters(0, 1, 1000)),
             },
             OpComplaintMs = 30_000,
             RequestBudget = _requests,
@@ -364,12 +508,13 @@ public sealed class ShardRestartTests : IDisposable
             Shards = shards,
             Clock = new OsdClock(TimeProvider.System),
             Logger = NullLogger.Instance,
-            FetchHistory = (pg, from) => shards.GetShard(pg).Post(new MapHistoryWorkItem(pg, maps.GetRange(from, maps.Newest.Epoch) ?? [])),
+            FetchHistory = (pg, from) =>
+                shards.GetShard(pg).Post(new MapHistoryWorkItem(pg, maps.GetRange(from, maps.Newest.Epoch) ?? [])),
             RequestMap = static _ => { },
         };
-        shards.Start(
-            _shardCount, useIoUring: true,
-            (loop, number) => new Shard(services, number, loop, fatalError => _fatalError.TrySetException(fatalError)));
+        shards.Start(_shardCount, useIoUring: true, (loop, number) =>
+            new Shard(services, number, loop, fatalError => _fatalError.TrySetException(fatalError))
+        );
         foreach (PgId pg in store.ListCollections())
         {
             Epoch epoch = PlacementGroup.GetStoredEpoch(store, pg)!.Value;
@@ -397,15 +542,23 @@ public sealed class ShardRestartTests : IDisposable
     private static IEnumerable<PgId> ListHostedPgs(ShardSet shards) =>
         shards.All.SelectMany(static s => s.PlacementGroups).Select(static g => g.Id).Order();
 
-    private static OsdMap CreateMap() => new()
-    {
-        Fsid = Guid.Empty,
-        Crush = CrushMap.CreateDefault(),
-        Epoch = new Epoch(10),
-        Osds = [CreateUpOsd(), CreateUpOsd()],
-    };
+    private static OsdMap CreateMap() =>
+        new()
+        {
+            Fsid = Guid.Empty,
+            Crush = CrushMap.CreateDefault(),
+            Epoch = new Epoch(10),
+            Osds = [CreateUpOsd(), CreateUpOsd()],
+        };
 
-    private static OsdState CreateUpOsd() => new() { Uuid = Guid.Empty, Up = true, UpFrom = new Epoch(1), Weight = OsdState.FullWeight };
+    private static OsdState CreateUpOsd() =>
+        new()
+        {
+            Uuid = Guid.Empty,
+            Up = true,
+            UpFrom = new Epoch(1),
+            Weight = OsdState.FullWeight,
+        };
 
     private static OsdMap NextEpoch(OsdMap map) => map with { Epoch = map.Epoch.Next };
 
@@ -413,18 +566,30 @@ public sealed class ShardRestartTests : IDisposable
     private static OsdMap WithPool(OsdMap map, long id, uint pgNum)
     {
         Epoch createdIn = map.Pools.GetValueOrDefault(id)?.CreatedIn ?? map.Epoch;
-        var pool =
-            new Pool { Id = id, Name = $"p{id}", Size = 1, MinSize = 1, PgNum = pgNum, PgpNum = 1, CrushRule = 0, CreatedIn = createdIn };
+        var pool = new Pool
+        {
+            Id = id,
+            Name = $"p{id}",
+            Size = 1,
+            MinSize = 1,
+            PgNum = pgNum,
+            PgpNum = 1,
+            CrushRule = 0,
+            CreatedIn = createdIn,
+        };
         return map with
         {
             Pools = map.Pools.SetItem(id, pool),
             PgUpmap = map.PgUpmap.SetItems(
-                Enumerable.Range(0, (int)pgNum).Select(
-                    seed => KeyValuePair.Create(new PgId(id, (uint)seed), ImmutableArray.Create(LocalOsd)))),
+                Enumerable
+                    .Range(0, (int)pgNum)
+                    .Select(seed => KeyValuePair.Create(new PgId(id, (uint)seed), ImmutableArray.Create(LocalOsd)))
+            ),
         };
     }
 
-    private Task<ObjectStore> OpenAsync() => ObjectStore.OpenAsync(_directory, new StoreOptions(), CancellationToken.None);
+    private Task<ObjectStore> OpenAsync() =>
+        ObjectStore.OpenAsync(_directory, new StoreOptions(), CancellationToken.None);
 
     private sealed class FakeClient : IFrameSink
     {

@@ -10,7 +10,9 @@ public sealed class ShardSpaceTrackerTests
 {
     private static readonly ObjectId Id = new(1, "", "o");
 
-    /// <summary>A replica that dropped such a write would never get the space back, and would block all later writes of its PG.</summary>
+    /// <summary>
+    /// A replica that dropped such a write would never get the space back, and would block all later writes of its PG.
+    /// </summary>
     [Fact]
     public void Trimming_and_shrinking_are_not_dropped_for_lack_of_space()
     {
@@ -21,12 +23,20 @@ public sealed class ShardSpaceTrackerTests
         Assert.True(AddsData(new SetOmap(Id, "k", new byte[1])));
     }
 
-    private static bool AddsData(StoreOp op) => ShardSpaceTracker.AddsData(
-        new RepOp(
-            new LogEntry(LogEntryKind.Modify, Id, default, default, default, 0), default,
-            new StoreTransaction().Add(op).Add(new SetVersion(Id, default, 0)), LogOnly: false, default, 0, 0)
-        {
-            Pg = new(1, 0),
-            Epoch = new(1),
-        });
+    private static bool AddsData(StoreOp op) =>
+        ShardSpaceTracker.AddsData(
+            new RepOp(
+                new LogEntry(LogEntryKind.Modify, Id, default, default, default, 0),
+                default,
+                new StoreTransaction().Add(op).Add(new SetVersion(Id, default, 0)),
+                LogOnly: false,
+                default,
+                0,
+                0
+            )
+            {
+                Pg = new(1, 0),
+                Epoch = new(1),
+            }
+        );
 }

@@ -10,8 +10,9 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Tests.Buffers;
 
 /// <summary>
-/// In a PG, a memory of bytes is borrowed, and so is every value that contains one. The state of a PG is in the fields of its classes and
-/// in the variables that its callbacks capture. These may have a borrowed type only if they declare it with <see cref="BorrowsAttribute"/>.
+/// In a PG, a memory of bytes is borrowed, and so is every value that contains one. The state of a PG is in the fields
+/// of its classes and in the variables that its callbacks capture. These may have a borrowed type only if they declare
+/// it with <see cref="BorrowsAttribute"/>.
 /// </summary>
 public sealed class BufferOwnershipTests
 {
@@ -26,7 +27,10 @@ public sealed class BufferOwnershipTests
     {
         string[] found = [.. PgAssembly.GetTypes().Where(IsStateClass).SelectMany(FindUndeclaredFields)];
 
-        Assert.True(found.Length == 0, $"keep these with Owned.Copy, or declare them with [Borrows]:\n{string.Join('\n', found)}");
+        Assert.True(
+            found.Length == 0,
+            $"keep these with Owned.Copy, or declare them with [Borrows]:\n{string.Join('\n', found)}"
+        );
     }
 
     [Fact]
@@ -34,7 +38,11 @@ public sealed class BufferOwnershipTests
     {
         Type closure = Assert.Single(typeof(Offender).GetNestedTypes(BindingFlags.NonPublic));
 
-        Assert.Contains(nameof(Offender.Writes), Assert.Single(FindUndeclaredFields(typeof(Offender))), StringComparison.Ordinal);
+        Assert.Contains(
+            nameof(Offender.Writes),
+            Assert.Single(FindUndeclaredFields(typeof(Offender))),
+            StringComparison.Ordinal
+        );
         Assert.Contains(nameof(Offender.Defer), Assert.Single(FindUndeclaredFields(closure)), StringComparison.Ordinal);
     }
 
@@ -45,13 +53,20 @@ public sealed class BufferOwnershipTests
         byte[] bytes = [1];
         StoreOp[] ops =
         [
-            new WriteData(id, 0, bytes), new SetXattr(id, "x", bytes), new SetOmap(id, "k", bytes), new SetMeta("k", bytes),
+            new WriteData(id, 0, bytes),
+            new SetXattr(id, "x", bytes),
+            new SetOmap(id, "k", bytes),
+            new SetMeta("k", bytes),
             new SetLog(default, bytes),
         ];
         var transaction = new StoreTransaction();
         Array.ForEach(ops, op => transaction.Add(op));
         RepOp write = new(null!, default, transaction, false, default, 0, 0) { Pg = default, Epoch = default };
-        Push push = new(id, default, 0, 1, TransferCursor.Start, null, [new(0, bytes)], null, null) { Pg = default, Epoch = default };
+        Push push = new(id, default, 0, 1, TransferCursor.Start, null, [new(0, bytes)], null, null)
+        {
+            Pg = default,
+            Epoch = default,
+        };
         ShardReadReply reply = new(0, "", bytes, []) { Pg = default, Epoch = default };
 
         // Two memories are equal if they refer to the same buffer.
@@ -70,7 +85,8 @@ public sealed class BufferOwnershipTests
     }
 
     /// <summary>Records and structs are values, which live as long as the class that holds them.</summary>
-    private static bool IsStateClass(Type type) => type.Assembly == PgAssembly && type.IsClass && type.GetMethod("<Clone>$") is null;
+    private static bool IsStateClass(Type type) =>
+        type.Assembly == PgAssembly && type.IsClass && type.GetMethod("<Clone>$") is null;
 
     private static bool IsDeclared(MemberInfo member) => member.IsDefined(typeof(BorrowsAttribute));
 
@@ -87,8 +103,13 @@ public sealed class BufferOwnershipTests
             .Select(member => $"{holder}: {member.Name}");
     }
 
-    /// <summary>A lambda without a result may run in a later input. One with a result belongs to a query, which runs immediately.</summary>
-    /// <returns>The method whose variables a closure holds, or null if that method is declared or has no callback.</returns>
+    /// <summary>
+    /// A lambda without a result may run in a later input. One with a result belongs to a query, which runs
+    /// immediately.
+    /// </summary>
+    /// <returns>
+    /// The method whose variables a closure holds, or null if that method is declared or has no callback.
+    /// </returns>
     private static string? FindUndeclaredCallback(Type closure)
     {
         if (!closure.Name.StartsWith("<>c__DisplayClass", StringComparison.Ordinal))
@@ -96,10 +117,12 @@ public sealed class BufferOwnershipTests
             return null;
         }
 
-        // The compiler names the closures of one method's scopes "<>c__DisplayClassMETHOD_SCOPE", and their lambdas "<NAME>b__N".
+        // The compiler names the closures of one method's scopes "<>c__DisplayClassMETHOD_SCOPE", and their lambdas
+        // "<NAME>b__N".
         Type owner = closure.DeclaringType!;
         string prefix = closure.Name[..(closure.Name.LastIndexOf('_') + 1)];
-        MethodInfo? callback = owner.GetNestedTypes(BindingFlags.NonPublic)
+        MethodInfo? callback = owner
+            .GetNestedTypes(BindingFlags.NonPublic)
             .Where(scope => scope.Name.StartsWith(prefix, StringComparison.Ordinal))
             .SelectMany(static scope => scope.GetMethods(InstanceMembers))
             .FirstOrDefault(static lambda => lambda.ReturnType == typeof(void));
@@ -109,7 +132,9 @@ public sealed class BufferOwnershipTests
         }
 
         string method = callback.Name.Split('<', '>')[1];
-        return owner.GetMember(method, InstanceMembers | BindingFlags.Static).Any(IsDeclared) ? null : $"{owner.Name}.{method}";
+        return owner.GetMember(method, InstanceMembers | BindingFlags.Static).Any(IsDeclared)
+            ? null
+            : $"{owner.Name}.{method}";
     }
 
     private static bool IsBorrowed(Type type, HashSet<Type> visited)

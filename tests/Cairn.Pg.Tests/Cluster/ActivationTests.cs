@@ -26,8 +26,8 @@ public sealed class ActivationTests
     }
 
     /// <summary>
-    /// Creates a cluster in which all replicas are active but the primary's activation is not durable yet. osd.3 is a former member and is
-    /// up.
+    /// Creates a cluster in which all replicas are active but the primary's activation is not durable yet. osd.3 is a
+    /// former member and is up.
     /// </summary>
     private static TestCluster CreateActivatingClusterWithStray()
     {

@@ -37,12 +37,16 @@ public sealed class AdminTests
         Assert.All([0, 1, 2], osd =>
         {
             Assert.Equal("", cluster.GetContent(osd));
-            Assert.Equal((0, 0), (cluster.Osds[osd][cluster.Pg].Info.ObjectCount, cluster.Osds[osd][cluster.Pg].Info.Bytes));
+            Assert.Equal(
+                (0, 0),
+                (cluster.Osds[osd][cluster.Pg].Info.ObjectCount, cluster.Osds[osd][cluster.Pg].Info.Bytes)
+            );
         });
     }
 
     /// <summary>
-    /// The replicas have different old versions. One of them is chosen, and only the copy that has it may be given the new version number.
+    /// The replicas have different old versions. One of them is chosen, and only the copy that has it may be given the
+    /// new version number.
     /// </summary>
     [Fact]
     public void A_reverted_version_is_recovered_to_all_replicas()

@@ -7,7 +7,12 @@ namespace Cairn.Pg.Tests.Cluster;
 
 public sealed class BackfillTests
 {
-    private static readonly PgOptions ShortLogs = new() { MinLogEntries = 4, MaxLogEntries = 4, LogTrimBatch = 1 };
+    private static readonly PgOptions ShortLogs = new()
+    {
+        MinLogEntries = 4,
+        MaxLogEntries = 4,
+        LogTrimBatch = 1,
+    };
 
     [Theory]
     [InlineData("o05")]
@@ -36,7 +41,8 @@ public sealed class BackfillTests
     }
 
     /// <summary>
-    /// The target has not received the removal when backfill reaches the object, so its last_backfill must not advance past the object.
+    /// The target has not received the removal when backfill reaches the object, so its last_backfill must not advance
+    /// past the object.
     /// </summary>
     [Fact]
     public void Backfill_does_not_skip_a_removal_that_the_target_has_not_received()
@@ -72,7 +78,8 @@ public sealed class BackfillTests
     }
 
     /// <summary>
-    /// The primary may fail and the removal be rolled back. The backfill target would then not know that it is missing the object.
+    /// The primary may fail and the removal be rolled back. The backfill target would then not know that it is missing
+    /// the object.
     /// </summary>
     [Fact]
     public void An_object_is_not_removed_from_a_backfill_target_until_its_removal_is_committed()
@@ -134,7 +141,8 @@ public sealed class BackfillTests
             bool begins = writes == 0 && message is BackfillScan;
             if (begins || (message is RepOpReply && from == new OsdId(3) && writes < WritesMax))
             {
-                cluster.Submit("o05", new WriteFullOp(new byte[] { (byte)++writes })); // Before the previous write is committed.
+                // Before the previous write is committed.
+                cluster.Submit("o05", new WriteFullOp(new byte[] { (byte)++writes }));
             }
 
             backfilledAfter ??= message is Push { Object.Name: "o05" } ? writes : null;

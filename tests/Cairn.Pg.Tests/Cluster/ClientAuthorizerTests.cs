@@ -52,8 +52,13 @@ public sealed class ClientAuthorizerTests
     {
         Grant("allow w");
         Assert.Null(ClientAuthorizer.Authorize(_map, Backup, Write(1, "o")));
-        Assert.NotNull(ClientAuthorizer.Authorize(
-            _map, Backup, Operation(1, new ObjectId(1, "", "o"), new AssertExistsOp(), new WriteFullOp(default))));
+        Assert.NotNull(
+            ClientAuthorizer.Authorize(
+                _map,
+                Backup,
+                Operation(1, new ObjectId(1, "", "o"), new AssertExistsOp(), new WriteFullOp(default))
+            )
+        );
     }
 
     [Fact]
@@ -70,8 +75,12 @@ public sealed class ClientAuthorizerTests
     public void An_object_in_a_different_pool_than_its_PG_does_not_bypass_caps()
     {
         Grant("allow rw pool=a");
-        Assert.NotNull(ClientAuthorizer.Authorize(_map, Backup, Operation(1, new ObjectId(2, "", "o"), new WriteFullOp(default))));
-        Assert.NotNull(ClientAuthorizer.Authorize(_map, Backup, Operation(2, new ObjectId(1, "", "o"), new WriteFullOp(default))));
+        Assert.NotNull(
+            ClientAuthorizer.Authorize(_map, Backup, Operation(1, new ObjectId(2, "", "o"), new WriteFullOp(default)))
+        );
+        Assert.NotNull(
+            ClientAuthorizer.Authorize(_map, Backup, Operation(2, new ObjectId(1, "", "o"), new WriteFullOp(default)))
+        );
     }
 
     [Theory]
@@ -83,20 +92,41 @@ public sealed class ClientAuthorizerTests
     {
         Grant("allow *");
         _map = _map with { Blocklist = _map.Blocklist.Add(blocklisted, long.MaxValue) };
-        Assert.Equal(refused ? OpStatus.Blocklisted : null, ClientAuthorizer.Authorize(_map, Backup, Read(1, "o"))?.Status);
+        Assert.Equal(
+            refused ? OpStatus.Blocklisted : null,
+            ClientAuthorizer.Authorize(_map, Backup, Read(1, "o"))?.Status
+        );
     }
 
-    private void Grant(string caps) => _map = _map with { Auth = _map.Auth.SetItem("client.backup", new ClientCaps("allow r", caps)) };
+    private void Grant(string caps) =>
+        _map = _map with { Auth = _map.Auth.SetItem("client.backup", new ClientCaps("allow r", caps)) };
 
-    private static OsdOp Read(long pool, string name) => Operation(pool, new ObjectId(pool, "", name), new ReadOp(0, 0));
+    private static OsdOp Read(long pool, string name) =>
+        Operation(pool, new ObjectId(pool, "", name), new ReadOp(0, 0));
 
-    private static OsdOp Write(long pool, string name) => Operation(pool, new ObjectId(pool, "", name), new WriteFullOp(default));
+    private static OsdOp Write(long pool, string name) =>
+        Operation(pool, new ObjectId(pool, "", name), new WriteFullOp(default));
 
     private static OsdOp Operation(long pool, ObjectId? target, params ObjectOp[] steps) =>
         new(new RequestId(Incarnation, 1), new PgId(pool, 0), target, new Epoch(1), steps);
 
     private static ImmutableSortedDictionary<long, Pool> CreatePools(params string[] names) =>
         ImmutableSortedDictionary.CreateRange(
-            names.Select((name, i) => KeyValuePair.Create(
-                i + 1L, new Pool { Id = i + 1, Name = name, Size = 3, MinSize = 2, PgNum = 8, PgpNum = 8, CrushRule = 0 })));
+            names.Select(
+                (name, i) =>
+                    KeyValuePair.Create(
+                        i + 1L,
+                        new Pool
+                        {
+                            Id = i + 1,
+                            Name = name,
+                            Size = 3,
+                            MinSize = 2,
+                            PgNum = 8,
+                            PgpNum = 8,
+                            CrushRule = 0,
+                        }
+                    )
+            )
+        );
 }

@@ -4,7 +4,9 @@ using Cairn.Pg.Effects;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>For a client on its host, an OSD leaves data in the page cache. A bad block then throws in the code that touches it.</summary>
+/// <summary>
+/// For a client on its host, an OSD leaves data in the page cache. A bad block then throws in the code that touches it.
+/// </summary>
 public sealed class DeferredReadTests
 {
     private readonly TestCluster _cluster = new(3, 0, 1, 2);
@@ -32,7 +34,10 @@ public sealed class DeferredReadTests
     {
         _cluster.Primary.BadOffset = 0;
 
-        Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new StatOp(), new CompareExtentOp(0, "data"u8.ToArray())).Status);
+        Assert.Equal(
+            OpStatus.Ok,
+            _cluster.Execute("a", new StatOp(), new CompareExtentOp(0, "data"u8.ToArray())).Status
+        );
         Assert.Null(_cluster.Primary.BadOffset);
     }
 

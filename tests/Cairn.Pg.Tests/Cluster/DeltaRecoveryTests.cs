@@ -56,7 +56,10 @@ public sealed class DeltaRecoveryTests
         cluster.Up(source, [.. Enumerable.Range(0, 3).Where(o => o != downOsd)]);
         cluster.Run();
 
-        Assert.Equal(2 * writes, RestartAndRecover(cluster, downOsd, static p => (p.Omap?.Count + p.RemovedOmapKeys?.Count) ?? OmapKeys));
+        Assert.Equal(
+            2 * writes,
+            RestartAndRecover(cluster, downOsd, static p => (p.Omap?.Count + p.RemovedOmapKeys?.Count) ?? OmapKeys)
+        );
         AssertEqualCopies(cluster);
     }
 
@@ -66,25 +69,49 @@ public sealed class DeltaRecoveryTests
     [InlineData(0)]
     public void A_clone_is_sent_as_the_difference_to_the_previous_one_if_the_log_lacks_the_omap_keys(int downOsd)
     {
-        const int Clones = 5, Changed = 100;
+        const int Clones = 5,
+            Changed = 100;
         TestCluster cluster = CreateClusterWithOmapChanges(downOsd, writes: 0);
         List<ulong> states = [ObjectId.Head];
         for (int i = 0; i < Clones; i++)
         {
             states.Add(cluster.CreateSnapshot());
             byte[] value = [(byte)(i + 1)];
-            OmapSetOp added = new([.. Enumerable.Range(0, Changed).Select(k => KeyValuePair.Create(
-                $"k{(Changed * i) + k}{new string('x', 100)}", (ReadOnlyMemory<byte>)value))]);
-            OmapRemoveKeysOp removed = new([.. Enumerable.Range(0, Changed).Select(k => $"k{999 - (Changed * i) - k}")]);
+            OmapSetOp added = new([
+                .. Enumerable
+                    .Range(0, Changed)
+                    .Select(k =>
+                        KeyValuePair.Create($"k{(Changed * i) + k}{new string('x', 100)}", (ReadOnlyMemory<byte>)value)
+                    ),
+            ]);
+            OmapRemoveKeysOp removed = new([
+                .. Enumerable.Range(0, Changed).Select(k => $"k{999 - (Changed * i) - k}"),
+            ]);
             Assert.Equal(OpStatus.Ok, cluster.Execute("a", added, removed, new OmapSetOp([new("k7", value)])).Status);
         }
 
-        long sent = RestartAndRecover(cluster, downOsd, static p => (p.Omap?.Count ?? 0) + (p.RemovedOmapKeys?.Count ?? 0));
+        long sent = RestartAndRecover(cluster, downOsd, static p =>
+            (p.Omap?.Count ?? 0) + (p.RemovedOmapKeys?.Count ?? 0)
+        );
         Assert.Equal(Clones * ((2 * Changed) + 1), sent);
-        Assert.All(states, state => Assert.Single(cluster.Osds.Select(o => string.Join(
-            ' ',
-            o.Store.GetOmapRange(cluster.Pg, cluster.GetObjectId("a").AtSnapshot(state), null, int.MaxValue)
-                .Select(static e => $"{e.Key}={e.Value[0]}"))).Distinct()));
+        Assert.All(states, state =>
+            Assert.Single(
+                cluster
+                    .Osds.Select(o =>
+                        string.Join(
+                            ' ',
+                            o.Store.GetOmapRange(
+                                    cluster.Pg,
+                                    cluster.GetObjectId("a").AtSnapshot(state),
+                                    null,
+                                    int.MaxValue
+                                )
+                                .Select(static e => $"{e.Key}={e.Value[0]}")
+                        )
+                    )
+                    .Distinct()
+            )
+        );
     }
 
     [Fact]
@@ -141,8 +168,8 @@ public sealed class DeltaRecoveryTests
     }
 
     /// <summary>
-    /// The replica that is missing the object has logged the write. Those that have the object lost the write in a power failure. It was
-    /// never acknowledged.
+    /// The replica that is missing the object has logged the write. Those that have the object lost the write in a
+    /// power failure. It was never acknowledged.
     /// </summary>
     [Fact]
     public void A_write_that_survives_only_in_the_log_of_a_replica_missing_the_object_is_rolled_back()
@@ -160,7 +187,12 @@ public sealed class DeltaRecoveryTests
 
         cluster.Osds[0].DiskStalled = cluster.Osds[1].DiskStalled = false;
         cluster.MessageFilter = static (_, _, _) => true;
-        cluster.AdvanceMap([0, 1, 2], static m => m with { Osds = [.. m.Osds.Select(o => o! with { Up = true, UpFrom = m.Epoch })] });
+        cluster.AdvanceMap([0, 1, 2], static m =>
+            m with
+            {
+                Osds = [.. m.Osds.Select(o => o! with { Up = true, UpFrom = m.Epoch })],
+            }
+        );
         foreach (TestOsd osd in cluster.Osds)
         {
             osd.Start();
@@ -173,8 +205,8 @@ public sealed class DeltaRecoveryTests
     }
 
     /// <summary>
-    /// The only replica that is up is missing the object and has not received its removal. If it continued alone, the others would have to
-    /// roll back the removal, but they no longer have the data.
+    /// The only replica that is up is missing the object and has not received its removal. If it continued alone, the
+    /// others would have to roll back the removal, but they no longer have the data.
     /// </summary>
     [Fact]
     public void A_replica_that_is_missing_an_object_does_not_go_active_without_the_replicas_that_had_it()
@@ -185,7 +217,8 @@ public sealed class DeltaRecoveryTests
         cluster.Up(2, 0, 1, 2);
         cluster.Run();
         Assert.Equal(OpStatus.Ok, cluster.Execute("a", new WriteOp(20, "two"u8.ToArray())).Status);
-        cluster.MessageFilter = static (_, to, message) => message is not ReserveGrant && !(message is RepOp && to == new OsdId(2));
+        cluster.MessageFilter = static (_, to, message) =>
+            message is not ReserveGrant && !(message is RepOp && to == new OsdId(2));
         cluster.Submit("a", new RemoveOp());
         cluster.Run();
         cluster.Down([0, 1], [2]);
@@ -228,7 +261,9 @@ public sealed class DeltaRecoveryTests
         Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
     }
 
-    /// <summary>The only other replica is down, so a write that the returning one merely logs would be on a single disk.</summary>
+    /// <summary>
+    /// The only other replica is down, so a write that the returning one merely logs would be on a single disk.
+    /// </summary>
     [Fact]
     public void A_write_waits_for_recovery_if_too_few_replicas_have_the_object()
     {
@@ -248,7 +283,9 @@ public sealed class DeltaRecoveryTests
         Assert.Equal(cluster.GetContent(0), cluster.GetContent(2));
     }
 
-    /// <summary>The removal may still be rolled back, and then the stray would be the one that has the object.</summary>
+    /// <summary>
+    /// The removal may still be rolled back, and then the stray would be the one that has the object.
+    /// </summary>
     [Fact]
     public void A_stray_with_an_object_that_others_are_missing_is_kept_until_the_removal_is_committed()
     {
@@ -318,7 +355,9 @@ public sealed class DeltaRecoveryTests
         Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
     }
 
-    /// <summary>The replica has stale data where nothing was written, because the object was truncated while it was down.</summary>
+    /// <summary>
+    /// The replica has stale data where nothing was written, because the object was truncated while it was down.
+    /// </summary>
     [Fact]
     public void An_object_that_grows_while_its_delta_is_read_has_zeroes_in_the_unwritten_range()
     {
@@ -385,7 +424,11 @@ public sealed class DeltaRecoveryTests
     }
 
     private static OmapSetOp CreateOmapSet(int first, int count) =>
-        new([.. Enumerable.Range(first, count).Select(static i => new KeyValuePair<string, ReadOnlyMemory<byte>>($"k{i}", new byte[1]))]);
+        new([
+            .. Enumerable
+                .Range(first, count)
+                .Select(static i => new KeyValuePair<string, ReadOnlyMemory<byte>>($"k{i}", new byte[1])),
+        ]);
 
     /// <returns>The number of data bytes, or the total of another measure, pushed until the PG is clean.</returns>
     private static long RestartAndRecover(TestCluster cluster, int osd, Func<Push, long>? measure = null)
@@ -406,7 +449,16 @@ public sealed class DeltaRecoveryTests
     {
         Assert.Equal(cluster.GetContent(0), cluster.GetContent(1));
         Assert.Equal(cluster.GetContent(0), cluster.GetContent(2));
-        Assert.Single(cluster.Osds.Select(o => string.Join(
-            ' ', o.Store.GetOmapRange(cluster.Pg, cluster.GetObjectId("a"), null, int.MaxValue).Select(static e => e.Key))).Distinct());
+        Assert.Single(
+            cluster
+                .Osds.Select(o =>
+                    string.Join(
+                        ' ',
+                        o.Store.GetOmapRange(cluster.Pg, cluster.GetObjectId("a"), null, int.MaxValue)
+                            .Select(static e => e.Key)
+                    )
+                )
+                .Distinct()
+        );
     }
 }

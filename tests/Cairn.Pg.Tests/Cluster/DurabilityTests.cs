@@ -74,7 +74,9 @@ public sealed class DurabilityTests
         Assert.All(cluster.Osds, o => Assert.False(o.Store.CollectionExists(cluster.Pg)));
     }
 
-    /// <summary>Otherwise an OSD that is fuller than the others would keep receiving writes until its store fails.</summary>
+    /// <summary>
+    /// Otherwise an OSD that is fuller than the others would keep receiving writes until its store fails.
+    /// </summary>
     [Fact]
     public void The_primary_rejects_writes_while_a_replica_is_full()
     {
@@ -102,7 +104,9 @@ public sealed class DurabilityTests
         Assert.Equal(OpStatus.Ok, Write());
     }
 
-    /// <summary>The other replicas are still recovered, and a write that cannot be done is rejected instead of blocking.</summary>
+    /// <summary>
+    /// The other replicas are still recovered, and a write that cannot be done is rejected instead of blocking.
+    /// </summary>
     [Fact]
     public void A_full_replica_with_missing_objects_does_not_block_the_others()
     {
@@ -136,7 +140,8 @@ public sealed class DurabilityTests
     }
 
     /// <summary>
-    /// The removal of a snapshot or volume is first recorded in an omap. Otherwise a full cluster could not free space that way.
+    /// The removal of a snapshot or volume is first recorded in an omap. Otherwise a full cluster could not free space
+    /// that way.
     /// </summary>
     [Fact]
     public void Omap_writes_that_free_space_are_allowed_on_a_full_OSD()
@@ -146,10 +151,14 @@ public sealed class DurabilityTests
         cluster.Write("a", "text");
         cluster.Osds[1].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Full));
         cluster.Run();
-        OmapSetOp SetOmap(int bytes, bool isForReclaim) => new([new("k", new byte[bytes])]) { IsForReclaim = isForReclaim };
+        OmapSetOp SetOmap(int bytes, bool isForReclaim) =>
+            new([new("k", new byte[bytes])]) { IsForReclaim = isForReclaim };
         Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", SetOmap(10, isForReclaim: false)).Status);
         Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", SetOmap(5000, isForReclaim: true)).Status);
-        Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", SetOmap(10, isForReclaim: true), new AppendOp(new byte[1])).Status);
+        Assert.Equal(
+            OpStatus.NoSpace,
+            cluster.Execute("a", SetOmap(10, isForReclaim: true), new AppendOp(new byte[1])).Status
+        );
         Assert.Equal(OpStatus.Ok, cluster.Execute("a", SetOmap(10, isForReclaim: true)).Status);
         Assert.Equal(OpStatus.Ok, cluster.Execute("a", new OmapRemoveKeysOp(["k"])).Status);
     }
@@ -166,7 +175,10 @@ public sealed class DurabilityTests
         cluster.Run();
         Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", isOld, isOld, Set("k", 101)).Status);
         Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", isOld, Set("g", 10)).Status);
-        Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", isOld with { Comparison = Comparison.NotEqual }, Set("k", 10)).Status);
+        Assert.Equal(
+            OpStatus.NoSpace,
+            cluster.Execute("a", isOld with { Comparison = Comparison.NotEqual }, Set("k", 10)).Status
+        );
         Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", Set("k", 100), isOld, Set("k", 0)).Status);
         Assert.Equal(OpStatus.Ok, cluster.Execute("a", isOld, new OmapRemoveKeysOp(["k"]), Set("g", 99)).Status);
     }
@@ -229,8 +241,13 @@ public sealed class DurabilityTests
         Assert.Equal(expected, cluster.FindReply(truncation)!.Status);
     }
 
-    private static void ExceedQuota(TestCluster cluster) => cluster.AdvanceMap(
-        null, static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { Flags = PoolFlags.Full, QuotaMaxBytes = 1 }) });
+    private static void ExceedQuota(TestCluster cluster) =>
+        cluster.AdvanceMap(null, static m =>
+            m with
+            {
+                Pools = m.Pools.SetItem(1, m.Pools[1] with { Flags = PoolFlags.Full, QuotaMaxBytes = 1 }),
+            }
+        );
 
     [Fact]
     public void A_rejected_write_is_rejected_again_when_it_is_resent()
@@ -249,7 +266,9 @@ public sealed class DurabilityTests
         Assert.Equal("NotFound", cluster.Read("a"));
     }
 
-    /// <summary>The PG ignores inputs while its pool is unknown, but must see the current fullness when it resumes.</summary>
+    /// <summary>
+    /// The PG ignores inputs while its pool is unknown, but must see the current fullness when it resumes.
+    /// </summary>
     [Fact]
     public void Space_freed_while_the_pool_is_unknown_is_usable_when_the_pool_returns()
     {

@@ -5,8 +5,9 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Tests.Cluster;
 
 /// <summary>
-/// A 2+1 pool on OSDs 0 to 2, in which an interval ends while a write has reached only OSDs 0 and 2. If peering kept that write, the object
-/// would have no redundancy until OSD 1 has been recovered. Seed 6414 of the simulator found this.
+/// A 2+1 pool on OSDs 0 to 2, in which an interval ends while a write has reached only OSDs 0 and 2. If peering kept
+/// that write, the object would have no redundancy until OSD 1 has been recovered. Seed 6414 of the simulator found
+/// this.
 /// </summary>
 public sealed class ErasureInterruptedWriteTests
 {
@@ -45,7 +46,12 @@ public sealed class ErasureInterruptedWriteTests
         Assert.True(_cluster.Osds[2].Store.Corrupt(_cluster.GetCopy(_cluster.Pg, 2), _cluster.GetObjectId("a")));
         StartWrite();
 
-        _cluster.AdvanceMap(change: static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = PgNum, PgpNum = 1 }) });
+        _cluster.AdvanceMap(change: static m =>
+            m with
+            {
+                Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = PgNum, PgpNum = 1 }),
+            }
+        );
         _cluster.RunFor(30_000);
 
         string[] allowed = [Text, $"{Text}."];

@@ -9,13 +9,25 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>A 2+2 pool on OSDs 0 to 3. The simulator covers crashes; these cases need a particular order of events.</summary>
+/// <summary>
+/// A 2+2 pool on OSDs 0 to 3. The simulator covers crashes; these cases need a particular order of events.
+/// </summary>
 public sealed class ErasureTests
 {
     private const string Text = "The quick brown fox jumps over the lazy dog";
 
-    private readonly TestCluster _cluster =
-        new(5, 3, new PgOptions { MinLogEntries = 4, LogTrimBatch = 1, DupsTracked = 4 }, [0, 1, 2, 3], dataShards: 2);
+    private readonly TestCluster _cluster = new(
+        5,
+        3,
+        new PgOptions
+        {
+            MinLogEntries = 4,
+            LogTrimBatch = 1,
+            DupsTracked = 4,
+        },
+        [0, 1, 2, 3],
+        dataShards: 2
+    );
 
     public ErasureTests()
     {
@@ -150,7 +162,9 @@ public sealed class ErasureTests
         Assert.Equal(("active+clean", 0), (Stats.State, Stats.ScrubErrors));
     }
 
-    /// <summary>Found by simulator seed 20756 with erasure coding. The pool is 2+3, so that it stays active without two holders.</summary>
+    /// <summary>
+    /// Found by simulator seed 20756 with erasure coding. The pool is 2+3, so that it stays active without two holders.
+    /// </summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
@@ -187,8 +201,9 @@ public sealed class ErasureTests
         cluster.RunFor(60_000);
         Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
         Assert.Equal("newer", cluster.Read("a"));
-        Assert.All(Enumerable.Range(0, 5), osd => Assert.Empty(
-            cluster.Osds[osd].Store.ListMeta(cluster.GetCopy(cluster.Pg, osd), "pending.", "pending/")));
+        Assert.All(Enumerable.Range(0, 5), osd =>
+            Assert.Empty(cluster.Osds[osd].Store.ListMeta(cluster.GetCopy(cluster.Pg, osd), "pending.", "pending/"))
+        );
     }
 
     /// <summary>It could be decoded, but one more disk failure would then lose the object.</summary>

@@ -8,7 +8,9 @@ using Cairn.Pg.Scrub;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>Release 0.1 could store garbage as an xattr's value on a shard. These tests cover the cause and the guide's repair.</summary>
+/// <summary>
+/// Release 0.1 could store garbage as an xattr's value on a shard. These tests cover the cause and the guide's repair.
+/// </summary>
 public sealed class ErasureXattrTests
 {
     private const string Text = "The quick brown fox jumps over the lazy dog";
@@ -36,7 +38,11 @@ public sealed class ErasureXattrTests
     [InlineData(2, 1, new[] { 2 })]
     [InlineData(4, 2, new[] { 0, 1 })]
     [InlineData(4, 2, new[] { 1, 5 })]
-    public void Garbage_on_a_minority_is_found_and_repaired_even_on_the_primary(int dataShards, int parityShards, int[] damaged)
+    public void Garbage_on_a_minority_is_found_and_repaired_even_on_the_primary(
+        int dataShards,
+        int parityShards,
+        int[] damaged
+    )
     {
         TestCluster cluster = CreateCluster(dataShards, parityShards);
         Damage(cluster, damaged);
@@ -86,7 +92,13 @@ public sealed class ErasureXattrTests
     private static TestCluster CreateCluster(int dataShards, int parityShards)
     {
         int size = dataShards + parityShards;
-        var cluster = new TestCluster(size + 1, dataShards, new PgOptions(), [.. Enumerable.Range(0, size)], dataShards);
+        var cluster = new TestCluster(
+            size + 1,
+            dataShards,
+            new PgOptions(),
+            [.. Enumerable.Range(0, size)],
+            dataShards
+        );
         cluster.Run();
         cluster.Write("a", Text);
         cluster.Execute("a", new SetXattrOp("x", "good"u8.ToArray()));
@@ -96,7 +108,9 @@ public sealed class ErasureXattrTests
 
     private static void Damage(TestCluster cluster, params int[] osds)
     {
-        StoreTransaction garbage = new StoreTransaction().Add(new SetXattr(cluster.GetObjectId("a"), "x", "junk"u8.ToArray()));
+        StoreTransaction garbage = new StoreTransaction().Add(
+            new SetXattr(cluster.GetObjectId("a"), "x", "junk"u8.ToArray())
+        );
         foreach (int osd in osds)
         {
             cluster.Osds[osd].Store.Submit(cluster.GetCopy(cluster.Pg, osd), garbage);

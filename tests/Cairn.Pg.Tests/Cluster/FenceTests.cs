@@ -5,8 +5,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Pg.Tests.Cluster;
 
 /// <summary>
-/// The blocklist and capabilities are enforced at execution, not only on arrival, and one client's requests cannot be mistaken for
-/// another's.
+/// The blocklist and capabilities are enforced at execution, not only on arrival, and one client's requests cannot be
+/// mistaken for another's.
 /// </summary>
 public sealed class FenceTests
 {
@@ -51,8 +51,12 @@ public sealed class FenceTests
         _cluster.Down([1, 2], [0]);
         ulong waiting = Write("a", "old");
         _cluster.Run();
-        _cluster.AdvanceMap(
-            null, static m => m with { Revocations = m.Revocations with { Generations = m.Revocations.Generations.SetItem(Old, 1) } });
+        _cluster.AdvanceMap(null, static m =>
+            m with
+            {
+                Revocations = m.Revocations with { Generations = m.Revocations.Generations.SetItem(Old, 1) },
+            }
+        );
         _cluster.Run();
         Assert.Equal(OpStatus.PermissionDenied, _cluster.FindReply(waiting)?.Status);
         _cluster.Client = new ClientPermissions(Old, generation: 1);
@@ -61,7 +65,9 @@ public sealed class FenceTests
         Assert.Equal(OpStatus.Ok, _cluster.FindReply(renewed)?.Status);
     }
 
-    /// <summary>The log must first show whether it was already applied. If it was not, it still must not be applied now.</summary>
+    /// <summary>
+    /// The log must first show whether it was already applied. If it was not, it still must not be applied now.
+    /// </summary>
     [Fact]
     public void A_waiting_resent_write_is_not_applied_after_its_client_is_blocklisted()
     {
@@ -123,7 +129,8 @@ public sealed class FenceTests
         Assert.Equal("data", _cluster.Read("mine"));
     }
 
-    private ulong Write(string name, string text) => _cluster.Submit(name, new WriteFullOp(Encoding.UTF8.GetBytes(text)));
+    private ulong Write(string name, string text) =>
+        _cluster.Submit(name, new WriteFullOp(Encoding.UTF8.GetBytes(text)));
 
     private void Blocklist()
     {

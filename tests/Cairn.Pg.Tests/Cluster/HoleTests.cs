@@ -5,7 +5,10 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>Holes take no space, and snapshot diffs are derived from what is allocated, so all replicas must have the same holes.</summary>
+/// <summary>
+/// Holes take no space, and snapshot diffs are derived from what is allocated, so all replicas must have the same
+/// holes.
+/// </summary>
 public sealed class HoleTests
 {
     private readonly TestCluster _cluster = new(4, 0, 1, 2);

@@ -3,7 +3,12 @@ namespace Cairn.Pg.Tests.Cluster;
 /// <summary>An OSD that was marked lost returns with its disk.</summary>
 public sealed class LostOsdTests
 {
-    private static readonly PgOptions ShortLogs = new() { MinLogEntries = 4, MaxLogEntries = 4, LogTrimBatch = 1 };
+    private static readonly PgOptions ShortLogs = new()
+    {
+        MinLogEntries = 4,
+        MaxLogEntries = 4,
+        LogTrimBatch = 1,
+    };
 
     [Theory]
     [InlineData(false)]
@@ -21,7 +26,12 @@ public sealed class LostOsdTests
         cluster.RunFor(3000);
         Assert.Contains("down", cluster.Primary.LastStats!.State, StringComparison.Ordinal);
 
-        cluster.AdvanceMap(change: static m => m with { Osds = [.. m.Osds.Select((o, i) => i < 2 ? o! with { LostAt = m.Epoch } : o)] });
+        cluster.AdvanceMap(change: static m =>
+            m with
+            {
+                Osds = [.. m.Osds.Select((o, i) => i < 2 ? o! with { LostAt = m.Epoch } : o)],
+            }
+        );
         cluster.RunFor(3000);
         Assert.Equal("kept", cluster.Read("o00"));
         if (isWrittenSince)

@@ -25,9 +25,13 @@ public sealed class MainPathTests
         cluster.AdvanceMap(change: static m => m with { Flags = m.Flags | OsdMapFlags.Pause });
         cluster.Submit("a", new WriteFullOp("2"u8.ToArray())); // Waits for the cluster to be unpaused.
         cluster.Primary.ReadLatencyMs = 0;
-        cluster.AdvanceMap(
-            [0, 1, 2],
-            static m => m with { Flags = m.Flags & ~OsdMapFlags.Pause, Pools = m.Pools.SetItem(1, m.Pools[1] with { MinSize = 2 }) });
+        cluster.AdvanceMap([0, 1, 2], static m =>
+            m with
+            {
+                Flags = m.Flags & ~OsdMapFlags.Pause,
+                Pools = m.Pools.SetItem(1, m.Pools[1] with { MinSize = 2 }),
+            }
+        );
         cluster.RunFor(5000);
         Assert.Equal("2", cluster.Read("a"));
     }
@@ -47,7 +51,10 @@ public sealed class MainPathTests
         cluster.Run();
         Assert.Equal(OpStatus.Ok, cluster.Write("a", "one").Status);
         Assert.Equal("one", cluster.Read("a"));
-        Assert.Equal(["a=one", "a=one", "a=one"], [cluster.GetContent(0), cluster.GetContent(1), cluster.GetContent(2)]);
+        Assert.Equal(
+            ["a=one", "a=one", "a=one"],
+            [cluster.GetContent(0), cluster.GetContent(1), cluster.GetContent(2)]
+        );
     }
 
     [Fact]
@@ -79,7 +86,8 @@ public sealed class MainPathTests
     }
 
     /// <summary>
-    /// A client was disconnected, and so many other requests arrived in the meantime that its own was trimmed from the dups.
+    /// A client was disconnected, and so many other requests arrived in the meantime that its own was trimmed from the
+    /// dups.
     /// </summary>
     [Theory]
     [InlineData("")]
@@ -90,7 +98,17 @@ public sealed class MainPathTests
     public void A_resent_write_is_rejected_if_it_may_have_been_trimmed_from_the_log(string after)
     {
         var cluster = new TestCluster(
-            3, 1, new PgOptions { MinLogEntries = 8, MaxLogEntries = 12, LogTrimBatch = 2, DupsTracked = 20 }, [0, 1, 2]);
+            3,
+            1,
+            new PgOptions
+            {
+                MinLogEntries = 8,
+                MaxLogEntries = 12,
+                LogTrimBatch = 2,
+                DupsTracked = 20,
+            },
+            [0, 1, 2]
+        );
         cluster.Run();
         ulong lost = cluster.Submit("child's", new AppendOp("x"u8.ToArray())); // Its hash maps it to a split child.
         cluster.RunFor(1000);
@@ -118,7 +136,12 @@ public sealed class MainPathTests
                 cluster.Up(0, 0);
                 break;
             case "a split":
-                cluster.AdvanceMap(change: static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = 4 }) });
+                cluster.AdvanceMap(change: static m =>
+                    m with
+                    {
+                        Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = 4 }),
+                    }
+                );
                 break;
             default:
                 break;
@@ -140,8 +163,8 @@ public sealed class MainPathTests
     }
 
     /// <summary>
-    /// The write is applied, its reply is lost, it is trimmed from the log, and the primary fails. The next primary cannot know the
-    /// outcome, regardless of either wall clock.
+    /// The write is applied, its reply is lost, it is trimmed from the log, and the primary fails. The next primary
+    /// cannot know the outcome, regardless of either wall clock.
     /// </summary>
     [Theory]
     [InlineData(4_000, 0)]
@@ -149,10 +172,23 @@ public sealed class MainPathTests
     [InlineData(-3_600_000, 0)]
     [InlineData(0, 4_000)]
     [InlineData(0, -3_600_000)]
-    public void A_wrong_wall_clock_neither_applies_an_operation_twice_nor_rejects_one(long deadAheadMs, long nextAheadMs)
+    public void A_wrong_wall_clock_neither_applies_an_operation_twice_nor_rejects_one(
+        long deadAheadMs,
+        long nextAheadMs
+    )
     {
         var cluster = new TestCluster(
-            3, 1, new PgOptions { MinLogEntries = 8, MaxLogEntries = 12, LogTrimBatch = 2, DupsTracked = 20 }, [0, 1, 2]);
+            3,
+            1,
+            new PgOptions
+            {
+                MinLogEntries = 8,
+                MaxLogEntries = 12,
+                LogTrimBatch = 2,
+                DupsTracked = 20,
+            },
+            [0, 1, 2]
+        );
         (cluster.Osds[0].ClockSkewMs, cluster.Osds[1].ClockSkewMs) = (deadAheadMs, nextAheadMs);
         cluster.Run();
         ulong lost = cluster.Submit("a", new AppendOp("x"u8.ToArray()));
@@ -165,7 +201,9 @@ public sealed class MainPathTests
         cluster.Down(0, 1, 2);
         cluster.RunFor(1000);
         cluster.Resend(lost, 5_000, "a", new AppendOp("x"u8.ToArray()));
-        ulong late = cluster.Resend(1000, 1_500, "b", new AppendOp("y"u8.ToArray())); // In flight when the primary failed.
+
+        // In flight when the primary failed.
+        ulong late = cluster.Resend(1000, 1_500, "b", new AppendOp("y"u8.ToArray()));
         cluster.RunFor(1000);
         Assert.Equal((OpStatus.OutcomeUnknown, "x"), (cluster.FindReply(lost)!.Status, cluster.Read("a")));
         Assert.Equal((OpStatus.Ok, "39y"), (cluster.FindReply(late)!.Status, cluster.Read("b")));
@@ -176,7 +214,17 @@ public sealed class MainPathTests
     public void The_age_of_a_request_includes_the_time_that_the_primary_was_stalled()
     {
         var cluster = new TestCluster(
-            3, 1, new PgOptions { MinLogEntries = 8, MaxLogEntries = 12, LogTrimBatch = 2, DupsTracked = 20 }, [0, 1, 2]);
+            3,
+            1,
+            new PgOptions
+            {
+                MinLogEntries = 8,
+                MaxLogEntries = 12,
+                LogTrimBatch = 2,
+                DupsTracked = 20,
+            },
+            [0, 1, 2]
+        );
         cluster.Run();
         ulong lost = cluster.Submit("a", new AppendOp("x"u8.ToArray()));
         for (int i = 0; i < 40; i++)
@@ -206,7 +254,11 @@ public sealed class MainPathTests
         cluster.Run();
         Assert.Equal(OpStatus.ResultsLost, cluster.FindReply(sequence)!.Status);
 
-        ObjectOp[] compare = [new CompareXattrOp("x", Comparison.Equal, new byte[] { 2 }), new SetXattrOp("x", new byte[] { 3 })];
+        ObjectOp[] compare =
+        [
+            new CompareXattrOp("x", Comparison.Equal, new byte[] { 2 }),
+            new SetXattrOp("x", new byte[] { 3 }),
+        ];
         sequence = cluster.Submit("a", compare);
         cluster.Run();
         cluster.Resend(sequence, "a", compare);
@@ -285,7 +337,17 @@ public sealed class MainPathTests
     public void A_new_OSD_is_backfilled_while_the_old_ones_serve()
     {
         var cluster = new TestCluster(
-            4, 2, new PgOptions { MinLogEntries = 4, MaxLogEntries = 4, LogTrimBatch = 1, MaxBackfillScan = 5 }, [0, 1, 2]);
+            4,
+            2,
+            new PgOptions
+            {
+                MinLogEntries = 4,
+                MaxLogEntries = 4,
+                LogTrimBatch = 1,
+                MaxBackfillScan = 5,
+            },
+            [0, 1, 2]
+        );
         cluster.Run();
         for (int i = 0; i < 40; i++)
         {
@@ -427,10 +489,16 @@ public sealed class MainPathTests
         cluster.Run();
         cluster.Down(2, 0, 1);
         cluster.Run();
-        var values = Enumerable.Range(0, 700).Select(
-            i => new KeyValuePair<string, ReadOnlyMemory<byte>>($"k{i:000}", new byte[] { (byte)i })).ToList();
-        cluster.Execute("big", new WriteFullOp(
-            Encoding.UTF8.GetBytes("a text that is longer than one piece")), new SetXattrOp("x", new byte[] { 9 }), new OmapSetOp(values));
+        var values = Enumerable
+            .Range(0, 700)
+            .Select(i => new KeyValuePair<string, ReadOnlyMemory<byte>>($"k{i:000}", new byte[] { (byte)i }))
+            .ToList();
+        cluster.Execute(
+            "big",
+            new WriteFullOp(Encoding.UTF8.GetBytes("a text that is longer than one piece")),
+            new SetXattrOp("x", new byte[] { 9 }),
+            new OmapSetOp(values)
+        );
         cluster.Up(2, 0, 1, 2);
         cluster.RunFor(3000);
         Assert.Equal("big=a text that is longer than one piece", cluster.GetContent(2));
@@ -490,7 +558,13 @@ public sealed class MainPathTests
         cluster.Run();
         Assert.Equal(OpStatus.NoSuchPool, cluster.FindReply(inFlight)?.Status);
 
-        var late = new OsdOp(new RequestId(7, 99), cluster.Pg, cluster.GetObjectId("a"), before.Epoch, [new ReadOp(0, 0)]);
+        var late = new OsdOp(
+            new RequestId(7, 99),
+            cluster.Pg,
+            cluster.GetObjectId("a"),
+            before.Epoch,
+            [new ReadOp(0, 0)]
+        );
         cluster.Osds[0].Handle(cluster.Pg, new ClientOp(late, 99, cluster.Client));
         Assert.Equal(new DropClientOp(99, late.Id, cluster.Map.Epoch), Assert.Single(cluster.Drops));
     }
@@ -502,7 +576,12 @@ public sealed class MainPathTests
         cluster.Run();
         cluster.MessageFilter = static (_, _, _) => false;
         var append = new OsdOp(
-            new RequestId(7, 99), cluster.Pg, cluster.GetObjectId("a"), cluster.Map.Epoch, [new AppendOp(new byte[] { 1 })])
+            new RequestId(7, 99),
+            cluster.Pg,
+            cluster.GetObjectId("a"),
+            cluster.Map.Epoch,
+            [new AppendOp(new byte[] { 1 })]
+        )
         {
             Backoff = OsdOp.NoBackoff,
         };
@@ -520,7 +599,9 @@ public sealed class MainPathTests
         cluster.Up(1, 0, 1);
         cluster.RunFor(3000);
         Assert.Equal(OpStatus.Ok, cluster.FindReply(withoutBackoffSupport)?.Status);
-        cluster.Osds[0].Handle(cluster.Pg, new ClientOp(append with { MapEpoch = cluster.Map.Epoch }, 100, cluster.Client));
+        cluster
+            .Osds[0]
+            .Handle(cluster.Pg, new ClientOp(append with { MapEpoch = cluster.Map.Epoch }, 100, cluster.Client));
         cluster.Run();
         Assert.Equal(OpStatus.Ok, cluster.FindReply(100)?.Status);
         Assert.Equal("\u0001", cluster.Read("a"));

@@ -8,7 +8,9 @@ using Cairn.Pg.Reservations;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>A volume can be written only by the client that the map names, and is purged when the map marks it for deletion.</summary>
+/// <summary>
+/// A volume can be written only by the client that the map names, and is purged when the map marks it for deletion.
+/// </summary>
 public sealed class NamespaceTests
 {
     private const ulong Process = 7; // The client id of all operations that the cluster submits.
@@ -42,7 +44,9 @@ public sealed class NamespaceTests
         Assert.Equal("mine", _cluster.Read("a"));
     }
 
-    /// <summary>A write in flight may still be rolled back, and the new owner would then have seen data that never existed.</summary>
+    /// <summary>
+    /// A write in flight may still be rolled back, and the new owner would then have seen data that never existed.
+    /// </summary>
     [Fact]
     public void A_listing_waits_until_all_earlier_writes_are_on_every_replica()
     {
@@ -89,8 +93,13 @@ public sealed class NamespaceTests
         }
 
         _cluster.Osds[2].DiskStalled = true;
-        ChangeNamespace(
-            static s => s with { Writers = [], Removal = new NamespaceTrashInfo(0, 0, "") { PurgeStartedIn = new Epoch(1) } });
+        ChangeNamespace(static s =>
+            s with
+            {
+                Writers = [],
+                Removal = new NamespaceTrashInfo(0, 0, "") { PurgeStartedIn = new Epoch(1) },
+            }
+        );
         Assert.InRange(_cluster.GetContent(0).Split(' ').Length, 2, 40);
         _cluster.Osds[2].DiskStalled = false;
         _cluster.Down(0, 1, 2);
@@ -112,8 +121,13 @@ public sealed class NamespaceTests
         _cluster.Down(1, 0);
         _cluster.Up(2, 0, 2);
         _cluster.Run();
-        ChangeNamespace(
-            static s => s with { Writers = [], Removal = new NamespaceTrashInfo(0, 0, "") { PurgeStartedIn = new Epoch(1) } });
+        ChangeNamespace(static s =>
+            s with
+            {
+                Writers = [],
+                Removal = new NamespaceTrashInfo(0, 0, "") { PurgeStartedIn = new Epoch(1) },
+            }
+        );
         _cluster.RunFor(3000);
         Assert.Contains("a=y", _cluster.GetContent(0), StringComparison.Ordinal);
         Assert.DoesNotContain(_cluster.Primary.Reserved, static r => r.Side == ReservationKind.Removal);
@@ -124,18 +138,26 @@ public sealed class NamespaceTests
         Assert.Equal(new Epoch(1), _cluster.Primary.LastStats!.TrimmedThrough);
     }
 
-    private void Acquire(ulong process) => ChangeNamespace(s => s with
-    {
-        Writers = [new NamespaceWriter(ClientCaps.Administrator, process, "", 0, _cluster.Map.Epoch.Next)],
-    });
+    private void Acquire(ulong process) =>
+        ChangeNamespace(s =>
+            s with
+            {
+                Writers = [new NamespaceWriter(ClientCaps.Administrator, process, "", 0, _cluster.Map.Epoch.Next)],
+            }
+        );
 
     private void ChangeNamespace(Func<NamespaceState, NamespaceState> change)
     {
         var id = new NamespaceId(_cluster.Pg.Pool, _cluster.Namespace);
-        _cluster.AdvanceMap(null, m => m with
-        {
-            Namespaces = m.Namespaces.SetItem(id, change(m.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id))),
-        });
+        _cluster.AdvanceMap(null, m =>
+            m with
+            {
+                Namespaces = m.Namespaces.SetItem(
+                    id,
+                    change(m.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id))
+                ),
+            }
+        );
         _cluster.Run();
     }
 }

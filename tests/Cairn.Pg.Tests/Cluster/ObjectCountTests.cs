@@ -22,20 +22,33 @@ public sealed class ObjectCountTests
             if (cluster.Osds[0][cluster.Pg].Core.Recount is { IsDone: false } && writes == 0)
             {
                 writes = 200;
-                Enumerable.Range(0, writes).ToList().ForEach(i => cluster.Defer(() => cluster.Submit($"o{i}", new AppendOp(new byte[1]))));
+                Enumerable
+                    .Range(0, writes)
+                    .ToList()
+                    .ForEach(i => cluster.Defer(() => cluster.Submit($"o{i}", new AppendOp(new byte[1]))));
             }
         };
 
-        cluster.AdvanceMap(change: static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = 2, PgpNum = 1 }) });
+        cluster.AdvanceMap(change: static m =>
+            m with
+            {
+                Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = 2, PgpNum = 1 }),
+            }
+        );
         cluster.RunFor(10_000);
 
-        Assert.All(cluster.Osds, static osd => Assert.Equal(Objects, osd.Pgs.Values.Sum(static p => p.Info.ObjectCount)));
-        Assert.All(cluster.Osds, static osd => Assert.Equal(Objects + 200, osd.Pgs.Values.Sum(static p => p.Info.Bytes)));
+        Assert.All(cluster.Osds, static osd =>
+            Assert.Equal(Objects, osd.Pgs.Values.Sum(static p => p.Info.ObjectCount))
+        );
+        Assert.All(cluster.Osds, static osd =>
+            Assert.Equal(Objects + 200, osd.Pgs.Values.Sum(static p => p.Info.Bytes))
+        );
     }
 
     /// <summary>
-    /// After a split, only the old primary, which was behind on its maps, saw the PG clean and recounted. The replicas that accepted writes
-    /// in the meantime have their own counts, without the sizes of the objects that were missing at the split.
+    /// After a split, only the old primary, which was behind on its maps, saw the PG clean and recounted. The replicas
+    /// that accepted writes in the meantime have their own counts, without the sizes of the objects that were missing
+    /// at the split.
     /// </summary>
     [Theory]
     [InlineData(0, 1, 2)]
@@ -58,7 +71,10 @@ public sealed class ObjectCountTests
 
         TestOsd alone = cluster.Osds[0];
         StoredPg stored = PgStorage.Read(alone.Store, cluster.Pg);
-        PgInfo clean = stored.Info with { History = stored.Info.History with { LastEpochSplit = split, LastEpochClean = split } };
+        PgInfo clean = stored.Info with
+        {
+            History = stored.Info.History with { LastEpochSplit = split, LastEpochClean = split },
+        };
         var counted = new StoreTransaction();
         PgStorage.AddInfo(counted, clean, stored.Epoch, stored.PgNum, stored.Past);
         alone.Store.Flush(alone.Store.Submit(cluster.Pg, counted));
@@ -67,7 +83,11 @@ public sealed class ObjectCountTests
         cluster.Up(0, up);
         cluster.RunFor(10_000);
         Assert.Contains("active+clean", cluster.Primary.LastStats!.State);
-        Assert.All(
-            up, osd => Assert.Equal((2, 20), (cluster.Osds[osd][cluster.Pg].Info.ObjectCount, cluster.Osds[osd][cluster.Pg].Info.Bytes)));
+        Assert.All(up, osd =>
+            Assert.Equal(
+                (2, 20),
+                (cluster.Osds[osd][cluster.Pg].Info.ObjectCount, cluster.Osds[osd][cluster.Pg].Info.Bytes)
+            )
+        );
     }
 }

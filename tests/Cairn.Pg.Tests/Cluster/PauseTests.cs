@@ -8,7 +8,17 @@ namespace Cairn.Pg.Tests.Cluster;
 /// <summary>Operations wait while a snapshot is created of namespaces that have several writers.</summary>
 public sealed class PauseTests
 {
-    private readonly TestCluster _cluster = new(4, 2, new PgOptions { MinLogEntries = 4, LogTrimBatch = 1, DupsTracked = 4 }, [0, 1, 2]);
+    private readonly TestCluster _cluster = new(
+        4,
+        2,
+        new PgOptions
+        {
+            MinLogEntries = 4,
+            LogTrimBatch = 1,
+            DupsTracked = 4,
+        },
+        [0, 1, 2]
+    );
 
     public PauseTests() => _cluster.Run();
 
@@ -96,7 +106,12 @@ public sealed class PauseTests
     [InlineData("allow rw namespace=mine, allow rw namespace=theirs", OpStatus.Ok)]
     public void Only_a_client_with_write_access_to_all_the_namespaces_can_pause_them(string caps, OpStatus expected)
     {
-        _cluster.AdvanceMap(change: map => map with { Auth = map.Auth.SetItem("client.x", new ClientCaps("allow r", caps)) });
+        _cluster.AdvanceMap(change: map =>
+            map with
+            {
+                Auth = map.Auth.SetItem("client.x", new ClientCaps("allow r", caps)),
+            }
+        );
         _cluster.Client = new ClientPermissions("client.x");
         Assert.Equal(expected, Execute(new PauseOp(["mine", "theirs"])).Status);
     }

@@ -11,11 +11,18 @@ using Cairn.Pg.Peering;
 namespace Cairn.Pg.Tests.Cluster;
 
 /// <summary>
-/// Below min_size a replica may be a backfill source, but it served no clients, so that does not count as the last activation.
+/// Below min_size a replica may be a backfill source, but it served no clients, so that does not count as the last
+/// activation.
 /// </summary>
 public sealed class PeeredTests
 {
-    private static readonly PgOptions ShortLogs = new() { MinLogEntries = 4, MaxLogEntries = 4, LogTrimBatch = 1, MaxBackfillScan = 2 };
+    private static readonly PgOptions ShortLogs = new()
+    {
+        MinLogEntries = 4,
+        MaxLogEntries = 4,
+        LogTrimBatch = 1,
+        MaxBackfillScan = 2,
+    };
 
     [Fact]
     public void A_peered_replica_that_missed_writes_yields_to_one_that_has_them()
@@ -47,7 +54,12 @@ public sealed class PeeredTests
         cluster.Run();
         cluster.Write("a", "one");
         cluster.MessageFilter = static (_, _, message) => message is not PgNotify;
-        cluster.AdvanceMap([0, 1, 2], static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { MinSize = 1 }) });
+        cluster.AdvanceMap([0, 1, 2], static m =>
+            m with
+            {
+                Pools = m.Pools.SetItem(1, m.Pools[1] with { MinSize = 1 }),
+            }
+        );
         cluster.Run();
         PgInfo info = cluster.Primary[cluster.Pg].Info;
         Eversion next = new(info.LastUpdate.Epoch, info.LastUpdate.Version + 1);
@@ -82,7 +94,10 @@ public sealed class PeeredTests
         cluster.MessageFilter = static (_, _, message) => message is not Push;
         cluster.Down([1, 2], [0, 3, 4]);
         cluster.RunFor(3000);
-        Assert.Equal((0, true), (cluster.Primary.Id.Value, cluster.Primary.LastStats!.State.Contains("peered", StringComparison.Ordinal)));
+        Assert.Equal(
+            (0, true),
+            (cluster.Primary.Id.Value, cluster.Primary.LastStats!.State.Contains("peered", StringComparison.Ordinal))
+        );
         Assert.All([3, 4], osd => Assert.True(cluster.Osds[osd][cluster.Pg].Info.IsIncomplete));
 
         cluster.MessageFilter = static (_, _, _) => true;

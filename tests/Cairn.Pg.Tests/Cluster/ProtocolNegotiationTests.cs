@@ -40,7 +40,9 @@ public sealed class ProtocolNegotiationTests
         Assert.Equal(_cluster.GetContent(others[0]), _cluster.GetContent(osd));
     }
 
-    /// <param name="expected">The versions that the primary uses with osd.1 and osd.2, and that they use with the primary.</param>
+    /// <param name="expected">
+    /// The versions that the primary uses with osd.1 and osd.2, and that they use with the primary.
+    /// </param>
     private void AssertNegotiated(params uint[] expected)
     {
         PgCore primary = _cluster.Primary[_cluster.Pg].Core;

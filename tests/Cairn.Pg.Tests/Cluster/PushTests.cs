@@ -7,7 +7,9 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Tests.Cluster;
 
-/// <summary>Objects that are pushed in several chunks, while any chunk or reply may be lost or the primary may fail.</summary>
+/// <summary>
+/// Objects that are pushed in several chunks, while any chunk or reply may be lost or the primary may fail.
+/// </summary>
 public sealed class PushTests
 {
     private const string Text = "in several pieces";
@@ -39,7 +41,8 @@ public sealed class PushTests
         cluster.MessageFilter = (_, to, message) =>
         {
             firstChunks += message is Push { From.DataOffset: 0 } && to == new OsdId(1) ? 1 : 0;
-            return message is not PushReply { From.DataOffset: 16 } && (firstChunks < 2 || message is not Push { From.DataOffset: > 0 });
+            return message is not PushReply { From.DataOffset: 16 }
+                && (firstChunks < 2 || message is not Push { From.DataOffset: > 0 });
         };
         cluster.RunFor(10 * cluster.Options.ResendMs);
         Assert.True(firstChunks > 1, "the replies are lost, so the object must be resent");
@@ -80,7 +83,9 @@ public sealed class PushTests
 
         cluster.MessageFilter = static (_, _, _) => true;
         cluster.RunFor(10 * cluster.Options.ResendMs);
-        Assert.All([first, second], read => Assert.Equal(Text, Encoding.UTF8.GetString(cluster.FindReply(read)!.Results[0].Data.Span)));
+        Assert.All([first, second], read =>
+            Assert.Equal(Text, Encoding.UTF8.GetString(cluster.FindReply(read)!.Results[0].Data.Span))
+        );
     }
 
     /// <summary>Otherwise a large object would never reach a replica that is always slow.</summary>
@@ -109,7 +114,11 @@ public sealed class PushTests
         cluster.Down(2, 0, 1);
         cluster.Run();
         cluster.Execute(
-            "a", new SetXattrOp("x", new byte[64 << 10]), new SetXattrOp("y", new byte[64 << 10]), new SetXattrOp("z", new byte[64 << 10]));
+            "a",
+            new SetXattrOp("x", new byte[64 << 10]),
+            new SetXattrOp("y", new byte[64 << 10]),
+            new SetXattrOp("z", new byte[64 << 10])
+        );
         for (int i = 0; i < 6; i++)
         {
             cluster.Execute("a", new OmapSetOp([new($"k{i}", new byte[i % 2 == 0 ? 200 << 10 : 1000])]));
@@ -120,7 +129,10 @@ public sealed class PushTests
         {
             largest = Math.Max(
                 largest,
-                message is Push push ? push.Xattrs!.Concat(push.Omap!).Sum(static e => e.Key.Length + e.Value.Length) : 0);
+                message is Push push
+                    ? push.Xattrs!.Concat(push.Omap!).Sum(static e => e.Key.Length + e.Value.Length)
+                    : 0
+            );
             return true;
         };
         cluster.Up(2, 0, 1, 2);
@@ -146,15 +158,27 @@ public sealed class PushTests
         cluster.AdvanceMap([0, 3, 4]);
         cluster.Run();
         cluster.Osds[source!.Value.Value].Kill();
-        cluster.AdvanceMap(
-            change: m =>
-                m with { Osds = m.Osds.SetItem(source.Value.Value, m.GetOsd(source.Value)! with { Up = false, DownAt = m.Epoch }) });
+        cluster.AdvanceMap(change: m =>
+            m with
+            {
+                Osds = m.Osds.SetItem(
+                    source.Value.Value,
+                    m.GetOsd(source.Value)! with
+                    {
+                        Up = false,
+                        DownAt = m.Epoch,
+                    }
+                ),
+            }
+        );
         cluster.RunFor(10 * cluster.Options.ResendMs);
         Assert.Equal(Text, cluster.Read("a"));
         Assert.All([0, 3, 4], osd => Assert.Equal($"a={Text}", cluster.GetContent(osd)));
     }
 
-    /// <summary>Recovery reads are queued, and while clients keep the disk busy they may take longer than the resend timeout.</summary>
+    /// <summary>
+    /// Recovery reads are queued, and while clients keep the disk busy they may take longer than the resend timeout.
+    /// </summary>
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
@@ -202,7 +226,9 @@ public sealed class PushTests
         Assert.Equal(Text, Encoding.UTF8.GetString(cluster.FindReply(read)!.Results[0].Data.Span));
     }
 
-    /// <summary>Creates a cluster in which only osd.0 has the object. osd.1 and osd.2 are up again and know that it is missing.</summary>
+    /// <summary>
+    /// Creates a cluster in which only osd.0 has the object. osd.1 and osd.2 are up again and know that it is missing.
+    /// </summary>
     private static TestCluster CreateClusterWithTwoBehind()
     {
         var cluster = new TestCluster(3, 1, new PgOptions { RecoveryChunkBytes = 4 }, [0, 1, 2]);

@@ -1,15 +1,16 @@
+using System.Text;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
-using Cairn.Objects.Operations;
 using Cairn.Objects;
+using Cairn.Objects.Operations;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
-using System.Text;
 
 namespace Cairn.Pg.Tests.Cluster;
 
 /// <summary>
-/// Operations on different ranges of an object do not wait for each other, unless one depends on more than its own range.
+/// Operations on different ranges of an object do not wait for each other, unless one depends on more than its own
+/// range.
 /// </summary>
 public sealed class RangeTests
 {
@@ -35,7 +36,9 @@ public sealed class RangeTests
         Assert.Equal("0123456789XYcdefghij", GetText(cluster, entire));
     }
 
-    /// <summary>Once the write is committed, there are zeroes after the old end, so a read of the last bytes returns more data.</summary>
+    /// <summary>
+    /// Once the write is committed, there are zeroes after the old end, so a read of the last bytes returns more data.
+    /// </summary>
     [Fact]
     public void A_write_past_the_end_blocks_reads_that_cross_the_old_end()
     {
@@ -98,7 +101,9 @@ public sealed class RangeTests
         Assert.Equal(isRemoval ? new string('\0', 15) + "Z" : "0123456789ab\0\0\0Z", cluster.Read("a"));
     }
 
-    /// <summary>No other replica is known to have a write that is in flight, but that does not make them unusable.</summary>
+    /// <summary>
+    /// No other replica is known to have a write that is in flight, but that does not make them unusable.
+    /// </summary>
     [Fact]
     public void A_corrupt_copy_is_repaired_while_another_range_of_the_object_is_being_written()
     {
@@ -123,11 +128,13 @@ public sealed class RangeTests
     public void A_snapshot_read_waits_for_writes_to_its_object()
     {
         TestCluster cluster = CreateClusterWithObject();
-        cluster.AdvanceMap(null, static m => m with
-        {
-            Snapshots = m.Snapshots.Add(new NamespaceId(1, ""), SnapshotSet.Empty.With(new Snapshot(5, 0))),
-            NewestSnapshot = 5,
-        });
+        cluster.AdvanceMap(null, static m =>
+            m with
+            {
+                Snapshots = m.Snapshots.Add(new NamespaceId(1, ""), SnapshotSet.Empty.With(new Snapshot(5, 0))),
+                NewestSnapshot = 5,
+            }
+        );
         cluster.Run();
         cluster.MessageFilter = static (_, _, message) => message is not RepOp;
         cluster.Submit("a", new WriteOp(10, "XY"u8.ToArray()));

@@ -15,14 +15,18 @@ public sealed class RevertUnfoundTests
     private static readonly PgOptions SmallChunks = new() { RecoveryChunkBytes = 16 };
 
     /// <summary>
-    /// Peering keeps the newest log, so the only copy of the newest version is the corrupt one on OSD 0. In the last case, the acknowledged
-    /// version survives only on strays.
+    /// Peering keeps the newest log, so the only copy of the newest version is the corrupt one on OSD 0. In the last
+    /// case, the acknowledged version survives only on strays.
     /// </summary>
     [Theory]
     [InlineData(0, 1, 3)]
     [InlineData(1, 0, 2)]
     [InlineData(0, 3, 4)]
-    public void An_interrupted_write_to_a_corrupt_copy_does_not_cost_the_acknowledged_version(int first, int second, int third)
+    public void An_interrupted_write_to_a_corrupt_copy_does_not_cost_the_acknowledged_version(
+        int first,
+        int second,
+        int third
+    )
     {
         int[] up = [first, second, third];
         TestCluster cluster = new(5, 2, SmallChunks, [0, 1, 2]);
@@ -149,7 +153,9 @@ public sealed class RevertUnfoundTests
         Assert.Equal("old", cluster.Read("a"));
     }
 
-    /// <summary>A transfer of several chunks overwrites the target's copy in place, so it must not run on all replicas at once.</summary>
+    /// <summary>
+    /// A transfer of several chunks overwrites the target's copy in place, so it must not run on all replicas at once.
+    /// </summary>
     [Fact]
     public void The_acknowledged_version_survives_the_loss_of_the_primary_while_it_pushes_an_interrupted_write()
     {
@@ -238,7 +244,12 @@ public sealed class RevertUnfoundTests
     {
         TestCluster cluster = new(3, 1, new PgOptions { RecoveryOmapEntries = 1 }, [0, 1]);
         cluster.Run();
-        KeyValuePair<string, ReadOnlyMemory<byte>>[] entries = [new("x", default), new("y", default), new("z", default)];
+        KeyValuePair<string, ReadOnlyMemory<byte>>[] entries =
+        [
+            new("x", default),
+            new("y", default),
+            new("z", default),
+        ];
         cluster.Execute("a", new OmapSetOp(entries));
         cluster.Down(1, 0);
         cluster.Run();
@@ -272,7 +283,9 @@ public sealed class RevertUnfoundTests
         Assert.Equal("only on 0", cluster.Read("a"));
     }
 
-    /// <summary>The primary, OSD 1, has the version "old", and OSD 2 has "newer". The newest version is on OSD 0, which is down.</summary>
+    /// <summary>
+    /// The primary, OSD 1, has the version "old", and OSD 2 has "newer". The newest version is on OSD 0, which is down.
+    /// </summary>
     private static TestCluster CreateClusterWithTwoOlderVersions()
     {
         TestCluster cluster = MissingLocatorTests.CreateClusterWithUnfound(new PgOptions(), existed: true);

@@ -20,7 +20,9 @@ public sealed class ScrubTests
         int replies = 0;
         cluster.MessageFilter = (_, _, message) => message is not ScrubMap || ++replies > 0;
         var request = new MessageReceived(
-            new OsdId(0), new ScrubRequest(1, null, null, Deep: true) { Pg = cluster.Pg, Epoch = cluster.Map.Epoch });
+            new OsdId(0),
+            new ScrubRequest(1, null, null, Deep: true) { Pg = cluster.Pg, Epoch = cluster.Map.Epoch }
+        );
         cluster.Osds[1].Handle(cluster.Pg, request);
         cluster.Osds[1].Handle(cluster.Pg, request);
         cluster.Run();
@@ -58,8 +60,15 @@ public sealed class ScrubTests
 
         int replies = 0;
         cluster.MessageFilter = (_, _, message) => message is not ScrubMap || ++replies > 0;
-        cluster.Osds[1].Handle(cluster.Pg, new MessageReceived(
-            new OsdId(0), new ScrubRequest(1000, null, null, Deep: false) { Pg = cluster.Pg, Epoch = cluster.Map.Epoch }));
+        cluster
+            .Osds[1]
+            .Handle(
+                cluster.Pg,
+                new MessageReceived(
+                    new OsdId(0),
+                    new ScrubRequest(1000, null, null, Deep: false) { Pg = cluster.Pg, Epoch = cluster.Map.Epoch }
+                )
+            );
         Assert.Equal(0, replies);
         cluster.Run();
         Assert.Equal(1, replies);
@@ -68,7 +77,9 @@ public sealed class ScrubTests
         Assert.Equal(1, cluster.Primary.LastStats!.ScrubErrors);
     }
 
-    /// <summary>Runs once with stable members and once with changing ones, when replicas exchange the later of their two stamps.</summary>
+    /// <summary>
+    /// Runs once with stable members and once with changing ones, when replicas exchange the later of their two stamps.
+    /// </summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
@@ -99,9 +110,15 @@ public sealed class ScrubTests
         TestCluster cluster = CreateClusterWithObjects(3, copies: 3);
         Assert.True(cluster.Osds[1].Store.Corrupt(cluster.Pg, cluster.GetObjectId("o1")));
         Scrub(cluster, deep: true, repair: false);
-        Assert.Equal((1, "active+clean+inconsistent"), (cluster.Primary.LastStats!.ScrubErrors, cluster.Primary.LastStats.State));
+        Assert.Equal(
+            (1, "active+clean+inconsistent"),
+            (cluster.Primary.LastStats!.ScrubErrors, cluster.Primary.LastStats.State)
+        );
         Scrub(cluster, deep: false, repair: false);
-        Assert.Equal((1, "active+clean+inconsistent"), (cluster.Primary.LastStats!.ScrubErrors, cluster.Primary.LastStats.State));
+        Assert.Equal(
+            (1, "active+clean+inconsistent"),
+            (cluster.Primary.LastStats!.ScrubErrors, cluster.Primary.LastStats.State)
+        );
         Scrub(cluster, deep: true, repair: true);
         Scrub(cluster, deep: false, repair: false);
         Assert.Equal((0, "active+clean"), (cluster.Primary.LastStats!.ScrubErrors, cluster.Primary.LastStats.State));
@@ -151,7 +168,10 @@ public sealed class ScrubTests
         cluster.Up(2, 0, 1, 2);
         cluster.RunFor(3000);
         PgStats after = cluster.Primary.LastStats!;
-        Assert.Equal((0, "active+clean", found.LastDeepScrubUnixMs), (after.ScrubErrors, after.State, after.LastDeepScrubUnixMs));
+        Assert.Equal(
+            (0, "active+clean", found.LastDeepScrubUnixMs),
+            (after.ScrubErrors, after.State, after.LastDeepScrubUnixMs)
+        );
         Assert.Empty(cluster.Primary[cluster.Pg].Inconsistencies);
         cluster.Down(0, 1, 2);
         cluster.RunFor(3000);
@@ -262,7 +282,8 @@ public sealed class ScrubTests
         cluster.RunFor(1000);
         ScrubCommand repeated = new(Deep: true, Repair: false, cluster.Now.UnixMs);
         HashSet<ulong> scrubs = [];
-        cluster.MessageFilter = (_, _, message) => message is not ScrubRequest request || scrubs.Add(request.Sequence) || true;
+        cluster.MessageFilter = (_, _, message) =>
+            message is not ScrubRequest request || scrubs.Add(request.Sequence) || true;
 
         cluster.Primary.Handle(cluster.Pg, isFirstLost ? repeated : repeated with { FirstRequestedUnixMs = 0 });
         cluster.Primary.Handle(cluster.Pg, repeated);
@@ -299,7 +320,10 @@ public sealed class ScrubTests
         Scrub(cluster, deep: false, repair: false); // A shallow scrub does not read data.
         InconsistentObject found = Assert.Single(cluster.Primary[cluster.Pg].Inconsistencies);
         Assert.Equal((cluster.GetObjectId("o1"), new OsdId(0)), (found.Object, found.AuthoritativeOsd));
-        Assert.Equal(KeyValuePair.Create(new PeerId(new OsdId(1)), ScrubErrors.ReadError), Assert.Single(found.ErrorsByOsd));
+        Assert.Equal(
+            KeyValuePair.Create(new PeerId(new OsdId(1)), ScrubErrors.ReadError),
+            Assert.Single(found.ErrorsByOsd)
+        );
         Scrub(cluster, deep: true, repair: true);
         Assert.Empty(cluster.Primary[cluster.Pg].Inconsistencies);
     }
@@ -309,7 +333,15 @@ public sealed class ScrubTests
     public void An_object_written_since_the_scrub_is_not_repaired_even_if_the_write_was_trimmed_from_the_log()
     {
         TestCluster cluster = CreateClusterWithObjects(
-            100, copies: 3, new PgOptions { MinLogEntries = 8, MaxLogEntries = 12, LogTrimBatch = 2 });
+            100,
+            copies: 3,
+            new PgOptions
+            {
+                MinLogEntries = 8,
+                MaxLogEntries = 12,
+                LogTrimBatch = 2,
+            }
+        );
         ObjectId first = cluster.Osds[0].Store.ListObjects(cluster.Pg, null, 1)[0].Id;
         Assert.True(cluster.Osds[0].Store.Corrupt(cluster.Pg, first));
         cluster.MessageFilter = static (_, _, message) => message is not ScrubRequest { After: not null };
@@ -328,14 +360,18 @@ public sealed class ScrubTests
         Assert.Equal("active+clean", cluster.Primary.LastStats.State);
     }
 
-    /// <summary>The write was admitted before the scrub reached the object, and was reading the data to compare with.</summary>
+    /// <summary>
+    /// The write was admitted before the scrub reached the object, and was reading the data to compare with.
+    /// </summary>
     [Fact]
     public void A_write_that_was_still_comparing_when_its_object_was_found_inconsistent_is_detected()
     {
         TestCluster cluster = CreateClusterWithObjects(100, copies: 3);
         TestOsd primary = cluster.Osds[0];
         ObjectId first = primary.Store.ListObjects(cluster.Pg, null, 1)[0].Id;
-        primary.Store.Flush(primary.Store.Submit(cluster.Pg, new StoreTransaction().Add(new SetXattr(first, "stray", new byte[] { 1 }))));
+        primary.Store.Flush(
+            primary.Store.Submit(cluster.Pg, new StoreTransaction().Add(new SetXattr(first, "stray", new byte[] { 1 })))
+        );
         cluster.MessageFilter = static (_, _, message) => message is not ScrubRequest { After: not null };
         primary.ReadLatencyMs = 1000;
         cluster.Submit(first.Name, new CompareExtentOp(0, "text"u8.ToArray()), new WriteFullOp("new"u8.ToArray()));
@@ -363,7 +399,9 @@ public sealed class ScrubTests
         Assert.Empty(cluster.Primary[cluster.Pg].Inconsistencies);
     }
 
-    /// <summary>The missing entry is discarded with the interval, so health must not report the object as repaired.</summary>
+    /// <summary>
+    /// The missing entry is discarded with the interval, so health must not report the object as repaired.
+    /// </summary>
     [Fact]
     public void An_interrupted_repair_leaves_the_error_in_place()
     {

@@ -30,7 +30,10 @@ public sealed class SnapshotTests
         ulong second = _cluster.CreateSnapshot();
         ulong third = _cluster.CreateSnapshot();
         _cluster.Write("a", "four");
-        Assert.Equal(["one", "three", "three", "four"], [ReadAt(first), ReadAt(second), ReadAt(third), _cluster.Read("a")]);
+        Assert.Equal(
+            ["one", "three", "three", "four"],
+            [ReadAt(first), ReadAt(second), ReadAt(third), _cluster.Read("a")]
+        );
         Assert.All([0, 1, 2], osd => Assert.Equal([first, third], ListClones(osd)));
         Assert.Equal(nameof(OpStatus.NoSuchSnapshot), ReadAt(third + 1));
         Assert.Equal(OpStatus.InvalidArgument, RunAtSnapshot(first, () => _cluster.Write("a", "no")).Status);
@@ -78,7 +81,12 @@ public sealed class SnapshotTests
         Assert.Equal((4, 9), GetUsage());
         Assert.Equal(new OsdId(3), _cluster.Primary.Id);
 
-        _cluster.AdvanceMap(null, static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { Flags = PoolFlags.Full }) });
+        _cluster.AdvanceMap(null, static m =>
+            m with
+            {
+                Pools = m.Pools.SetItem(1, m.Pools[1] with { Flags = PoolFlags.Full }),
+            }
+        );
         _cluster.Run();
         _cluster.Execute("a", new RemoveOp());
         Assert.Equal((0, 9), GetUsage());
@@ -96,14 +104,21 @@ public sealed class SnapshotTests
         ulong during = _cluster.CreateSnapshot();
         Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new RemoveOp()).Status);
         ulong after = _cluster.CreateSnapshot();
-        Assert.Equal([nameof(OpStatus.NotFound), "one", nameof(OpStatus.NotFound), nameof(OpStatus.NotFound)],
-            [ReadAt(before), ReadAt(during), ReadAt(after), _cluster.Read("a")]);
+        Assert.Equal(
+            [nameof(OpStatus.NotFound), "one", nameof(OpStatus.NotFound), nameof(OpStatus.NotFound)],
+            [ReadAt(before), ReadAt(during), ReadAt(after), _cluster.Read("a")]
+        );
         Assert.Equal(0, _cluster.Primary.LastStats!.Objects);
         Assert.Empty(List(ObjectId.Head));
         Assert.Equal(["a"], List(during));
-        Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new CreateOp(Exclusive: true), new AppendOp("again"u8.ToArray())).Status);
-        Assert.Equal([nameof(OpStatus.NotFound), "one", nameof(OpStatus.NotFound), "again"],
-            [ReadAt(before), ReadAt(during), ReadAt(after), _cluster.Read("a")]);
+        Assert.Equal(
+            OpStatus.Ok,
+            _cluster.Execute("a", new CreateOp(Exclusive: true), new AppendOp("again"u8.ToArray())).Status
+        );
+        Assert.Equal(
+            [nameof(OpStatus.NotFound), "one", nameof(OpStatus.NotFound), "again"],
+            [ReadAt(before), ReadAt(during), ReadAt(after), _cluster.Read("a")]
+        );
     }
 
     [Fact]
@@ -195,8 +210,13 @@ public sealed class SnapshotTests
         _cluster.Up(2, 0, 1, 2);
         _cluster.RunFor(3000);
         Assert.Equal([first, second], ListClones(2));
-        Assert.Equal(["second", "third"], pushes.SelectMany(static p => p.Data).Select(static d => Encoding.UTF8.GetString(d.Bytes.Span)));
-        Assert.All([first, second, ObjectId.Head], snapshot => Assert.Equal(ReadData(0, snapshot), ReadData(2, snapshot)));
+        Assert.Equal(
+            ["second", "third"],
+            pushes.SelectMany(static p => p.Data).Select(static d => Encoding.UTF8.GetString(d.Bytes.Span))
+        );
+        Assert.All([first, second, ObjectId.Head], snapshot =>
+            Assert.Equal(ReadData(0, snapshot), ReadData(2, snapshot))
+        );
     }
 
     [Fact]
@@ -217,7 +237,9 @@ public sealed class SnapshotTests
         _cluster.RunFor(10_000);
         Assert.Equal([first, second], ListClones(3));
         Assert.InRange(bytes, 100_000, 101_000);
-        Assert.All([first, second, ObjectId.Head], snapshot => Assert.Equal(ReadData(0, snapshot), ReadData(3, snapshot)));
+        Assert.All([first, second, ObjectId.Head], snapshot =>
+            Assert.Equal(ReadData(0, snapshot), ReadData(3, snapshot))
+        );
     }
 
     /// <summary>There may be a thousand clones, each as large as the object.</summary>
@@ -241,7 +263,8 @@ public sealed class SnapshotTests
         }
 
         Write(20, "last");
-        _cluster.MessageFilter = static (_, _, message) => message is not Push { CloneInfo.Snapshot: not ObjectId.Head };
+        _cluster.MessageFilter = static (_, _, message) =>
+            message is not Push { CloneInfo.Snapshot: not ObjectId.Head };
         if (target == 2)
         {
             _cluster.Up(2, 0, 1, 2);
@@ -263,14 +286,28 @@ public sealed class SnapshotTests
         Assert.Equal("active+clean", _cluster.Primary.LastStats!.State);
         Assert.Equal(7, ListClones(0).Count());
         Assert.Equal(ListClones(0), ListClones(target));
-        Assert.All([.. ListClones(0), ObjectId.Head], snapshot => Assert.Equal(ReadData(0, snapshot), ReadData(target, snapshot)));
+        Assert.All([.. ListClones(0), ObjectId.Head], snapshot =>
+            Assert.Equal(ReadData(0, snapshot), ReadData(target, snapshot))
+        );
     }
 
-    /// <summary>The log then cannot show what the replica is missing, although it has all clones and lacks only the head.</summary>
+    /// <summary>
+    /// The log then cannot show what the replica is missing, although it has all clones and lacks only the head.
+    /// </summary>
     [Fact]
     public void Writes_do_not_wait_for_a_replica_that_was_down_longer_than_the_log_covers()
     {
-        _cluster = new TestCluster(3, 1, new PgOptions { MinLogEntries = 4, MaxLogEntries = 4, LogTrimBatch = 1 }, [0, 1, 2]);
+        _cluster = new TestCluster(
+            3,
+            1,
+            new PgOptions
+            {
+                MinLogEntries = 4,
+                MaxLogEntries = 4,
+                LogTrimBatch = 1,
+            },
+            [0, 1, 2]
+        );
         _cluster.Run();
         for (int i = 0; i < 5; i++)
         {
@@ -286,7 +323,8 @@ public sealed class SnapshotTests
             _cluster.Write("b", $"{i}");
         }
 
-        _cluster.MessageFilter = static (_, _, message) => message is not Push { CloneInfo.Snapshot: not ObjectId.Head };
+        _cluster.MessageFilter = static (_, _, message) =>
+            message is not Push { CloneInfo.Snapshot: not ObjectId.Head };
         _cluster.Up(2, 0, 1, 2);
         _cluster.RunFor(2 * _cluster.Options.ResendMs);
         ulong write = _cluster.Submit("a", new WriteOp(30, "now"u8.ToArray()));
@@ -298,7 +336,9 @@ public sealed class SnapshotTests
         Assert.Equal("active+clean", _cluster.Primary.LastStats!.State);
         Assert.Equal(5, ListClones(0).Count());
         Assert.Equal(ListClones(0), ListClones(2));
-        Assert.All([.. ListClones(0), ObjectId.Head], snapshot => Assert.Equal(ReadData(0, snapshot), ReadData(2, snapshot)));
+        Assert.All([.. ListClones(0), ObjectId.Head], snapshot =>
+            Assert.Equal(ReadData(0, snapshot), ReadData(2, snapshot))
+        );
     }
 
     [Fact]
@@ -322,7 +362,9 @@ public sealed class SnapshotTests
         Assert.All([0, 1, 2], osd => Assert.Equal("", _cluster.GetContent(osd)));
     }
 
-    /// <summary>The clones may be far larger than the head, and a continuously written object would wait for all of them.</summary>
+    /// <summary>
+    /// The clones may be far larger than the head, and a continuously written object would wait for all of them.
+    /// </summary>
     [Fact]
     public void A_deep_scrub_reads_clones_without_blocking_writes()
     {
@@ -333,7 +375,8 @@ public sealed class SnapshotTests
         _cluster.Write("a", "three");
         Assert.True(_cluster.Osds[2].Store.Corrupt(_cluster.Pg, Id.AtSnapshot(first)));
         HashSet<(bool IsKept, bool IsAwaited)> reads = [];
-        _cluster.Primary.OnRead = id => reads.Add((id.Snapshot != ObjectId.Head, _cluster.Primary[_cluster.Pg].Core.Scrub.BlocksWrite(Id)));
+        _cluster.Primary.OnRead = id =>
+            reads.Add((id.Snapshot != ObjectId.Head, _cluster.Primary[_cluster.Pg].Core.Scrub.BlocksWrite(Id)));
         _cluster.Primary.Handle(_cluster.Pg, new Inputs.ScrubCommand(Deep: true, Repair: false));
         _cluster.RunFor(10_000);
         Assert.Equal([(false, false), (false, true), (true, false)], reads.Order());
@@ -360,11 +403,21 @@ public sealed class SnapshotTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void An_object_that_was_striped_at_the_snapshot_is_not_rolled_back_without_its_other_stripe_units(bool isRemoved)
+    public void An_object_that_was_striped_at_the_snapshot_is_not_rolled_back_without_its_other_stripe_units(
+        bool isRemoved
+    )
     {
-        _cluster.Execute("a", new WriteFullOp("one"u8.ToArray()), new SetXattrOp(StripedObjectFormat.LayoutXattr, "1"u8.ToArray()));
+        _cluster.Execute(
+            "a",
+            new WriteFullOp("one"u8.ToArray()),
+            new SetXattrOp(StripedObjectFormat.LayoutXattr, "1"u8.ToArray())
+        );
         ulong striped = _cluster.CreateSnapshot();
-        _cluster.Execute("a", new RemoveXattrOp(StripedObjectFormat.LayoutXattr), isRemoved ? new RemoveOp() : new TruncateOp(1));
+        _cluster.Execute(
+            "a",
+            new RemoveXattrOp(StripedObjectFormat.LayoutXattr),
+            isRemoved ? new RemoveOp() : new TruncateOp(1)
+        );
 
         Assert.Equal(OpStatus.Striped, _cluster.Execute("a", new RollbackOp(striped)).Status);
         Assert.Equal(isRemoved ? OpStatus.NotFound : OpStatus.Ok, _cluster.Execute("a", new StatOp()).Status);
@@ -403,7 +456,8 @@ public sealed class SnapshotTests
         Write(400, "xyz");
         ulong second = _cluster.CreateSnapshot();
         Write(500, "xyz");
-        StoredRange[] between = MapChanges(second, first), since = MapChanges(ObjectId.Head, second);
+        StoredRange[] between = MapChanges(second, first),
+            since = MapChanges(ObjectId.Head, second);
         StoredRange[][] stored = [MapData(first), MapData(second), MapData(ObjectId.Head)];
         Assert.Equal([new StoredRange(0, 5), new(200, 100), new(400, 3), new(700, 100)], between);
         _cluster.Up(2, 0, 1, later);
@@ -430,11 +484,14 @@ public sealed class SnapshotTests
         Assert.Equal([new StoredRange(0, 200), new(500, 10), new(800, 200)], MapData(ObjectId.Head));
     }
 
-    /// <summary>The cost of a write grows with the square of its ranges. With 20,000, an OSD got stuck and exited.</summary>
+    /// <summary>
+    /// The cost of a write grows with the square of its ranges. With 20,000, an OSD got stuck and exited.
+    /// </summary>
     [Fact]
     public void Rolling_back_many_small_changes_writes_a_bounded_number_of_ranges()
     {
-        const int Changes = 3000, Stride = 8;
+        const int Changes = 3000,
+            Stride = 8;
         _cluster.Write("a", new string('.', Changes * Stride));
         ulong first = _cluster.CreateSnapshot();
         foreach (int[] batch in Enumerable.Range(0, Changes).Chunk(500))
@@ -451,7 +508,9 @@ public sealed class SnapshotTests
         Assert.Equal(Changes, ReadAt(second).Count('x'));
     }
 
-    /// <summary>A read of a fragmented clone takes milliseconds of CPU time, and an OSD exits if one step takes too long.</summary>
+    /// <summary>
+    /// A read of a fragmented clone takes milliseconds of CPU time, and an OSD exits if one step takes too long.
+    /// </summary>
     [Fact]
     public void The_many_reads_of_one_operation_are_not_started_at_once()
     {
@@ -459,7 +518,10 @@ public sealed class SnapshotTests
         int started = 0;
         (_cluster.Primary.ReadLatencyMs, _cluster.Primary.OnRead) = (1000, _ => started++);
 
-        ulong sequence = _cluster.Submit("a", [.. Enumerable.Range(0, 100).Select(static i => new ReadOp((ulong)i * 2, 1))]);
+        ulong sequence = _cluster.Submit(
+            "a",
+            [.. Enumerable.Range(0, 100).Select(static i => new ReadOp((ulong)i * 2, 1))]
+        );
 
         _cluster.RunFor(1500);
         Assert.InRange(started, 1, 32);
@@ -471,11 +533,15 @@ public sealed class SnapshotTests
     public void An_operation_lists_extents_only_once()
     {
         _cluster.Write("a", "one");
-        Assert.Equal(OpStatus.TooLarge, _cluster.Execute("a", new ListChangedExtentsOp(0, 0, 1), new ListExtentsOp(0, 1)).Status);
+        Assert.Equal(
+            OpStatus.TooLarge,
+            _cluster.Execute("a", new ListChangedExtentsOp(0, 0, 1), new ListExtentsOp(0, 1)).Status
+        );
     }
 
     /// <summary>
-    /// Otherwise a reply from this OSD could be followed by a write that another OSD with an older map includes in the snapshot.
+    /// Otherwise a reply from this OSD could be followed by a write that another OSD with an older map includes in the
+    /// snapshot.
     /// </summary>
     [Fact]
     public void A_client_with_an_older_map_is_notified_of_the_snapshot_epoch()
@@ -489,7 +555,8 @@ public sealed class SnapshotTests
         Assert.Equal(Epoch.None, _cluster.Write("a", "y").SnapshotEpoch);
     }
 
-    private void Write(ulong offset, string text) => _cluster.Execute("a", new WriteOp(offset, Encoding.UTF8.GetBytes(text)));
+    private void Write(ulong offset, string text) =>
+        _cluster.Execute("a", new WriteOp(offset, Encoding.UTF8.GetBytes(text)));
 
     private T RunAtSnapshot<T>(ulong snapshot, Func<T> act)
     {
@@ -503,10 +570,17 @@ public sealed class SnapshotTests
 
     private StoredRange[] MapChanges(ulong snapshot, ulong since) =>
         StoredRange.Decode(
-            RunAtSnapshot(snapshot, () => _cluster.Execute("a", new ListChangedExtentsOp(since, 0, ulong.MaxValue))).Results[0].Data.Span);
+            RunAtSnapshot(snapshot, () => _cluster.Execute("a", new ListChangedExtentsOp(since, 0, ulong.MaxValue)))
+                .Results[0]
+                .Data.Span
+        );
 
     private StoredRange[] MapData(ulong snapshot) =>
-        StoredRange.Decode(RunAtSnapshot(snapshot, () => _cluster.Execute("a", new ListExtentsOp(0, ulong.MaxValue))).Results[0].Data.Span);
+        StoredRange.Decode(
+            RunAtSnapshot(snapshot, () => _cluster.Execute("a", new ListExtentsOp(0, ulong.MaxValue)))
+                .Results[0]
+                .Data.Span
+        );
 
     private IEnumerable<string> List(ulong snapshot) => List(new ListObjectsOp(null, 9, "") { Snapshot = snapshot });
 
@@ -518,7 +592,11 @@ public sealed class SnapshotTests
     }
 
     private IEnumerable<ulong> ListClones(int osd) =>
-        ObjectCloneQuery.ListHeadAndClones(_cluster.Osds[osd].Store, _cluster.Pg, Id).Skip(1).Select(static s => s.Id.Snapshot).Reverse();
+        ObjectCloneQuery
+            .ListHeadAndClones(_cluster.Osds[osd].Store, _cluster.Pg, Id)
+            .Skip(1)
+            .Select(static s => s.Id.Snapshot)
+            .Reverse();
 
     private byte[] ReadData(int osd, ulong snapshot) =>
         _cluster.Osds[osd].Store.Read(_cluster.Pg, Id.AtSnapshot(snapshot), 0, ulong.MaxValue)!.Value.ToArray();

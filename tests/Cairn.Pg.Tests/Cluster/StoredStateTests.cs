@@ -9,7 +9,13 @@ namespace Cairn.Pg.Tests.Cluster;
 /// <summary>A PG's stored state matches its in-memory state.</summary>
 public sealed class StoredStateTests
 {
-    private static readonly PgOptions ShortLogs = new() { MinLogEntries = 8, MaxLogEntries = 12, LogTrimBatch = 2, DupsTracked = 20 };
+    private static readonly PgOptions ShortLogs = new()
+    {
+        MinLogEntries = 8,
+        MaxLogEntries = 12,
+        LogTrimBatch = 2,
+        DupsTracked = 20,
+    };
 
     [Theory]
     [InlineData(1)]
@@ -28,7 +34,9 @@ public sealed class StoredStateTests
             {
                 case 0 when down < 0:
                     down = random.Next(3);
-                    Write(cluster, random); // It may not reach every replica before the OSD fails, and is then divergent.
+
+                    // It may not reach every replica before the OSD fails, and is then divergent.
+                    Write(cluster, random);
                     cluster.Down(down, [.. Enumerable.Range(0, 3).Where(o => o != down)]);
                     break;
                 case 1 when down >= 0:
@@ -39,8 +47,12 @@ public sealed class StoredStateTests
                     cluster.AdvanceMap(random.Next(2) == 0 ? [1, 0, 2] : [0, 1, 2]);
                     break;
                 case 3 when step > 30 && cluster.Map.Pools[1].PgNum < 4:
-                    cluster.AdvanceMap(
-                        change: static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = m.Pools[1].PgNum * 2 }) });
+                    cluster.AdvanceMap(change: static m =>
+                        m with
+                        {
+                            Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = m.Pools[1].PgNum * 2 }),
+                        }
+                    );
                     break;
                 case 4:
                     cluster.RunFor(1000);
@@ -68,7 +80,10 @@ public sealed class StoredStateTests
             foreach (PlacementGroup pg in osd.Pgs.Values)
             {
                 StoredPg stored = PgStorage.Read(osd.Store, pg.Id);
-                Assert.Equal(Describe(pg.Info, pg.Core.Log, pg.Core.Missing), Describe(stored.Info, stored.Log, stored.Missing));
+                Assert.Equal(
+                    Describe(pg.Info, pg.Core.Log, pg.Core.Missing),
+                    Describe(stored.Info, stored.Log, stored.Missing)
+                );
 
                 // The store may still have dups of a split child that a merge dropped from memory.
                 Assert.Subset(stored.Log.ListDups().ToHashSet(), pg.Core.Log.ListDups().ToHashSet());
@@ -76,11 +91,13 @@ public sealed class StoredStateTests
         }
     }
 
-    private static string Describe(PgInfo info, PgLog log, MissingSet missing) => string.Join(
-        '\n',
-        [
-            $"{info.LastUpdate} {info.LogTail} {info.ObjectCount} {info.Bytes} {log.Head} {log.Tail} {log.HasUntrackedRequests}",
-            .. Enumerable.Range(0, log.Count).Select(i => log[i].ToString()),
-            .. missing.Items.Select(static m => m.ToString()),
-        ]);
+    private static string Describe(PgInfo info, PgLog log, MissingSet missing) =>
+        string.Join(
+            '\n',
+            [
+                $"{info.LastUpdate} {info.LogTail} {info.ObjectCount} {info.Bytes} {log.Head} {log.Tail} {log.HasUntrackedRequests}",
+                .. Enumerable.Range(0, log.Count).Select(i => log[i].ToString()),
+                .. missing.Items.Select(static m => m.ToString()),
+            ]
+        );
 }

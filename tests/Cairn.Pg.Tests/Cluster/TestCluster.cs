@@ -15,8 +15,8 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Tests.Cluster;
 
 /// <summary>
-/// A few OSDs and one PG. The test chooses the up and acting sets instead of CRUSH, the network preserves order and serializes every
-/// message, and the monitor grants every request in the next epoch.
+/// A few OSDs and one PG. The test chooses the up and acting sets instead of CRUSH, the network preserves order and
+/// serializes every message, and the monitor grants every request in the next epoch.
 /// </summary>
 internal sealed class TestCluster
 {
@@ -36,24 +36,57 @@ internal sealed class TestCluster
     private ulong _sequence;
 
     public TestCluster(int osds, params int[] up)
-        : this(osds, 2, new PgOptions(), up)
-    {
-    }
+        : this(osds, 2, new PgOptions(), up) { }
 
-    /// <param name="dataShards">If not 0, the pool is erasure-coded with units of 4 bytes, and has a shard on each OSD that is up.</param>
+    /// <param name="dataShards">
+    /// If not 0, the pool is erasure-coded with units of 4 bytes, and has a shard on each OSD that is up.
+    /// </param>
     public TestCluster(int osds, int minSize, PgOptions options, int[] up, int dataShards = 0)
     {
         Options = options;
         Osds = [.. Enumerable.Range(0, osds).Select(i => new TestOsd(this, new OsdId(i)))];
         var pool = new Pool
         {
-            Id = PoolId, Name = "p", Size = 3, MinSize = minSize, PgNum = 1, PgpNum = 1, CrushRule = 0, CreatedIn = new Epoch(2),
+            Id = PoolId,
+            Name = "p",
+            Size = 3,
+            MinSize = minSize,
+            PgNum = 1,
+            PgpNum = 1,
+            CrushRule = 0,
+            CreatedIn = new Epoch(2),
         };
-        pool = dataShards == 0 ? pool
-            : pool with { Type = PoolType.Erasure, Size = up.Length, DataShards = dataShards, StripeUnitBytes = 4 };
-        var states = Enumerable.Range(0, osds).Select(
-            _ => (OsdState?)new OsdState { Uuid = Guid.Empty, Up = true, UpFrom = new Epoch(1), Weight = OsdState.FullWeight });
-        _maps.Add(new OsdMap { Fsid = Guid.Empty, Crush = new CrushMap(), Epoch = new Epoch(1), Osds = [.. states] });
+        pool =
+            dataShards == 0
+                ? pool
+                : pool with
+                {
+                    Type = PoolType.Erasure,
+                    Size = up.Length,
+                    DataShards = dataShards,
+                    StripeUnitBytes = 4,
+                };
+        var states = Enumerable
+            .Range(0, osds)
+            .Select(_ =>
+                (OsdState?)
+                    new OsdState
+                    {
+                        Uuid = Guid.Empty,
+                        Up = true,
+                        UpFrom = new Epoch(1),
+                        Weight = OsdState.FullWeight,
+                    }
+            );
+        _maps.Add(
+            new OsdMap
+            {
+                Fsid = Guid.Empty,
+                Crush = new CrushMap(),
+                Epoch = new Epoch(1),
+                Osds = [.. states],
+            }
+        );
         _sets.Add(([], []));
         _maps.Add(_maps[0] with { Epoch = new Epoch(2), Pools = _maps[0].Pools.Add(PoolId, pool) });
         _sets.Add(([.. up], [.. up]));
@@ -107,8 +140,14 @@ internal sealed class TestCluster
     public TestOsd Primary => Osds[GetMapping(Map, Pg).ActingPrimary.Value];
 
     /// <summary>Adds the shard that an OSD has in the acting set, if the pool is erasure-coded.</summary>
-    public PgId GetCopy(PgId pg, int osd) => Map.Pools.GetValueOrDefault(PoolId) is { Type: PoolType.Erasure }
-        && _sets[^1].Acting.IndexOf(osd) is >= 0 and var shard ? pg with { Shard = new ShardId(shard) } : pg;
+    public PgId GetCopy(PgId pg, int osd) =>
+        Map.Pools.GetValueOrDefault(PoolId) is { Type: PoolType.Erasure }
+        && _sets[^1].Acting.IndexOf(osd) is >= 0 and var shard
+            ? pg with
+            {
+                Shard = new ShardId(shard),
+            }
+            : pg;
 
     public OsdMap GetMap(Epoch epoch) => _maps[(int)epoch.Value - 1];
 
@@ -151,13 +190,24 @@ internal sealed class TestCluster
         _mapWanted = false;
         var (lastUp, lastActing) = _sets[^1];
         ImmutableArray<int> newUp = up is null ? lastUp : [.. up];
-        ImmutableArray<int> acting = _wantedTemp is { } temp ? (temp.IsEmpty ? newUp : temp)
-            : up is not null ? newUp : lastActing;
+        ImmutableArray<int> acting =
+            _wantedTemp is { } temp ? (temp.IsEmpty ? newUp : temp)
+            : up is not null ? newUp
+            : lastActing;
         OsdMap next = Map with { Epoch = Map.Epoch.Next };
         foreach (var (osd, epoch) in _wantedUpThru)
         {
             OsdState state = next.GetOsd(osd)!;
-            next = next with { Osds = next.Osds.SetItem(osd.Value, state with { UpThru = epoch > state.UpThru ? epoch : state.UpThru }) };
+            next = next with
+            {
+                Osds = next.Osds.SetItem(
+                    osd.Value,
+                    state with
+                    {
+                        UpThru = epoch > state.UpThru ? epoch : state.UpThru,
+                    }
+                ),
+            };
         }
 
         _wantedTemp = null;
@@ -185,10 +235,17 @@ internal sealed class TestCluster
             Osds[osd].Kill();
         }
 
-        AdvanceMap(up, m => m with
-        {
-            Osds = [.. m.Osds.Select((state, osd) => osds.Contains(osd) ? state! with { Up = false, DownAt = m.Epoch } : state)],
-        });
+        AdvanceMap(up, m =>
+            m with
+            {
+                Osds =
+                [
+                    .. m.Osds.Select(
+                        (state, osd) => osds.Contains(osd) ? state! with { Up = false, DownAt = m.Epoch } : state
+                    ),
+                ],
+            }
+        );
     }
 
     public void Up(int osd, params int[] up)
@@ -238,13 +295,15 @@ internal sealed class TestCluster
             }
         }
 
-        throw new InvalidOperationException("the cluster did not become idle: " + string.Join(Environment.NewLine, _recent));
+        throw new InvalidOperationException(
+            "the cluster did not become idle: " + string.Join(Environment.NewLine, _recent)
+        );
     }
 
     public void RunFor(long ms, long stepMs = 250)
     {
         Run();
-        for (long end = _nowMs + ms; _nowMs < end;)
+        for (long end = _nowMs + ms; _nowMs < end; )
         {
             _nowMs += stepMs;
             foreach (TestOsd osd in Osds)
@@ -262,12 +321,17 @@ internal sealed class TestCluster
     public ulong CreateSnapshot()
     {
         var id = new NamespaceId(Pg.Pool, "");
-        AdvanceMap(null, m => m with
-        {
-            Snapshots = m.Snapshots.SetItem(id, m.GetSnapshots(id.Pool, "").With(new Snapshot(m.NewestSnapshot + 1, 0))),
-            NewestSnapshot = m.NewestSnapshot + 1,
-            LastSnapshotEpoch = m.Epoch,
-        });
+        AdvanceMap(null, m =>
+            m with
+            {
+                Snapshots = m.Snapshots.SetItem(
+                    id,
+                    m.GetSnapshots(id.Pool, "").With(new Snapshot(m.NewestSnapshot + 1, 0))
+                ),
+                NewestSnapshot = m.NewestSnapshot + 1,
+                LastSnapshotEpoch = m.Epoch,
+            }
+        );
         Run();
         return Map.NewestSnapshot;
     }
@@ -275,18 +339,21 @@ internal sealed class TestCluster
     public void RemoveSnapshots(params ulong[] snapshots)
     {
         var id = new NamespaceId(Pg.Pool, "");
-        AdvanceMap(null, m => m with
-        {
-            Snapshots = m.Snapshots.SetItem(id, m.GetSnapshots(id.Pool, "").Without(snapshots.ToHashSet())),
-            SnapshotTrims = m.SnapshotTrims.SetItem(id.Pool, m.Epoch),
-        });
+        AdvanceMap(null, m =>
+            m with
+            {
+                Snapshots = m.Snapshots.SetItem(id, m.GetSnapshots(id.Pool, "").Without(snapshots.ToHashSet())),
+                SnapshotTrims = m.SnapshotTrims.SetItem(id.Pool, m.Epoch),
+            }
+        );
         Run();
     }
 
     public ObjectId GetObjectId(string name) => new(PoolId, Namespace, name);
 
     /// <summary>
-    /// Submits an operation to the primary. Its reply, if any, is added to <see cref="Replies"/> under the returned sequence number.
+    /// Submits an operation to the primary. Its reply, if any, is added to <see cref="Replies"/> under the returned
+    /// sequence number.
     /// </summary>
     public ulong Submit(string name, params ObjectOp[] steps) => Resend(++_sequence, name, steps);
 
@@ -295,8 +362,15 @@ internal sealed class TestCluster
     public ulong Resend(ulong sequence, uint ageMs, string name, params ObjectOp[] steps)
     {
         ObjectId id = GetObjectId(name).AtSnapshot(Snapshot);
-        PgId pg = new(PoolId, ObjectHash.StableMod(id.Hash, Map.Pools[PoolId].PgNum, ObjectHash.GetPgNumMask(Map.Pools[PoolId].PgNum)));
-        var op = new OsdOp(new RequestId(7, sequence), pg, id, Map.Epoch, steps) { AgeMs = ageMs, PoolIdentity = PoolIdentity };
+        PgId pg = new(
+            PoolId,
+            ObjectHash.StableMod(id.Hash, Map.Pools[PoolId].PgNum, ObjectHash.GetPgNumMask(Map.Pools[PoolId].PgNum))
+        );
+        var op = new OsdOp(new RequestId(7, sequence), pg, id, Map.Epoch, steps)
+        {
+            AgeMs = ageMs,
+            PoolIdentity = PoolIdentity,
+        };
         Primary.Handle(GetCopy(pg, Primary.Id.Value), new ClientOp(op, (long)sequence, Client));
         return sequence;
     }
@@ -313,7 +387,8 @@ internal sealed class TestCluster
     {
         ulong sequence = Submit(name, steps);
         Run();
-        return FindReply(sequence) ?? throw new InvalidOperationException($"no reply; the PG is {Primary.LastStats?.State}");
+        return FindReply(sequence)
+            ?? throw new InvalidOperationException($"no reply; the PG is {Primary.LastStats?.State}");
     }
 
     public OsdOpReply? FindReply(ulong sequence) => Replies.FindLast(r => r.ConnectionToken == (long)sequence)?.Reply;
@@ -323,13 +398,23 @@ internal sealed class TestCluster
     public string Read(string name)
     {
         OsdOpReply reply = Execute(name, new ReadOp(0, 0));
-        return reply.Status == OpStatus.Ok ? Encoding.UTF8.GetString(reply.Results[0].Data.Span) : reply.Status.ToString();
+        return reply.Status == OpStatus.Ok
+            ? Encoding.UTF8.GetString(reply.Results[0].Data.Span)
+            : reply.Status.ToString();
     }
 
     /// <summary>Returns the objects of a replica as "name=text ...".</summary>
     public string GetContent(int osd, PgId? pg = null) =>
-        string.Join(' ', Osds[osd].Store.ListObjects(pg ?? Pg, null, 1000).OrderBy(static o => o.Id.Name, StringComparer.Ordinal)
-            .Select(o => $"{o.Id.Name}={Encoding.UTF8.GetString(Osds[osd].Store.Read(pg ?? Pg, o.Id, 0, o.Stat.Size)!.Value.Span)}"));
+        string.Join(
+            ' ',
+            Osds[osd]
+                .Store.ListObjects(pg ?? Pg, null, 1000)
+                .OrderBy(static o => o.Id.Name, StringComparer.Ordinal)
+                .Select(o =>
+                    $"{o.Id.Name}={Encoding.UTF8.GetString(Osds[osd].Store.Read(pg ?? Pg, o.Id, 0, o.Stat.Size)!.Value.Span)}"
+                )
+        );
 
-    private static OsdId GetPrimary(ImmutableArray<OsdId> set) => set.FirstOrDefault(static o => o.IsValid, OsdId.NoPrimary);
+    private static OsdId GetPrimary(ImmutableArray<OsdId> set) =>
+        set.FirstOrDefault(static o => o.IsValid, OsdId.NoPrimary);
 }

@@ -69,12 +69,22 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
     public PlacementGroup this[PgId pg] => Pgs[pg];
 
     public PgEnvironment Environment =>
-        new(Id, Store, cluster.GetMapping, cluster.Options with { ProtocolVersion = ProtocolVersion }) { Allocate = _buffers.Allocate };
+        new(Id, Store, cluster.GetMapping, cluster.Options with { ProtocolVersion = ProtocolVersion })
+        {
+            Allocate = _buffers.Allocate,
+        };
 
     public void Create(PgId pg)
     {
         Pgs[pg] = PlacementGroup.Create(
-            pg, cluster.Map, new PgHistory { EpochCreated = cluster.Map.Epoch }, PastIntervals.None, Environment, Now, _effects);
+            pg,
+            cluster.Map,
+            new PgHistory { EpochCreated = cluster.Map.Epoch },
+            PastIntervals.None,
+            Environment,
+            Now,
+            _effects
+        );
         ExecuteEffects(pg);
     }
 
@@ -143,7 +153,13 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
                 return;
             }
 
-            Pgs[message.Pg] = PlacementGroup.CreateForMessage(message, cluster.GetMap(message.Epoch), Environment, Now, _effects);
+            Pgs[message.Pg] = PlacementGroup.CreateForMessage(
+                message,
+                cluster.GetMap(message.Epoch),
+                Environment,
+                Now,
+                _effects
+            );
             ExecuteEffects(message.Pg);
             CatchUp(message.Pg);
         }
@@ -201,7 +217,12 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
             if (PlacementGroup.GetStoredEpoch(Store, pg) is { } epoch)
             {
                 Pgs[pg] = PlacementGroup.Load(
-                    pg, cluster.GetMap(epoch < cluster.OldestEpoch ? cluster.OldestEpoch : epoch), Environment, Now, _effects);
+                    pg,
+                    cluster.GetMap(epoch < cluster.OldestEpoch ? cluster.OldestEpoch : epoch),
+                    Environment,
+                    Now,
+                    _effects
+                );
                 ExecuteEffects(pg);
             }
         }
@@ -245,7 +266,12 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
             case PersistTransaction persistTransaction:
                 LargestTransaction = Math.Max(LargestTransaction, persistTransaction.Transaction.Ops.Count);
                 _unflushed.Enqueue(
-                    (pg, persistTransaction.Token, Store.Submit(persistTransaction.Collection ?? pg, persistTransaction.Transaction)));
+                    (
+                        pg,
+                        persistTransaction.Token,
+                        Store.Submit(persistTransaction.Collection ?? pg, persistTransaction.Transaction)
+                    )
+                );
                 break;
             case ReadData read when ReadLatencyMs > 0:
                 cluster.ScheduleAt(cluster.Now.MonotonicMs + ReadLatencyMs, () => Handle(pg, Read(pg, read)));
@@ -321,7 +347,8 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
 
         try
         {
-            return isBad ? new DataRead(read.Token, null, "bad block")
+            return isBad
+                ? new DataRead(read.Token, null, "bad block")
                 : new DataRead(read.Token, Store.Read(pg, read.Object, read.Offset, (ulong)read.Length));
         }
         catch (ModelReadException e)

@@ -11,7 +11,9 @@ public sealed class TrimmedMapsTests
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.RunFor(2000);
         TrimMaps(cluster);
-        Assert.All(cluster.Osds, osd => Assert.True(PlacementGroup.GetStoredEpoch(osd.Store, cluster.Pg) >= cluster.OldestEpoch));
+        Assert.All(cluster.Osds, osd =>
+            Assert.True(PlacementGroup.GetStoredEpoch(osd.Store, cluster.Pg) >= cluster.OldestEpoch)
+        );
     }
 
     [Fact]
@@ -74,7 +76,9 @@ public sealed class TrimmedMapsTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void A_new_primary_without_notifies_waits_for_all_possible_members_until_they_are_marked_lost(bool areMarkedLost)
+    public void A_new_primary_without_notifies_waits_for_all_possible_members_until_they_are_marked_lost(
+        bool areMarkedLost
+    )
     {
         var cluster = new TestCluster(4, 1, new PgOptions(), [0, 1, 2]);
         cluster.Run();
@@ -88,7 +92,12 @@ public sealed class TrimmedMapsTests
 
         if (areMarkedLost)
         {
-            cluster.AdvanceMap(change: static m => m with { Osds = [.. m.Osds.Select(o => o!.Up ? o : o with { LostAt = m.Epoch })] });
+            cluster.AdvanceMap(change: static m =>
+                m with
+                {
+                    Osds = [.. m.Osds.Select(o => o!.Up ? o : o with { LostAt = m.Epoch })],
+                }
+            );
         }
         else
         {

@@ -8,8 +8,8 @@ using Cairn.Pg.Tests.Cluster;
 namespace Cairn.Pg.Tests.Histories;
 
 /// <summary>
-/// Replays a history. Lines that begin with <c>&gt;</c> are commands for the cluster, those that begin with <c>#</c> are comments, and all
-/// others are the resulting output.
+/// Replays a history. Lines that begin with <c>&gt;</c> are commands for the cluster, those that begin with <c>#</c>
+/// are comments, and all others are the resulting output.
 /// </summary>
 internal sealed class HistoryScript
 {
@@ -50,7 +50,10 @@ internal sealed class HistoryScript
     {
         int[] numbers =
         [
-            .. words.Skip(1).Where(static w => char.IsAsciiDigit(w[0])).Select(static w => int.Parse(w, CultureInfo.InvariantCulture)),
+            .. words
+                .Skip(1)
+                .Where(static w => char.IsAsciiDigit(w[0]))
+                .Select(static w => int.Parse(w, CultureInfo.InvariantCulture)),
         ];
         switch (words[0])
         {
@@ -73,7 +76,12 @@ internal sealed class HistoryScript
                 _cluster.AdvanceMap(numbers);
                 break;
             case "split": // split 2: sets the pool's pg_num
-                _cluster.AdvanceMap(null, m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = (uint)numbers[0] }) });
+                _cluster.AdvanceMap(null, m =>
+                    m with
+                    {
+                        Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = (uint)numbers[0] }),
+                    }
+                );
                 break;
             case "lose": // lose RepOp: messages of this type are dropped from now on
                 _lost = words[1];
@@ -94,7 +102,12 @@ internal sealed class HistoryScript
     private void Begin(int[] numbers, bool hasLogLimit)
     {
         int entries = hasLogLimit ? numbers[^1] : 500;
-        var options = new PgOptions { MinLogEntries = entries, MaxLogEntries = entries, LogTrimBatch = 1 };
+        var options = new PgOptions
+        {
+            MinLogEntries = entries,
+            MaxLogEntries = entries,
+            LogTrimBatch = 1,
+        };
         _cluster = new TestCluster(numbers[0], 2, options, hasLogLimit ? numbers[1..^1] : numbers[1..]);
         _cluster.MessageFilter = (from, to, message) =>
         {
@@ -149,10 +162,12 @@ internal sealed class HistoryScript
             {
                 Write(
                     osd.Id.ToString(),
-                    $"pg {pg} holds {(_cluster.GetContent(osd.Id.Value, pg) is { Length: > 0 } objects ? objects : "nothing")}");
+                    $"pg {pg} holds {(_cluster.GetContent(osd.Id.Value, pg) is { Length: > 0 } objects ? objects : "nothing")}"
+                );
             }
         }
     }
 
-    private void Write(string who, string what) => _text.Append(CultureInfo.InvariantCulture, $"{who,-13}  {what}").Append('\n');
+    private void Write(string who, string what) =>
+        _text.Append(CultureInfo.InvariantCulture, $"{who, -13}  {what}").Append('\n');
 }

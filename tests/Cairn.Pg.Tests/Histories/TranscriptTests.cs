@@ -3,14 +3,16 @@ using System.Runtime.CompilerServices;
 namespace Cairn.Pg.Tests.Histories;
 
 /// <summary>
-/// The <c>*.txt</c> files next to this one show the messages between the replicas of a PG step by step. They document the protocol and show
-/// how a change affects it. Set <c>CAIRN_REWRITE_HISTORIES=1</c> to regenerate them.
+/// The <c>*.txt</c> files next to this one show the messages between the replicas of a PG step by step. They document
+/// the protocol and show how a change affects it. Set <c>CAIRN_REWRITE_HISTORIES=1</c> to regenerate them.
 /// </summary>
 public sealed class TranscriptTests
 {
     public static TheoryData<string> Names =>
         [
-            .. Directory.EnumerateFiles(GetDirectory(), "*.txt").Select(static p => Path.GetFileNameWithoutExtension(p))
+            .. Directory
+                .EnumerateFiles(GetDirectory(), "*.txt")
+                .Select(static p => Path.GetFileNameWithoutExtension(p))
                 .Order(StringComparer.Ordinal),
         ];
 

@@ -20,5 +20,11 @@ public sealed class OsdMapWindowTests
         Assert.NotNull(_maps.Find(new Epoch(3)));
     }
 
-    private static OsdMap CreateMap(uint epoch) => new() { Fsid = Guid.Empty, Crush = CrushMap.CreateDefault(), Epoch = new Epoch(epoch) };
+    private static OsdMap CreateMap(uint epoch) =>
+        new()
+        {
+            Fsid = Guid.Empty,
+            Crush = CrushMap.CreateDefault(),
+            Epoch = new Epoch(epoch),
+        };
 }

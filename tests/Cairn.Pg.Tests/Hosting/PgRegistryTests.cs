@@ -9,14 +9,25 @@ using Cairn.Simulation.Stores;
 
 namespace Cairn.Pg.Tests.Hosting;
 
-/// <summary>Tests how one of the two shards of osd.0, the primary of pg 1.0, handles PGs that it does not have.</summary>
+/// <summary>
+/// Tests how one of the two shards of osd.0, the primary of pg 1.0, handles PGs that it does not have.
+/// </summary>
 public sealed class PgRegistryTests
 {
     private static readonly OsdId Self = new(0);
     private static readonly OsdId Other = new(1);
     private static readonly PgId Pg = new(1, 0);
-    private static readonly Pool NewPool =
-        new() { Id = Pg.Pool, Name = "p", Size = 1, MinSize = 1, PgNum = 1, PgpNum = 1, CrushRule = 0, CreatedIn = new Epoch(10) };
+    private static readonly Pool NewPool = new()
+    {
+        Id = Pg.Pool,
+        Name = "p",
+        Size = 1,
+        MinSize = 1,
+        PgNum = 1,
+        PgpNum = 1,
+        CrushRule = 0,
+        CreatedIn = new Epoch(10),
+    };
 
     private readonly PgShardTracker _shards = new(2);
     private readonly ModelStore _store = new();
@@ -28,7 +39,13 @@ public sealed class PgRegistryTests
     public PgRegistryTests()
     {
         var environment = new PgEnvironment(Self, _store, static (map, pg) => map.MapPg(pg), new PgOptions());
-        _registry = new PgRegistry<HostedPg>(environment, _shards, _shards.GetShard(Pg), _maps.Find, static pg => new HostedPg(pg));
+        _registry = new PgRegistry<HostedPg>(
+            environment,
+            _shards,
+            _shards.GetShard(Pg),
+            _maps.Find,
+            static pg => new HostedPg(pg)
+        );
     }
 
     private int Sibling => 1 - _shards.GetShard(Pg);
@@ -105,20 +122,28 @@ public sealed class PgRegistryTests
         }
     }
 
-    private static PgQuery CreateQuery(uint epoch) => new(QueryKind.Info, Eversion.Zero) { Pg = Pg, Epoch = new Epoch(epoch) };
+    private static PgQuery CreateQuery(uint epoch) =>
+        new(QueryKind.Info, Eversion.Zero) { Pg = Pg, Epoch = new Epoch(epoch) };
 
-    private static OsdMap CreateMap(uint epoch, uint bootedIn, OsdId? acting = null) => new()
-    {
-        Fsid = Guid.Empty,
-        Crush = CrushMap.CreateDefault(),
-        Epoch = new Epoch(epoch),
-        Osds = [CreateUpState(bootedIn), CreateUpState(1)],
-        Pools = ImmutableSortedDictionary<long, Pool>.Empty.Add(Pg.Pool, NewPool),
-        PgUpmap = ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>>.Empty.Add(Pg, [acting ?? Self]),
-    };
+    private static OsdMap CreateMap(uint epoch, uint bootedIn, OsdId? acting = null) =>
+        new()
+        {
+            Fsid = Guid.Empty,
+            Crush = CrushMap.CreateDefault(),
+            Epoch = new Epoch(epoch),
+            Osds = [CreateUpState(bootedIn), CreateUpState(1)],
+            Pools = ImmutableSortedDictionary<long, Pool>.Empty.Add(Pg.Pool, NewPool),
+            PgUpmap = ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>>.Empty.Add(Pg, [acting ?? Self]),
+        };
 
     private static OsdState CreateUpState(uint from) =>
-        new() { Uuid = Guid.Empty, Up = true, UpFrom = new Epoch(from), Weight = OsdState.FullWeight };
+        new()
+        {
+            Uuid = Guid.Empty,
+            Up = true,
+            UpFrom = new Epoch(from),
+            Weight = OsdState.FullWeight,
+        };
 
     private sealed class FakePendingItem : IPendingItem
     {

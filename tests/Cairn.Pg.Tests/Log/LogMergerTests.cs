@@ -14,10 +14,16 @@ public sealed class LogMergerTests
     {
         PgLog log = CreateLog(Modify("a", 1, 1));
         LogMergeResult outcome = Merge(
-            log, out MissingSet missing, Modify("a", 1, 1), Modify("a", 1, 2, prior: V(1, 1)), Modify("b", 1, 3));
+            log,
+            out MissingSet missing,
+            Modify("a", 1, 1),
+            Modify("a", 1, 2, prior: V(1, 1)),
+            Modify("b", 1, 3)
+        );
         Assert.Equal(
             [new MissingItem(Id("a"), V(1, 2), V(1, 1)), new MissingItem(Id("b"), V(1, 3), Eversion.Zero)],
-            missing.Items.OrderBy(m => m.Need));
+            missing.Items.OrderBy(m => m.Need)
+        );
         Assert.Equal(V(1, 3), log.Head);
         Assert.Empty(outcome.Divergent);
     }
@@ -35,7 +41,13 @@ public sealed class LogMergerTests
     public void A_deleted_and_recreated_object_is_missing_and_not_removed()
     {
         PgLog log = CreateLog(Modify("a", 1, 1));
-        LogMergeResult outcome = Merge(log, out MissingSet missing, Modify("a", 1, 1), Delete("a", 1, 2, V(1, 1)), Modify("a", 1, 3));
+        LogMergeResult outcome = Merge(
+            log,
+            out MissingSet missing,
+            Modify("a", 1, 1),
+            Delete("a", 1, 2, V(1, 1)),
+            Modify("a", 1, 3)
+        );
         Assert.Equal(V(1, 3), Assert.Single(missing.Items).Need);
         Assert.Empty(outcome.Removed);
     }
@@ -63,7 +75,12 @@ public sealed class LogMergerTests
     [Fact]
     public void The_first_of_several_divergent_changes_determines_the_version_to_roll_back_to()
     {
-        PgLog log = CreateLog(Modify("a", 1, 1), Modify("a", 1, 2, prior: V(1, 1)), Delete("a", 1, 3, V(1, 2)), Modify("a", 1, 4));
+        PgLog log = CreateLog(
+            Modify("a", 1, 1),
+            Modify("a", 1, 2, prior: V(1, 1)),
+            Delete("a", 1, 3, V(1, 2)),
+            Modify("a", 1, 4)
+        );
         Merge(log, out MissingSet missing, Modify("a", 1, 1));
         Assert.Equal(V(1, 1), Assert.Single(missing.Items).Need);
     }
@@ -115,7 +132,9 @@ public sealed class LogMergerTests
         Assert.Equal(OpStatus.Exists, done.Status);
     }
 
-    /// <summary>The store keys dups by version, so such a dup would overwrite an entry that is not trimmed locally.</summary>
+    /// <summary>
+    /// The store keys dups by version, so such a dup would overwrite an entry that is not trimmed locally.
+    /// </summary>
     [Fact]
     public void Dups_without_a_request_id_are_not_merged()
     {
@@ -137,7 +156,13 @@ public sealed class LogMergerTests
     public void A_longer_log_extends_the_tail()
     {
         PgLog log = PgLog.From(new LogSegment(V(1, 2), V(1, 3), [Modify("c", 1, 3)], []));
-        LogMergeResult outcome = Merge(log, out MissingSet missing, Modify("a", 1, 1), Modify("b", 1, 2), Modify("c", 1, 3));
+        LogMergeResult outcome = Merge(
+            log,
+            out MissingSet missing,
+            Modify("a", 1, 1),
+            Modify("b", 1, 2),
+            Modify("c", 1, 3)
+        );
         Assert.Equal(2, outcome.Extended.Count);
         Assert.Equal(Eversion.Zero, log.Tail);
         Assert.True(missing.IsEmpty);
@@ -176,7 +201,8 @@ public sealed class LogMergerTests
     private static LogEntry Delete(string name, uint epoch, ulong version, Eversion prior) =>
         new(LogEntryKind.Delete, Id(name), V(epoch, version), prior, new RequestId(epoch, version), 0);
 
-    private static LogSegment CreateSegment(params LogEntry[] entries) => new(Eversion.Zero, entries[^1].Version, entries, []);
+    private static LogSegment CreateSegment(params LogEntry[] entries) =>
+        new(Eversion.Zero, entries[^1].Version, entries, []);
 
     private static PgLog CreateLog(params LogEntry[] entries) => PgLog.From(CreateSegment(entries));
 

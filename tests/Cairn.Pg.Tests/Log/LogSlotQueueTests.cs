@@ -66,7 +66,9 @@ public sealed class LogSlotQueueTests
     {
         var log = new PgLog();
         var request = new RequestId(1, 1);
-        log.Append(new LogEntry(LogEntryKind.Noop, new ObjectId(1, "", "a"), V(1), Eversion.Zero, request, 0, OpStatus.NoSpace));
+        log.Append(
+            new LogEntry(LogEntryKind.Noop, new ObjectId(1, "", "a"), V(1), Eversion.Zero, request, 0, OpStatus.NoSpace)
+        );
         log.Append(new LogEntry(LogEntryKind.Modify, new ObjectId(1, "", "a"), V(2), Eversion.Zero, request, 0));
         Assert.True(log.TryFindRequest(request, out DupEntry done));
         Assert.Equal(V(2), done.Version);
@@ -115,10 +117,16 @@ public sealed class LogSlotQueueTests
 
     private static DupEntry ToDup(LogEntry entry) => new(entry.Version, entry.Request, entry.Status);
 
-    private static LogEntry CreateEntry(ulong version, Random random) => new(
-        (LogEntryKind)random.Next(1, 6), new ObjectId(
-            1, version % 7 == 0 ? "space" : "", $"object {random.Next(1 << random.Next(20))} é"), V(version),
-        V(version / 2), new RequestId(version % 3, version), random.NextInt64(), (OpStatus)random.Next(3));
+    private static LogEntry CreateEntry(ulong version, Random random) =>
+        new(
+            (LogEntryKind)random.Next(1, 6),
+            new ObjectId(1, version % 7 == 0 ? "space" : "", $"object {random.Next(1 << random.Next(20))} é"),
+            V(version),
+            V(version / 2),
+            new RequestId(version % 3, version),
+            random.NextInt64(),
+            (OpStatus)random.Next(3)
+        );
 
     private static Eversion V(ulong version) => new(new Epoch(3), version);
 }

@@ -16,7 +16,8 @@ public sealed class ObjectChangesTests
     private static readonly PgId Pg = new(1, 0);
 
     /// <summary>
-    /// For any sequence of changes, applying the logged ranges of the newer version to the older one yields the newer one.
+    /// For any sequence of changes, applying the logged ranges of the newer version to the older one yields the newer
+    /// one.
     /// </summary>
     [Theory]
     [InlineData(1)]
@@ -37,10 +38,19 @@ public sealed class ObjectChangesTests
             StoreTransaction changes = CreateRandomChange(random, V(1, version), before is not null);
             content = TransactionApplier.Apply(content, Pg, changes);
             ModelObject? after = content[Pg].Objects.GetValueOrDefault(Id("a"));
-            log.Append(new LogEntry(after is null ? LogEntryKind.Delete : LogEntryKind.Modify, Id("a"), V(1, version), prior, default, 0)
-            {
-                Changes = ObjectChanges.FromTransaction(changes),
-            });
+            log.Append(
+                new LogEntry(
+                    after is null ? LogEntryKind.Delete : LogEntryKind.Modify,
+                    Id("a"),
+                    V(1, version),
+                    prior,
+                    default,
+                    0
+                )
+                {
+                    Changes = ObjectChanges.FromTransaction(changes),
+                }
+            );
             versions.Add(after);
             int older = random.Next(Math.Max(0, versions.Count - 20), versions.Count);
             if (after is null || versions[older] is not { } copy)
@@ -97,7 +107,10 @@ public sealed class ObjectChangesTests
         });
 
     private static LogEntry CreateEntry(ulong version, ulong prior, params DataRange[] data) =>
-        Modify("a", 1, version, prior == 0 ? default : V(1, prior)) with { Changes = new ObjectChanges(data, false, true) };
+        Modify("a", 1, version, prior == 0 ? default : V(1, prior)) with
+        {
+            Changes = new ObjectChanges(data, false, true),
+        };
 
     private static byte[] Encode(LogEntry entry)
     {
@@ -116,22 +129,26 @@ public sealed class ObjectChangesTests
             ulong offset = (ulong)random.Next(200);
             byte[] data = new byte[random.Next(1, 30)];
             random.NextBytes(data);
-            changes.Add(random.Next(12) switch
-            {
-                0 => new TruncateData(id, offset),
-                1 => new ZeroData(id, offset, (ulong)data.Length),
-                2 => new SetXattr(id, $"x{random.Next(3)}", data),
-                3 => new RemoveXattr(id, $"x{random.Next(3)}"),
-                4 => new SetOmap(id, $"k{random.Next(3)}", data),
-                5 => new TouchObject(id),
-                _ => new WriteData(id, offset, data),
-            });
+            changes.Add(
+                random.Next(12) switch
+                {
+                    0 => new TruncateData(id, offset),
+                    1 => new ZeroData(id, offset, (ulong)data.Length),
+                    2 => new SetXattr(id, $"x{random.Next(3)}", data),
+                    3 => new RemoveXattr(id, $"x{random.Next(3)}"),
+                    4 => new SetOmap(id, $"k{random.Next(3)}", data),
+                    5 => new TouchObject(id),
+                    _ => new WriteData(id, offset, data),
+                }
+            );
         }
 
         if (exists && random.Next(25) == 0)
         {
             changes = new StoreTransaction().Add(new RemoveObject(id));
-            return random.Next(2) == 0 ? changes : changes.Add(new WriteData(id, 3, new byte[] { 1 })).Add(new SetVersion(id, version, 0));
+            return random.Next(2) == 0
+                ? changes
+                : changes.Add(new WriteData(id, 3, new byte[] { 1 })).Add(new SetVersion(id, version, 0));
         }
 
         return changes.Add(new SetVersion(id, version, 0));
@@ -142,7 +159,10 @@ public sealed class ObjectChangesTests
         ModelObject merged = older.Truncate((ulong)newer.Data.Length) with { Version = newer.Version };
         foreach (DataRange range in changes.Data.Where(r => r.From < (ulong)newer.Data.Length))
         {
-            merged = merged.Write(range.From, newer.Data.AsSpan((int)range.From..(int)Math.Min(range.To, (ulong)newer.Data.Length)));
+            merged = merged.Write(
+                range.From,
+                newer.Data.AsSpan((int)range.From..(int)Math.Min(range.To, (ulong)newer.Data.Length))
+            );
         }
 
         return merged with

@@ -9,7 +9,8 @@ public sealed class PgLogTests
 {
     private static readonly ObjectId Id = new(1, "", "a");
 
-    // A repair compares the replicas' versions with that of the latest change, so a rejected write must not block it forever.
+    // A repair compares the replicas' versions with that of the latest change, so a rejected write must not block it
+    // forever.
     [Fact]
     public void A_write_that_changed_nothing_is_not_the_latest_change_of_its_object()
     {
@@ -30,7 +31,9 @@ public sealed class PgLogTests
         Assert.True(latest.IsDelete);
     }
 
-    /// <summary>A request that is not in the log was never executed if it is younger than all requests that were dropped.</summary>
+    /// <summary>
+    /// A request that is not in the log was never executed if it is younger than all requests that were dropped.
+    /// </summary>
     [Fact]
     public void The_log_knows_the_age_of_the_requests_that_it_dropped()
     {

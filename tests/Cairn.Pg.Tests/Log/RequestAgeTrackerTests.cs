@@ -6,7 +6,8 @@ namespace Cairn.Pg.Tests.Log;
 public sealed class RequestAgeTrackerTests
 {
     /// <summary>
-    /// For any sequence of writes, trims and exchanges between replicas, a dropped request never looks older than it is, nor much younger.
+    /// For any sequence of writes, trims and exchanges between replicas, a dropped request never looks older than it
+    /// is, nor much younger.
     /// </summary>
     [Theory]
     [InlineData(1)]

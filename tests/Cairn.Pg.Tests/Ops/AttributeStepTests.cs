@@ -45,17 +45,26 @@ public sealed class AttributeStepTests
     {
         ObjectOp[] steps =
         [
-            new ReadOp(0, 0), new StatOp(), new GetXattrOp("a"), new GetXattrsOp(),
-            new OmapGetKeysOp(["a"]), new OmapGetRangeOp(null, 1), new AssertExistsOp(),
-            new RemoveOp(), new RemoveXattrOp("a"), new OmapRemoveKeysOp(["a"]), new OmapClearOp(), new OmapCompareOp(
-                "a", Comparison.Equal, default),
+            new ReadOp(0, 0),
+            new StatOp(),
+            new GetXattrOp("a"),
+            new GetXattrsOp(),
+            new OmapGetKeysOp(["a"]),
+            new OmapGetRangeOp(null, 1),
+            new AssertExistsOp(),
+            new RemoveOp(),
+            new RemoveXattrOp("a"),
+            new OmapRemoveKeysOp(["a"]),
+            new OmapClearOp(),
+            new OmapCompareOp("a", Comparison.Equal, default),
             new CompareXattrOp("a", Comparison.Equal, default),
         ];
         Assert.All(steps, step => Assert.Equal(OpStatus.NotFound, _pg.Run(step).Status));
     }
 
     [Fact]
-    public void Removing_a_nonexistent_xattr_succeeds() => _pg.MustRun(new WriteFullOp(default), new RemoveXattrOp("a"));
+    public void Removing_a_nonexistent_xattr_succeeds() =>
+        _pg.MustRun(new WriteFullOp(default), new RemoveXattrOp("a"));
 
     [Fact]
     public void An_exclusive_create_fails_if_the_object_exists()
@@ -68,8 +77,15 @@ public sealed class AttributeStepTests
     [Fact]
     public void Omap_keys_are_returned_in_byte_order_one_page_at_a_time()
     {
-        _pg.MustRun(new OmapSetOp(
-            [new("b", Bytes("2")), new("\uFFFD", Bytes("4")), new("a", Bytes("1")), new("\U00010000", Bytes("5")), new("c", Bytes("3"))]));
+        _pg.MustRun(
+            new OmapSetOp([
+                new("b", Bytes("2")),
+                new("\uFFFD", Bytes("4")),
+                new("a", Bytes("1")),
+                new("\U00010000", Bytes("5")),
+                new("c", Bytes("3")),
+            ])
+        );
         StepResult first = _pg.MustRun(new OmapGetRangeOp(null, 2))[0];
         Assert.Equal(["a", "b"], first.Values.Select(v => v.Key));
         Assert.True(first.More);
@@ -82,7 +98,14 @@ public sealed class AttributeStepTests
     public void A_page_is_limited_in_bytes_but_has_at_least_one_entry()
     {
         var pg = new OpFixture(OpLimits.Default with { MaxOmapRangeBytes = 100 });
-        pg.MustRun(new OmapSetOp([new("a", new byte[200]), new("b", new byte[30]), new("c", new byte[30]), new("d", new byte[30])]));
+        pg.MustRun(
+            new OmapSetOp([
+                new("a", new byte[200]),
+                new("b", new byte[30]),
+                new("c", new byte[30]),
+                new("d", new byte[30]),
+            ])
+        );
         StepResult first = pg.MustRun(new OmapGetRangeOp(null, 10))[0];
         Assert.Equal(["a"], first.Values.Select(static v => v.Key));
         Assert.True(first.More);
@@ -90,7 +113,9 @@ public sealed class AttributeStepTests
         Assert.Equal(["b", "c"], second.Values.Select(static v => v.Key));
         Assert.True(second.More);
         Assert.False(pg.MustRun(new OmapGetRangeOp("c", 10))[0].More);
-        Assert.Single(pg.MustRun(new OmapGetRangeOp(null, 10) { KeysOnly = true })[0].Values); // The values are read too.
+
+        // The values are read too.
+        Assert.Single(pg.MustRun(new OmapGetRangeOp(null, 10) { KeysOnly = true })[0].Values);
         Assert.Equal(OpStatus.TooLarge, pg.Run(new OmapRemoveRangeOp("", null)).Status);
     }
 
@@ -98,12 +123,19 @@ public sealed class AttributeStepTests
     public void The_results_of_an_operation_must_fit_in_one_reply()
     {
         var pg = new OpFixture(OpLimits.Default with { MaxReplyBytes = 10, MaxReplyNamesBytes = 50 });
-        pg.MustRun(new WriteFullOp(new byte[6]), new SetXattrOp("x", new byte[5]), new OmapSetOp([new("k", new byte[5])]));
+        pg.MustRun(
+            new WriteFullOp(new byte[6]),
+            new SetXattrOp("x", new byte[5]),
+            new OmapSetOp([new("k", new byte[5])])
+        );
         pg.MustRun(new ReadOp(0, 0), new ReadOp(2, 100));
         Assert.Equal(OpStatus.TooLarge, pg.Run(new ReadOp(0, 0), new ReadOp(1, 0)).Status);
         Assert.Empty(pg.Fetched);
         Assert.Equal(OpStatus.TooLarge, pg.Run(new ReadOp(0, 0), new GetXattrOp("x")).Status);
-        Assert.Equal(OpStatus.TooLarge, pg.Run(new GetXattrsOp(), new OmapGetRangeOp(null, 1), new ReadOp(0, 1)).Status);
+        Assert.Equal(
+            OpStatus.TooLarge,
+            pg.Run(new GetXattrsOp(), new OmapGetRangeOp(null, 1), new ReadOp(0, 1)).Status
+        );
         Assert.Equal(OpStatus.TooLarge, pg.Run(new ReadOp(0, 0), new OmapGetKeysOp(["k"])).Status);
         Assert.Equal(OpStatus.TooLarge, pg.Run(new GetXattrsOp(), new GetXattrsOp(), new GetXattrsOp()).Status);
     }
@@ -113,7 +145,10 @@ public sealed class AttributeStepTests
     {
         _pg.MustRun(new OmapSetOp([.. Enumerable.Range(0, 10).Select(i => KeyValuePair.Create($"k{i}", Bytes("v")))]));
         StepResult page = _pg.MustRun(
-            new OmapRemoveKeysOp(["k0", "k2"]), new OmapSetOp([new("k1a", Bytes("new"))]), new OmapGetRangeOp(null, 4))[2];
+            new OmapRemoveKeysOp(["k0", "k2"]),
+            new OmapSetOp([new("k1a", Bytes("new"))]),
+            new OmapGetRangeOp(null, 4)
+        )[2];
         Assert.Equal(["k1", "k1a", "k3", "k4"], page.Values.Select(v => v.Key));
         Assert.True(page.More);
     }
@@ -123,7 +158,10 @@ public sealed class AttributeStepTests
     {
         _pg.MustRun(new OmapSetOp([new("a", Bytes("1")), new("b", Bytes("2"))]));
         IReadOnlyList<StepResult> results = _pg.MustRun(
-            new OmapClearOp(), new OmapSetOp([new("b", Bytes("3"))]), new OmapGetKeysOp(["a", "b"]));
+            new OmapClearOp(),
+            new OmapSetOp([new("b", Bytes("3"))]),
+            new OmapGetKeysOp(["a", "b"])
+        );
         Assert.Equal("3", Text(Assert.Single(results[2].Values).Value));
     }
 }

@@ -15,7 +15,10 @@ public sealed class CompareStepTests
     {
         _pg.MustRun(new WriteFullOp(Bytes("old")));
         OpOutcome outcome = _pg.Run(
-            new WriteFullOp(Bytes("new")), new SetXattrOp("a", Bytes("1")), new CompareXattrOp("a", Comparison.Equal, Bytes("2")));
+            new WriteFullOp(Bytes("new")),
+            new SetXattrOp("a", Bytes("1")),
+            new CompareXattrOp("a", Comparison.Equal, Bytes("2"))
+        );
 
         Assert.Equal(OpStatus.CompareFailed, outcome.Status);
         ErrorAssert.Mentions(outcome.Message, "3", "compare-xattr", "'a'");
@@ -102,7 +105,10 @@ public sealed class CompareStepTests
     public void A_version_assertion_checks_the_version_before_the_operation()
     {
         Eversion version = _pg.Run(new WriteFullOp(Bytes("x"))).Version;
-        Assert.Equal(OpStatus.VersionMismatch, _pg.Run(new AssertVersionOp(new Eversion(new Epoch(1), 1)), new RemoveOp()).Status);
+        Assert.Equal(
+            OpStatus.VersionMismatch,
+            _pg.Run(new AssertVersionOp(new Eversion(new Epoch(1), 1)), new RemoveOp()).Status
+        );
         Assert.Equal(OpStatus.Ok, _pg.Run(new AssertVersionOp(version), new RemoveOp()).Status);
         Assert.Equal(OpStatus.NotFound, _pg.Run(new AssertVersionOp(version)).Status);
     }

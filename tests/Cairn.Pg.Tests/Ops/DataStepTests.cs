@@ -95,7 +95,12 @@ public sealed class DataStepTests
     {
         _pg.MustRun(new WriteFullOp(Bytes("hello world")));
         IReadOnlyList<StepResult> results = _pg.MustRun(
-            new ReadOp(0, 0), new WriteOp(0, Bytes("J")), new ZeroOp(1, 1), new ReadOp(0, 7), new StatOp());
+            new ReadOp(0, 0),
+            new WriteOp(0, Bytes("J")),
+            new ZeroOp(1, 1),
+            new ReadOp(0, 7),
+            new StatOp()
+        );
         Assert.Equal("hello world", Text(results[0].Data));
         Assert.Equal("J\0llo w", Text(results[3].Data));
         Assert.Equal(11UL, results[4].Stat!.Value.Size);
@@ -130,10 +135,19 @@ public sealed class DataStepTests
     [Fact]
     public void Steps_after_a_remove_see_no_old_data_or_attributes()
     {
-        _pg.MustRun(new WriteFullOp(Bytes("old")), new SetXattrOp("x", Bytes("1")), new OmapSetOp([new("k", Bytes("v"))]));
+        _pg.MustRun(
+            new WriteFullOp(Bytes("old")),
+            new SetXattrOp("x", Bytes("1")),
+            new OmapSetOp([new("k", Bytes("v"))])
+        );
         IReadOnlyList<StepResult> results = _pg.MustRun(
-            new RemoveOp(), new CreateOp(Exclusive: true), new GetXattrsOp(),
-            new OmapGetRangeOp(null, 10), new TruncateOp(3), new ReadOp(0, 0));
+            new RemoveOp(),
+            new CreateOp(Exclusive: true),
+            new GetXattrsOp(),
+            new OmapGetRangeOp(null, 10),
+            new TruncateOp(3),
+            new ReadOp(0, 0)
+        );
         Assert.Empty(results[2].Values);
         Assert.Empty(results[3].Values);
         Assert.Equal("\0\0\0", Text(results[5].Data));

@@ -22,8 +22,7 @@ public sealed class ObjectListerTests
             page = List(new ListObjectsOp(after, 70, null));
             seen.AddRange(page.Objects);
             after = page.Objects[^1];
-        }
-        while (page.More);
+        } while (page.More);
         Assert.Equal(created.Order(), seen);
     }
 
@@ -37,7 +36,9 @@ public sealed class ObjectListerTests
         Assert.Equal(8, List(new ListObjectsOp(null, 100, null)).Objects.Count);
     }
 
-    /// <summary>Otherwise a PG with a million other objects would block all other PGs of its shard until it had scanned them.</summary>
+    /// <summary>
+    /// Otherwise a PG with a million other objects would block all other PGs of its shard until it had scanned them.
+    /// </summary>
     [Fact]
     public void A_page_of_a_sparse_namespace_ends_before_the_entire_PG_is_scanned()
     {
@@ -62,8 +63,11 @@ public sealed class ObjectListerTests
     {
         List<ObjectId> created = [.. CreateObjects("", 4).Order()];
         var missing = new ObjectId(1, "", "elsewhere");
-        IReadOnlyList<ObjectId> listed = ObjectLister.List(
-            _pg.Store, TestPg, new ListObjectsOp(null, 100, null), OpLimits.Default, [missing, created[3]], id => id == created[0]).Objects;
+        IReadOnlyList<ObjectId> listed = ObjectLister
+            .List(_pg.Store, TestPg, new ListObjectsOp(null, 100, null), OpLimits.Default, [missing, created[3]], id =>
+                id == created[0]
+            )
+            .Objects;
         Assert.Equal(created.Skip(1).Append(missing).Order(), listed);
     }
 
@@ -73,7 +77,8 @@ public sealed class ObjectListerTests
         ObjectId stored = CreateObjects("", 1)[0];
         var op = new FindObjectsOp(
             stored.Namespace,
-            ["nothing", stored.Name, .. Enumerable.Range(0, 7).Select(static i => $"no{i}"), "missing"]);
+            ["nothing", stored.Name, .. Enumerable.Range(0, 7).Select(static i => $"no{i}"), "missing"]
+        );
         StepResult result = ObjectLister.GetExistenceBitmap(_pg.Store, TestPg, op, static id => id.Name == "missing");
         Assert.Equal([0b10, 0b10], result.Data.ToArray());
     }

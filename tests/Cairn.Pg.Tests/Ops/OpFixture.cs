@@ -44,7 +44,9 @@ internal sealed class OpFixture
         {
             Assert.True(transaction.IsEmpty);
             var fetched = new FetchedData(
-                outcome.Before, [.. outcome.RequiredExtents.Select(n => Store.Read(TestPg, Id, n.Offset, n.Length)!.Value)]);
+                outcome.Before,
+                [.. outcome.RequiredExtents.Select(n => Store.Read(TestPg, Id, n.Offset, n.Length)!.Value)]
+            );
             outcome = _executor.Execute(Id, steps, version, 1000 + (long)_version, transaction, fetched);
             Assert.False(outcome.NeedsData);
         }

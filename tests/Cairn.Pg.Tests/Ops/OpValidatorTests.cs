@@ -8,21 +8,22 @@ namespace Cairn.Pg.Tests.Ops;
 
 public sealed class OpValidatorTests
 {
-    public static TheoryData<ObjectOp, OpStatus> BadSteps => new()
-    {
-        { new SetXattrOp("", default), OpStatus.InvalidArgument },
-        { new SetXattrOp(new string('x', 101), default), OpStatus.NameTooLong },
-        { new SetXattrOp("x", new byte[(64 << 10) + 1]), OpStatus.TooLarge },
-        { new GetXattrOp("half \uD800"), OpStatus.InvalidArgument },
-        { new TruncateOp((128UL << 20) + 1), OpStatus.TooLarge },
-        { new WriteOp(ulong.MaxValue, new byte[1]), OpStatus.TooLarge },
-        { new ZeroOp(ulong.MaxValue, 2), OpStatus.InvalidArgument },
-        { new ReadOp(ulong.MaxValue, 2), OpStatus.InvalidArgument },
-        { new OmapGetRangeOp(null, 0), OpStatus.InvalidArgument },
-        { new OmapRemoveKeysOp([new string('k', 4097)]), OpStatus.NameTooLong },
-        { new CompareXattrOp("x", (Comparison)9, default), OpStatus.InvalidArgument },
-        { new ListObjectsOp(null, 10, null), OpStatus.InvalidArgument },
-    };
+    public static TheoryData<ObjectOp, OpStatus> BadSteps =>
+        new()
+        {
+            { new SetXattrOp("", default), OpStatus.InvalidArgument },
+            { new SetXattrOp(new string('x', 101), default), OpStatus.NameTooLong },
+            { new SetXattrOp("x", new byte[(64 << 10) + 1]), OpStatus.TooLarge },
+            { new GetXattrOp("half \uD800"), OpStatus.InvalidArgument },
+            { new TruncateOp((128UL << 20) + 1), OpStatus.TooLarge },
+            { new WriteOp(ulong.MaxValue, new byte[1]), OpStatus.TooLarge },
+            { new ZeroOp(ulong.MaxValue, 2), OpStatus.InvalidArgument },
+            { new ReadOp(ulong.MaxValue, 2), OpStatus.InvalidArgument },
+            { new OmapGetRangeOp(null, 0), OpStatus.InvalidArgument },
+            { new OmapRemoveKeysOp([new string('k', 4097)]), OpStatus.NameTooLong },
+            { new CompareXattrOp("x", (Comparison)9, default), OpStatus.InvalidArgument },
+            { new ListObjectsOp(null, 10, null), OpStatus.InvalidArgument },
+        };
 
     [Theory]
     [MemberData(nameof(BadSteps))]
@@ -65,8 +66,10 @@ public sealed class OpValidatorTests
     /// <summary>Otherwise a client that may list one namespace could list the others with a second step.</summary>
     [Fact]
     public void A_listing_must_have_exactly_one_step() =>
-        Assert.Equal(OpStatus.InvalidArgument, Check(
-            (ObjectId?)null, new ListObjectsOp(null, 10, "mine"), new ListObjectsOp(null, 10, null))?.Status);
+        Assert.Equal(
+            OpStatus.InvalidArgument,
+            Check((ObjectId?)null, new ListObjectsOp(null, 10, "mine"), new ListObjectsOp(null, 10, null))?.Status
+        );
 
     [Fact]
     public void The_total_payload_of_all_steps_is_limited()
@@ -82,9 +85,17 @@ public sealed class OpValidatorTests
         var half = new byte[ObjectLimits.MaxAttributeBytes / 2];
         Assert.Null(Check(Id, new OmapSetOp([new("a", half[200..]), new("b", half[200..])])));
         Assert.Equal(OpStatus.TooLarge, Check(Id, new OmapSetOp([new("a", half), new("b", half)]))?.Status);
-        Assert.Equal(OpStatus.TooLarge, Check(Id, new OmapSetOp([new("a", half)]), new OmapSetOp([new("b", half)]))?.Status);
-        Assert.Equal(OpStatus.TooLarge, Check(
-            Id, [.. Enumerable.Range(0, 4).Select(static i => new SetXattrOp($"x{i}", new byte[64 << 10]))])?.Status);
+        Assert.Equal(
+            OpStatus.TooLarge,
+            Check(Id, new OmapSetOp([new("a", half)]), new OmapSetOp([new("b", half)]))?.Status
+        );
+        Assert.Equal(
+            OpStatus.TooLarge,
+            Check(
+                Id,
+                [.. Enumerable.Range(0, 4).Select(static i => new SetXattrOp($"x{i}", new byte[64 << 10]))]
+            )?.Status
+        );
 
         string[] keys = [.. Enumerable.Range(0, 1024).Select(static i => $"{i:d4}{new string('é', 150)}")];
         Assert.Equal(OpStatus.TooLarge, Check(Id, new OmapRemoveKeysOp(keys))?.Status);

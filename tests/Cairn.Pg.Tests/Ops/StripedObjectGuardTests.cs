@@ -13,14 +13,23 @@ public sealed class StripedObjectGuardTests
 
     public StripedObjectGuardTests() =>
         _pg.MustRun(
-            new WriteFullOp(new byte[StripedObjectFormat.StripeUnitBytes]), new SetXattrOp(StripedObjectFormat.LayoutXattr, Layout));
+            new WriteFullOp(new byte[StripedObjectFormat.StripeUnitBytes]),
+            new SetXattrOp(StripedObjectFormat.LayoutXattr, Layout)
+        );
 
     public static TheoryData<ObjectOp> DataSteps =>
-    [
-        new ReadOp(0, 0), new ReadOp(17, 5), new StatOp(), new CompareExtentOp(0, new byte[1]),
-        new WriteOp(0, Bytes("x")), new WriteFullOp(Bytes("x")), new AppendOp(Bytes("x")), new TruncateOp(0), new ZeroOp(0, 1),
-        new RemoveOp(),
-    ];
+        [
+            new ReadOp(0, 0),
+            new ReadOp(17, 5),
+            new StatOp(),
+            new CompareExtentOp(0, new byte[1]),
+            new WriteOp(0, Bytes("x")),
+            new WriteFullOp(Bytes("x")),
+            new AppendOp(Bytes("x")),
+            new TruncateOp(0),
+            new ZeroOp(0, 1),
+            new RemoveOp(),
+        ];
 
     [Theory]
     [MemberData(nameof(DataSteps))]
@@ -29,8 +38,14 @@ public sealed class StripedObjectGuardTests
         OpOutcome outcome = _pg.Run(new SetXattrOp("a", Bytes("1")), step);
         Assert.Equal(OpStatus.Striped, outcome.Status);
         Assert.Contains("cairn get", outcome.Message, StringComparison.Ordinal);
-        Assert.Equal([StripedObjectFormat.LayoutXattr], _pg.MustRun(new GetXattrsOp())[0].Values.Select(static v => v.Key));
-        Assert.Equal((ulong)StripedObjectFormat.StripeUnitBytes, _pg.MustRun(new StatOp(), new GetXattrsOp())[0].Stat!.Value.Size);
+        Assert.Equal(
+            [StripedObjectFormat.LayoutXattr],
+            _pg.MustRun(new GetXattrsOp())[0].Values.Select(static v => v.Key)
+        );
+        Assert.Equal(
+            (ulong)StripedObjectFormat.StripeUnitBytes,
+            _pg.MustRun(new StatOp(), new GetXattrsOp())[0].Stat!.Value.Size
+        );
     }
 
     [Theory]
@@ -48,7 +63,12 @@ public sealed class StripedObjectGuardTests
 
     [Fact]
     public void Steps_that_do_not_use_data_are_allowed() =>
-        _pg.MustRun(new AssertExistsOp(), new SetXattrOp("a", Bytes("1")), new GetXattrOp("a"), new OmapSetOp([new("k", Bytes("v"))]));
+        _pg.MustRun(
+            new AssertExistsOp(),
+            new SetXattrOp("a", Bytes("1")),
+            new GetXattrOp("a"),
+            new OmapSetOp([new("k", Bytes("v"))])
+        );
 
     [Fact]
     public void A_failed_assertion_takes_precedence_over_the_striping_error() =>

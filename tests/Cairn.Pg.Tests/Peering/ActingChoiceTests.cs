@@ -13,13 +13,19 @@ public sealed class ActingChoiceTests
     [Fact]
     public void The_later_activation_wins_over_the_newer_update()
     {
-        Assert.Equal(Osd(1), ActingChoice.FindBestInfo([(Osd(0), CreateInfo(5, V(5, 9))), (Osd(1), CreateInfo(7, V(5, 8)))], Osd(0)));
+        Assert.Equal(
+            Osd(1),
+            ActingChoice.FindBestInfo([(Osd(0), CreateInfo(5, V(5, 9))), (Osd(1), CreateInfo(7, V(5, 8)))], Osd(0))
+        );
     }
 
     [Fact]
     public void Within_one_activation_the_newer_update_wins()
     {
-        Assert.Equal(Osd(1), ActingChoice.FindBestInfo([(Osd(0), CreateInfo(5, V(5, 8))), (Osd(1), CreateInfo(5, V(5, 9)))], Osd(0)));
+        Assert.Equal(
+            Osd(1),
+            ActingChoice.FindBestInfo([(Osd(0), CreateInfo(5, V(5, 8))), (Osd(1), CreateInfo(5, V(5, 9)))], Osd(0))
+        );
     }
 
     /// <summary>For a write to a missing object, a replica has only the log entry.</summary>
@@ -36,7 +42,10 @@ public sealed class ActingChoiceTests
     {
         PgInfo incomplete = CreateInfo(5, V(5, 9)) with { LastBackfill = BackfillCursor.Start };
         Assert.Null(ActingChoice.FindBestInfo([(Osd(0), incomplete)], Osd(0)));
-        Assert.Equal(Osd(1), ActingChoice.FindBestInfo([(Osd(0), incomplete), (Osd(1), CreateInfo(5, V(5, 9)))], Osd(0)));
+        Assert.Equal(
+            Osd(1),
+            ActingChoice.FindBestInfo([(Osd(0), incomplete), (Osd(1), CreateInfo(5, V(5, 9)))], Osd(0))
+        );
     }
 
     [Fact]
@@ -52,7 +61,11 @@ public sealed class ActingChoiceTests
         var interval = new Interval(new Epoch(9), [Osd(3), Osd(1)], Osd(3), [Osd(3), Osd(1)], Osd(3));
         PgInfo best = CreateInfo(5, V(5, 90)) with { LogTail = V(5, 50) };
         ActingChoice choice = ActingChoice.Calculate(
-            Osd(1), [(Osd(3), CreateInfo(0, V(0, 0))), (Osd(1), best), (Osd(2), best)], interval, size: 2);
+            Osd(1),
+            [(Osd(3), CreateInfo(0, V(0, 0))), (Osd(1), best), (Osd(2), best)],
+            interval,
+            size: 2
+        );
         Assert.Equal([Osd(1), Osd(2)], choice.Acting);
         Assert.Equal([Osd(3)], choice.Backfill);
         Assert.Equal([Osd(1), Osd(2)], choice.GetPgTemp(interval));
@@ -64,18 +77,27 @@ public sealed class ActingChoiceTests
     {
         var interval = new Interval(new Epoch(9), [Osd(0), Osd(1)], Osd(0), [Osd(1), Osd(0)], Osd(1));
         ActingChoice choice = ActingChoice.Calculate(
-            Osd(1), [(Osd(0), CreateInfo(5, V(5, 9))), (Osd(1), CreateInfo(5, V(5, 9)))], interval, size: 2);
+            Osd(1),
+            [(Osd(0), CreateInfo(5, V(5, 9))), (Osd(1), CreateInfo(5, V(5, 9)))],
+            interval,
+            size: 2
+        );
         Assert.Equal([], choice.GetPgTemp(interval));
     }
 
     [Fact]
     public void The_acting_set_does_not_exceed_the_pool_size_when_a_stray_is_primary()
     {
-        // osd.3, which is new and empty, has replaced osd.0. The log is untrimmed, so even an empty replica could catch up from it.
+        // osd.3, which is new and empty, has replaced osd.0. The log is untrimmed, so even an empty replica could catch
+        // up from it.
         var interval = new Interval(new Epoch(9), [Osd(3), Osd(1), Osd(2)], Osd(3), [Osd(3), Osd(1), Osd(2)], Osd(3));
         PgInfo full = CreateInfo(5, V(5, 9));
         ActingChoice choice = ActingChoice.Calculate(
-            Osd(0), [(Osd(3), CreateInfo(0, V(0, 0))), (Osd(0), full), (Osd(1), full), (Osd(2), full)], interval, size: 3);
+            Osd(0),
+            [(Osd(3), CreateInfo(0, V(0, 0))), (Osd(0), full), (Osd(1), full), (Osd(2), full)],
+            interval,
+            size: 3
+        );
         Assert.Equal([Osd(0), Osd(1), Osd(2)], choice.Acting);
         Assert.Equal([Osd(3)], choice.Backfill);
     }
@@ -83,5 +105,10 @@ public sealed class ActingChoiceTests
     private static OsdId Osd(int id) => new(id);
 
     private static PgInfo CreateInfo(uint started, Eversion lastUpdate) =>
-        new() { Pg = new PgId(1, 0), LastEpochStarted = new Epoch(started), LastUpdate = lastUpdate };
+        new()
+        {
+            Pg = new PgId(1, 0),
+            LastEpochStarted = new Epoch(started),
+            LastUpdate = lastUpdate,
+        };
 }

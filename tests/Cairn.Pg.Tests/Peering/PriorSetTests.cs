@@ -7,7 +7,13 @@ namespace Cairn.Pg.Tests.Peering;
 
 public sealed class PriorSetTests
 {
-    private static readonly Interval Now = new(new Epoch(20), [new OsdId(0)], new OsdId(0), [new OsdId(0)], new OsdId(0));
+    private static readonly Interval Now = new(
+        new Epoch(20),
+        [new OsdId(0)],
+        new OsdId(0),
+        [new OsdId(0)],
+        new OsdId(0)
+    );
 
     [Fact]
     public void One_survivor_of_an_interval_is_enough()
@@ -22,10 +28,19 @@ public sealed class PriorSetTests
     [InlineData(new[] { 1, 2 }, new int[0], false)]
     [InlineData(new[] { 2 }, new[] { 0, 1 }, false)]
     public void Survivors_with_missing_objects_are_enough_if_one_of_them_must_have_each_object(
-        int[] down, int[] withMissing, bool isBlocked)
+        int[] down,
+        int[] withMissing,
+        bool isBlocked
+    )
     {
         HashSet<PeerId> missingSet = [.. withMissing.Select(static o => new OsdId(o))];
-        PriorSet prior = PriorSet.Build(CreateMapWithDown(down), Now, CreatePastIntervals(rw: true, 0, 1, 2), Epoch.None, missingSet);
+        PriorSet prior = PriorSet.Build(
+            CreateMapWithDown(down),
+            Now,
+            CreatePastIntervals(rw: true, 0, 1, 2),
+            Epoch.None,
+            missingSet
+        );
         Assert.Equal(isBlocked ? [.. down.Select(static o => new OsdId(o))] : [], prior.BlockedBy);
     }
 
@@ -39,13 +54,17 @@ public sealed class PriorSetTests
     [Fact]
     public void An_interval_that_cannot_have_accepted_writes_is_ignored()
     {
-        Assert.False(PriorSet.Build(CreateMapWithDown(1, 2), Now, CreatePastIntervals(rw: false, 1, 2), Epoch.None).IsBlocked);
+        Assert.False(
+            PriorSet.Build(CreateMapWithDown(1, 2), Now, CreatePastIntervals(rw: false, 1, 2), Epoch.None).IsBlocked
+        );
     }
 
     [Fact]
     public void An_interval_before_the_last_activation_is_ignored()
     {
-        Assert.False(PriorSet.Build(CreateMapWithDown(1, 2), Now, CreatePastIntervals(rw: true, 1, 2), new Epoch(16)).IsBlocked);
+        Assert.False(
+            PriorSet.Build(CreateMapWithDown(1, 2), Now, CreatePastIntervals(rw: true, 1, 2), new Epoch(16)).IsBlocked
+        );
     }
 
     [Fact]
@@ -70,7 +89,10 @@ public sealed class PriorSetTests
     {
         OsdMap map = CreateMapWithDown(1, 2);
         map = map with { Osds = map.Osds.SetItem(1, map.Osds[1]! with { Destroyed = true }) };
-        Assert.Equal([new OsdId(2)], PriorSet.Build(map, Now, CreatePastIntervals(rw: true, 1, 2), Epoch.None).BlockedBy);
+        Assert.Equal(
+            [new OsdId(2)],
+            PriorSet.Build(map, Now, CreatePastIntervals(rw: true, 1, 2), Epoch.None).BlockedBy
+        );
     }
 
     [Fact]
@@ -81,7 +103,8 @@ public sealed class PriorSetTests
         map = map with { Osds = [.. map.Osds.Select(static o => o! with { UpFrom = new Epoch(12) })] };
         Assert.Equal([new OsdId(1), new OsdId(2)], PriorSet.Build(map, Now, past, Epoch.None).BlockedBy);
 
-        map = map with { Osds = map.Osds.SetItem(1, map.Osds[1]! with { LostAt = new Epoch(11) }) }; // It was up again after that.
+        // It was up again after that.
+        map = map with { Osds = map.Osds.SetItem(1, map.Osds[1]! with { LostAt = new Epoch(11) }) };
         Assert.Equal([new OsdId(1), new OsdId(2)], PriorSet.Build(map, Now, past, Epoch.None).BlockedBy);
 
         map = map with { Osds = map.Osds.SetItem(1, map.Osds[1]! with { LostAt = new Epoch(19) }) };
@@ -95,11 +118,12 @@ public sealed class PriorSetTests
         return new PastIntervals([new PastInterval(new Epoch(10), new Epoch(15), set, set, set[0], rw)]);
     }
 
-    private static OsdMap CreateMapWithDown(params int[] down) => new()
-    {
-        Fsid = Guid.Empty,
-        Crush = new CrushMap(),
-        Epoch = new Epoch(20),
-        Osds = [.. Enumerable.Range(0, 3).Select(i => new OsdState { Uuid = Guid.Empty, Up = !down.Contains(i) })],
-    };
+    private static OsdMap CreateMapWithDown(params int[] down) =>
+        new()
+        {
+            Fsid = Guid.Empty,
+            Crush = new CrushMap(),
+            Epoch = new Epoch(20),
+            Osds = [.. Enumerable.Range(0, 3).Select(i => new OsdState { Uuid = Guid.Empty, Up = !down.Contains(i) })],
+        };
 }

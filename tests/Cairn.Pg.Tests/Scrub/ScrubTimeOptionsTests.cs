@@ -7,7 +7,16 @@ namespace Cairn.Pg.Tests.Scrub;
 
 public sealed class ScrubTimeOptionsTests
 {
-    private static readonly Pool Pool = new() { Id = 1, Name = "data", Size = 3, MinSize = 2, PgNum = 1, PgpNum = 1, CrushRule = 0 };
+    private static readonly Pool Pool = new()
+    {
+        Id = 1,
+        Name = "data",
+        Size = 3,
+        MinSize = 2,
+        PgNum = 1,
+        PgpNum = 1,
+        CrushRule = 0,
+    };
 
     [Theory]
     [InlineData("2026-12-26 22:00", true)] // A Saturday.

@@ -11,7 +11,9 @@ using Cairn.Simulation.Stores;
 
 namespace Cairn.Pg.Tests.Storage;
 
-/// <summary>A PG's head, tail and counts are read back from the newest write, or from a later change to the log.</summary>
+/// <summary>
+/// A PG's head, tail and counts are read back from the newest write, or from a later change to the log.
+/// </summary>
 public sealed class PgStorageTests
 {
     private static readonly PgId Pg = new(1, 0);
@@ -53,7 +55,12 @@ public sealed class PgStorageTests
         Write(V(3, 3), tail: V(3, 1), objects: 3, bytes: 30);
         PgLog log = PgStorage.Read(_store, Pg).Log;
         var missing = new MissingSet();
-        LogMergeResult outcome = LogMerger.Merge(log, missing, BackfillCursor.Complete, new LogSegment(V(3, 1), V(3, 1), [], []));
+        LogMergeResult outcome = LogMerger.Merge(
+            log,
+            missing,
+            BackfillCursor.Complete,
+            new LogSegment(V(3, 1), V(3, 1), [], [])
+        );
         var transaction = new StoreTransaction();
         PgStorage.AddLogMergeResult(transaction, log, outcome, missing);
         SaveInfo(log.Head, log.Tail, objects: 7, bytes: 70, transaction);
@@ -70,7 +77,11 @@ public sealed class PgStorageTests
         PgLog log = PgStorage.Read(_store, Pg).Log;
         var missing = new MissingSet();
         LogMergeResult outcome = LogMerger.Merge(
-            log, missing, BackfillCursor.Complete, new LogSegment(V(3, 1), V(5, 3), [CreateEntry(V(5, 2)), CreateEntry(V(5, 3))], []));
+            log,
+            missing,
+            BackfillCursor.Complete,
+            new LogSegment(V(3, 1), V(5, 3), [CreateEntry(V(5, 2)), CreateEntry(V(5, 3))], [])
+        );
         var transaction = new StoreTransaction();
         PgStorage.AddLogMergeResult(transaction, log, outcome, missing);
         SaveInfo(log.Head, log.Tail, objects: 9, bytes: 90, transaction);
@@ -87,7 +98,9 @@ public sealed class PgStorageTests
         Write(V(3, 1), tail: V(3, 0), objects: 1, bytes: 10);
         Write(V(3, 2), tail: V(3, 0), objects: 2, bytes: 20);
         var transaction = new StoreTransaction();
-        PgLog log = PgLog.From(new LogSegment(V(2, 7), V(2, 8), [CreateEntry(V(2, 8))], [new DupEntry(V(2, 7), new RequestId(1, 7))]));
+        PgLog log = PgLog.From(
+            new LogSegment(V(2, 7), V(2, 8), [CreateEntry(V(2, 8))], [new DupEntry(V(2, 7), new RequestId(1, 7))])
+        );
         PgStorage.AddLogRewrite(transaction, log, new MissingSet());
         SaveInfo(log.Head, log.Tail, objects: 0, bytes: 0, transaction);
 
@@ -99,7 +112,9 @@ public sealed class PgStorageTests
     public void A_head_advanced_without_an_entry_is_kept_until_the_next_write()
     {
         Write(V(3, 1), tail: V(3, 0), objects: 1, bytes: 10);
-        SaveInfo(head: V(3, 9), tail: V(3, 0), objects: 4, bytes: 40); // A split moved the entries up to this version to the other PG.
+
+        // A split moved the entries up to this version to the other PG.
+        SaveInfo(head: V(3, 9), tail: V(3, 0), objects: 4, bytes: 40);
         AssertStored(head: V(3, 9), tail: V(3, 0), objects: 4, bytes: 40);
 
         Write(V(3, 10), tail: V(3, 0), objects: 5, bytes: 50);
@@ -114,7 +129,10 @@ public sealed class PgStorageTests
         SaveInfo(head: V(3, 3), tail: V(3, 2), objects: 1, bytes: 10, CreateDupTransaction(V(3, 1)));
         Write(V(3, 4), tail: V(3, 3), objects: 1, bytes: 10);
 
-        Assert.Equal([V(3, 1), V(3, 2), V(3, 3)], PgStorage.Read(_store, Pg).Log.ListDups().Select(static d => d.Version));
+        Assert.Equal(
+            [V(3, 1), V(3, 2), V(3, 3)],
+            PgStorage.Read(_store, Pg).Log.ListDups().Select(static d => d.Version)
+        );
         Assert.Equal([V(3, 4)], ReadEntryVersions());
     }
 
@@ -142,8 +160,15 @@ public sealed class PgStorageTests
 
     private static Eversion V(uint epoch, ulong version) => new(new Epoch(epoch), version);
 
-    private static LogEntry CreateEntry(Eversion version) => new(
-        LogEntryKind.Modify, new ObjectId(Pg.Pool, "", $"object-{version}"), version, Eversion.Zero, new RequestId(1, version.Version), 5);
+    private static LogEntry CreateEntry(Eversion version) =>
+        new(
+            LogEntryKind.Modify,
+            new ObjectId(Pg.Pool, "", $"object-{version}"),
+            version,
+            Eversion.Zero,
+            new RequestId(1, version.Version),
+            5
+        );
 
     private List<Eversion> ReadEntryVersions()
     {
@@ -161,7 +186,14 @@ public sealed class PgStorageTests
     private void SaveInfo(Eversion head, Eversion tail, long objects, long bytes, StoreTransaction? with = null)
     {
         StoreTransaction transaction = with ?? new StoreTransaction();
-        var info = new PgInfo { Pg = Pg, LastUpdate = head, LogTail = tail, ObjectCount = objects, Bytes = bytes };
+        var info = new PgInfo
+        {
+            Pg = Pg,
+            LastUpdate = head,
+            LogTail = tail,
+            ObjectCount = objects,
+            Bytes = bytes,
+        };
         PgStorage.AddInfo(transaction, info, new Epoch(3), pgNum: 1, PastIntervals.None);
         Submit(transaction);
     }
@@ -172,7 +204,9 @@ public sealed class PgStorageTests
     {
         StoredPg stored = PgStorage.Read(_store, Pg);
         Assert.Equal(
-            (head, tail, objects, bytes), (stored.Info.LastUpdate, stored.Info.LogTail, stored.Info.ObjectCount, stored.Info.Bytes));
+            (head, tail, objects, bytes),
+            (stored.Info.LastUpdate, stored.Info.LogTail, stored.Info.ObjectCount, stored.Info.Bytes)
+        );
         Assert.Equal((head, tail), (stored.Log.Head, stored.Log.Tail));
     }
 }

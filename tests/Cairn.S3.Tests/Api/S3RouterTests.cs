@@ -18,8 +18,21 @@ public sealed class S3RouterTests
     }
 
     [Fact]
-    public void A_signed_parameter_of_version_2_cannot_be_hidden_in_the_value_of_another() => Assert.Equal(
-        S3Error.InvalidArgument,
-        Assert.Throws<S3Exception>(() => RequestSignature.Parse(
-            new("GET", "/b/k?AWSAccessKeyId=a&Expires=9&response-content-type=a%26versionId%3Dnull", [], []), 0)).Error);
+    public void A_signed_parameter_of_version_2_cannot_be_hidden_in_the_value_of_another() =>
+        Assert.Equal(
+            S3Error.InvalidArgument,
+            Assert
+                .Throws<S3Exception>(() =>
+                    RequestSignature.Parse(
+                        new(
+                            "GET",
+                            "/b/k?AWSAccessKeyId=a&Expires=9&response-content-type=a%26versionId%3Dnull",
+                            [],
+                            []
+                        ),
+                        0
+                    )
+                )
+                .Error
+        );
 }

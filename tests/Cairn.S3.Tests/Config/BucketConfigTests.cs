@@ -41,8 +41,12 @@ public sealed class BucketConfigTests
     [InlineData("owner", "PutObject", "b/x", "1.2.3.4", false)]
     [InlineData("owner", "DeleteBucketPolicy", "b", "1.2.3.4", true)]
     public void A_denial_wins_except_that_the_owner_can_repair_the_policy(
-        string? user, string action, string resource, string address, bool isAllowed) =>
-        Assert.Equal(isAllowed, Parse("policy").Allows(new(user, action, resource, _ => [address]), null, null));
+        string? user,
+        string action,
+        string resource,
+        string address,
+        bool isAllowed
+    ) => Assert.Equal(isAllowed, Parse("policy").Allows(new(user, action, resource, _ => [address]), null, null));
 
     [Theory]
     [InlineData("aws:SourceIp", "aws:SourceVpc")]
@@ -50,23 +54,39 @@ public sealed class BucketConfigTests
     [InlineData("10.0.0.0/8", "intranet")]
     [InlineData("Condition", "Conditions")]
     [InlineData("s3:ListBucket", "s3:ListBuckets")]
-    public void A_policy_that_would_not_be_enforced_is_refused(string valid, string unknown) => Assert.Equal(
-        S3Error.MalformedPolicy, Assert.Throws<S3Exception>(() => Parse("policy", Documents["policy"].Replace(valid, unknown))).Error);
+    public void A_policy_that_would_not_be_enforced_is_refused(string valid, string unknown) =>
+        Assert.Equal(
+            S3Error.MalformedPolicy,
+            Assert.Throws<S3Exception>(() => Parse("policy", Documents["policy"].Replace(valid, unknown))).Error
+        );
 
     [Fact]
-    public void A_policy_cannot_pretend_to_protect_tagged_objects_from_deletion() => Assert.Throws<S3Exception>(() => Parse("policy", """
-        {"Statement": {"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject", "Resource": "*",
-         "Condition": {"StringEquals": {"s3:ExistingObjectTag/keep": "yes"}}}}
-        """));
+    public void A_policy_cannot_pretend_to_protect_tagged_objects_from_deletion() =>
+        Assert.Throws<S3Exception>(() =>
+            Parse(
+                "policy",
+                """
+                {"Statement": {"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject", "Resource": "*",
+                 "Condition": {"StringEquals": {"s3:ExistingObjectTag/keep": "yes"}}}}
+                """
+            )
+        );
 
     [Theory]
     [InlineData("10.0.0.0/8", false)]
     [InlineData("0.0.0.0/1", true)]
     [InlineData("2000::/8", true)]
-    public void A_policy_for_a_large_network_is_public(string network, bool isPublic) => Assert.Equal(isPublic, Parse("policy", $$"""
-        {"Statement": {"Effect": "Allow", "Principal": "*", "Action": "*", "Resource": "*",
-         "Condition": {"IpAddress": {"aws:SourceIp": "{{network}}"} } } }
-        """).Policy!.IsPublic);
+    public void A_policy_for_a_large_network_is_public(string network, bool isPublic) =>
+        Assert.Equal(
+            isPublic,
+            Parse(
+                "policy",
+                $$"""
+                {"Statement": {"Effect": "Allow", "Principal": "*", "Action": "*", "Resource": "*",
+                 "Condition": {"IpAddress": {"aws:SourceIp": "{{network}}"} } } }
+                """
+            ).Policy!.IsPublic
+        );
 
     [Theory]
     [InlineData("tmp/a", 6, true, 0, 3 * Day, true)]
@@ -76,18 +96,48 @@ public sealed class BucketConfigTests
     [InlineData("tmp/a", 6, false, 0, 9 * Day, false)]
     [InlineData("tmp/a", 6, false, 1, 5 * Day, false)]
     [InlineData("tmp/a", 6, false, 1, 6 * Day, true)]
-    public void A_version_expires_at_the_midnight_after_its_days(string key, long size, bool isLatest, int newer, long nowMs, bool isDue) =>
-        Assert.Equal(isDue, Parse("lifecycle").Lifecycle[0].IsDue(
-            key, new(new() { Size = size, ModifiedMs = 1, NoncurrentMs = 5 * Day }, isLatest, IsOnly: false), newer, nowMs, Day));
+    public void A_version_expires_at_the_midnight_after_its_days(
+        string key,
+        long size,
+        bool isLatest,
+        int newer,
+        long nowMs,
+        bool isDue
+    ) =>
+        Assert.Equal(
+            isDue,
+            Parse("lifecycle")
+                .Lifecycle[0]
+                .IsDue(
+                    key,
+                    new(
+                        new()
+                        {
+                            Size = size,
+                            ModifiedMs = 1,
+                            NoncurrentMs = 5 * Day,
+                        },
+                        isLatest,
+                        IsOnly: false
+                    ),
+                    newer,
+                    nowMs,
+                    Day
+                )
+        );
 
     [Theory]
     [InlineData("<Filter>logs/</Filter>")]
     [InlineData("<Filter>logs/<Prefix/></Filter>")]
     [InlineData("<Filter><Prefix><Prefix/></Prefix></Filter>")]
-    public void A_filter_that_is_not_understood_does_not_select_the_entire_bucket(string filter) => Assert.Throws<S3Exception>(() => Parse(
-        "lifecycle",
-        $"<LifecycleConfiguration><Rule><Status>Enabled</Status>{filter}<Expiration><Days>1</Days></Expiration></Rule>"
-        + "</LifecycleConfiguration>"));
+    public void A_filter_that_is_not_understood_does_not_select_the_entire_bucket(string filter) =>
+        Assert.Throws<S3Exception>(() =>
+            Parse(
+                "lifecycle",
+                $"<LifecycleConfiguration><Rule><Status>Enabled</Status>{filter}<Expiration><Days>1</Days></Expiration></Rule>"
+                    + "</LifecycleConfiguration>"
+            )
+        );
 
     [Fact]
     public void A_damaged_document_is_either_valid_or_refused() => AssertValidOrRefused(iterations: 4_000);
@@ -96,30 +146,52 @@ public sealed class BucketConfigTests
     [Soak]
     public void Many_damaged_documents_are_either_valid_or_refused() => AssertValidOrRefused(iterations: 20_000);
 
-    private static void AssertValidOrRefused(int iterations) => Mutations.Pick([.. Documents.Keys]).SelectMany(
-        static name => Mutations.Of(Documents[name]).Select(text => (name, text))).Sample(
-        static document => Mutations.RunUnlessRefused(
-            () => Parse(document.name, document.text).Allows(new("bob", "GetObject", "b/x", static _ => ["1"]), null, null)),
-        iter: iterations);
+    private static void AssertValidOrRefused(int iterations) =>
+        Mutations
+            .Pick([.. Documents.Keys])
+            .SelectMany(static name => Mutations.Of(Documents[name]).Select(text => (name, text)))
+            .Sample(
+                static document =>
+                    Mutations.RunUnlessRefused(() =>
+                        Parse(document.name, document.text)
+                            .Allows(new("bob", "GetObject", "b/x", static _ => ["1"]), null, null)
+                    ),
+                iter: iterations
+            );
 
     [Theory]
     [InlineData("<!DOCTYPE a [<!ENTITY b 'bb'><!ENTITY c '&b;&b;'>]><a>&c;</a>", 1)]
     [InlineData("<!DOCTYPE a [<!ENTITY b SYSTEM 'file:///etc/passwd'>]><a>&b;</a>", 1)]
     [InlineData("<a>", 1_000_000)]
-    public void An_XML_bomb_is_refused(string text, int repeats) => Assert.Equal(
-        S3Error.MalformedXML,
-        Assert.Throws<S3Exception>(
-            () => S3Xml.ParseXml(Encoding.UTF8.GetBytes(string.Concat(Enumerable.Repeat(text, repeats))), "a")).Error);
+    public void An_XML_bomb_is_refused(string text, int repeats) =>
+        Assert.Equal(
+            S3Error.MalformedXML,
+            Assert
+                .Throws<S3Exception>(() =>
+                    S3Xml.ParseXml(Encoding.UTF8.GetBytes(string.Concat(Enumerable.Repeat(text, repeats))), "a")
+                )
+                .Error
+        );
 
     [Fact]
     public void A_tag_with_very_many_attributes_is_refused_before_it_takes_memory()
     {
-        byte[] document = Encoding.UTF8.GetBytes($"<a{string.Concat(Enumerable.Range(0, 300_000).Select(static i => $" a{i}=''"))}/>");
+        byte[] document = Encoding.UTF8.GetBytes(
+            $"<a{string.Concat(Enumerable.Range(0, 300_000).Select(static i => $" a{i}=''"))}/>"
+        );
         long before = GC.GetAllocatedBytesForCurrentThread();
         Assert.Throws<S3Exception>(() => S3Xml.ParseXml(document, "a"));
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, document.Length);
     }
 
     private static BucketConfig Parse(string name, string? text = null) =>
-        new(new() { Name = "b", Owner = "owner", Versioning = Versioning.Enabled, Documents = { [name] = text ?? Documents[name] } });
+        new(
+            new()
+            {
+                Name = "b",
+                Owner = "owner",
+                Versioning = Versioning.Enabled,
+                Documents = { [name] = text ?? Documents[name] },
+            }
+        );
 }

@@ -50,7 +50,11 @@ public sealed class ConditionKeysTests
     [InlineData("s3:Delete*", "s3:x-amz-acl", S3Error.MalformedPolicy)]
     [InlineData("s3:list*", "s3:prefix", null)]
     [InlineData("*", "s3:x-amz-acl", null)]
-    public void A_new_policy_is_refused_if_no_action_of_a_statement_has_its_key(string action, string key, S3Error? expected)
+    public void A_new_policy_is_refused_if_no_action_of_a_statement_has_its_key(
+        string action,
+        string key,
+        S3Error? expected
+    )
     {
         BucketPolicy stored = new($"{{\"Statement\": {CreateStatement("Deny", action, "StringEquals", key)}}}");
         var refusal = (S3Exception?)Record.Exception(stored.RequireApplicableConditions);
@@ -111,12 +115,15 @@ public sealed class ConditionKeysTests
         }
     }
 
-    private static string CreateStatement(string effect, string action, string comparison, string key) => $$"""
-        {"Effect": "{{effect}}", "Principal": "*", "Action": "{{action}}", "Resource": "*",
-         "Condition": {"{{comparison}}": {"{{key}}": "1"} } }
-        """;
+    private static string CreateStatement(string effect, string action, string comparison, string key) =>
+        $$"""
+            {"Effect": "{{effect}}", "Principal": "*", "Action": "{{action}}", "Resource": "*",
+             "Condition": {"{{comparison}}": {"{{key}}": "1"} } }
+            """;
 
-    /// <summary>Decides an anonymous request that has the value "1" for the key, both as a parameter and as a header.</summary>
+    /// <summary>
+    /// Decides an anonymous request that has the value "1" for the key, both as a parameter and as a header.
+    /// </summary>
     private static bool IsAllowed(string statements, string action, string key)
     {
         using S3Call call = CreateCall(statements, key.Split(':')[1].ToLowerInvariant());
@@ -126,7 +133,14 @@ public sealed class ConditionKeysTests
     private static S3Call CreateCall(string statements, string name)
     {
         S3Request request = new("GET", $"/b/k?{name}=1", new() { [name] = "1" }, []);
-        BucketConfig config = new(new() { Name = "b", Owner = "owner", Documents = { ["policy"] = $"{{\"Statement\": [{statements}]}}" } });
+        BucketConfig config = new(
+            new()
+            {
+                Name = "b",
+                Owner = "owner",
+                Documents = { ["policy"] = $"{{\"Statement\": [{statements}]}}" },
+            }
+        );
         S3Call call = new(new DefaultHttpContext(), request, gateway: null!, view: null!);
 
         // Opening the bucket would need a cluster.

@@ -7,7 +7,9 @@ using Amazon.S3;
 
 namespace Cairn.S3.Tests.Gateway;
 
-/// <summary>The addresses, certificate and clients of a gateway that serves HTTP and HTTPS on consecutive ports.</summary>
+/// <summary>
+/// The addresses, certificate and clients of a gateway that serves HTTP and HTTPS on consecutive ports.
+/// </summary>
 /// <remarks>Cairn.Cluster.Tests compiles this file too, for gateways that are processes.</remarks>
 internal abstract class GatewayEndpoint(string address, int port, string directory)
 {
@@ -17,23 +19,38 @@ internal abstract class GatewayEndpoint(string address, int port, string directo
 
     protected int Port => port;
 
-    protected string[] ListenOptions => ["--http", $"{address}:{port}", "--https", $"{address}:{port + 1}", "--cert", CertificatePath];
+    protected string[] ListenOptions =>
+        ["--http", $"{address}:{port}", "--https", $"{address}:{port + 1}", "--cert", CertificatePath];
 
     public string GetUrl(bool isHttps) => isHttps ? $"https://{address}:{port + 1}" : $"http://{address}:{port}";
 
-    public AmazonS3Client Connect(AWSCredentials user, bool isHttps = false) => new(
-        user, new AmazonS3Config { ServiceURL = GetUrl(isHttps), ForcePathStyle = true, MaxErrorRetry = 0, HttpClientFactory = _http });
+    public AmazonS3Client Connect(AWSCredentials user, bool isHttps = false) =>
+        new(
+            user,
+            new AmazonS3Config
+            {
+                ServiceURL = GetUrl(isHttps),
+                ForcePathStyle = true,
+                MaxErrorRetry = 0,
+                HttpClientFactory = _http,
+            }
+        );
 
     public void WriteCertificate(string name, int? rsaBits = null)
     {
-        using AsymmetricAlgorithm key = rsaBits is { } bits ? RSA.Create(bits) : ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        using AsymmetricAlgorithm key = rsaBits is { } bits
+            ? RSA.Create(bits)
+            : ECDsa.Create(ECCurve.NamedCurves.nistP256);
         SubjectAlternativeNameBuilder names = new();
         names.AddIpAddress(IPAddress.Parse(address));
         CertificateRequest request = key is RSA rsa
             ? new($"CN={name}", rsa, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1)
             : new($"CN={name}", (ECDsa)key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(names.Build());
-        using X509Certificate2 certificate = request.CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.UnixEpoch.AddYears(100));
+        using X509Certificate2 certificate = request.CreateSelfSigned(
+            DateTimeOffset.UnixEpoch,
+            DateTimeOffset.UnixEpoch.AddYears(100)
+        );
         File.WriteAllLines(CertificatePath, [certificate.ExportCertificatePem(), key.ExportPkcs8PrivateKeyPem()]);
     }
 
@@ -47,6 +64,12 @@ internal abstract class GatewayEndpoint(string address, int port, string directo
     private sealed class AnyCertificate : HttpClientFactory
     {
         public override HttpClient CreateHttpClient(IClientConfig clientConfig) =>
-            new(new SocketsHttpHandler { UseProxy = false, SslOptions = { RemoteCertificateValidationCallback = (_, _, _, _) => true } });
+            new(
+                new SocketsHttpHandler
+                {
+                    UseProxy = false,
+                    SslOptions = { RemoteCertificateValidationCallback = (_, _, _, _) => true },
+                }
+            );
     }
 }

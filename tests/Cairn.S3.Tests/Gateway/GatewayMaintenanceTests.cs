@@ -12,14 +12,17 @@ public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase
     {
         string id = (await UploadPartAsync("tmp/upload")).UploadId;
         string[] kept = [.. Enumerable.Range(10, 30).Select(static i => $"a{i}")];
-        await Task.WhenAll(kept.SelectMany(key => (Task[])[PutAsync(key, "x"), PutAsync($"tmp/{key}", new string('x', 5000))]));
+        await Task.WhenAll(
+            kept.SelectMany(key => (Task[])[PutAsync(key, "x"), PutAsync($"tmp/{key}", new string('x', 5000))])
+        );
         Assert.Contains(id, await S3.Cluster.CairnAsync("s3", "uploads", Name), StringComparison.Ordinal);
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         Assert.Equal(kept.Length + 1, (await ListPiecesAsync(cluster)).Length);
         LifecycleRule rule = new()
         {
             Filter = new() { LifecycleFilterPredicate = new LifecyclePrefixPredicate { Prefix = "tmp/" } },
-            Status = LifecycleRuleStatus.Enabled, Expiration = new() { Days = 1 },
+            Status = LifecycleRuleStatus.Enabled,
+            Expiration = new() { Days = 1 },
             AbortIncompleteMultipartUpload = new() { DaysAfterInitiation = 1 },
         };
         await Client.PutLifecycleConfigurationAsync(Name, new() { Rules = [rule] });
@@ -37,7 +40,9 @@ public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase
     {
         await AllowAnyoneAsync();
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
-        Task<string> put = PutWithPauseAsync(cluster, () => MaintainUntilAsync(async () => await ListPiecesAsync(cluster) is []));
+        Task<string> put = PutWithPauseAsync(cluster, () =>
+            MaintainUntilAsync(async () => await ListPiecesAsync(cluster) is [])
+        );
 
         Assert.Equal("RequestTimeout", await put);
         Assert.Empty(await ListKeysAsync());
@@ -73,16 +78,29 @@ public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase
         await AllowAnyoneAsync();
 
         int attempts = 0;
-        S3Exception refusal = await Assert.ThrowsAsync<S3Exception>(() => bucket.Uploads.CompleteAsync(
-            "k", id, (upload, parts) => ++attempts == 1 ? (upload.Template, [parts[0].Blob]) : throw new InvalidOperationException("loop"),
-            null, default));
+        S3Exception refusal = await Assert.ThrowsAsync<S3Exception>(() =>
+            bucket.Uploads.CompleteAsync(
+                "k",
+                id,
+                (upload, parts) =>
+                    ++attempts == 1 ? (upload.Template, [parts[0].Blob]) : throw new InvalidOperationException("loop"),
+                null,
+                default
+            )
+        );
         Assert.Equal(S3Error.SlowDown, refusal.Error);
     }
 
     [Fact]
     public async Task A_listing_finds_the_live_key_behind_many_shards_of_delete_markers()
     {
-        await Client.PutBucketVersioningAsync(new() { BucketName = Name, VersioningConfig = new() { Status = VersionStatus.Enabled } });
+        await Client.PutBucketVersioningAsync(
+            new()
+            {
+                BucketName = Name,
+                VersioningConfig = new() { Status = VersionStatus.Enabled },
+            }
+        );
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         Bucket bucket = await OpenBucketAsync(cluster, new() { ShardWeight = 2000 });
         for (int i = 0; i < 200; i++)
@@ -104,7 +122,9 @@ public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase
         await S3.Cluster.CairnAsync("osd", "set", "full");
         try
         {
-            await Hang.UntilAsync(async () => await GetErrorAsync(PutAsync($"{Guid.NewGuid()}", "x")) == "InsufficientCapacity");
+            await Hang.UntilAsync(async () =>
+                await GetErrorAsync(PutAsync($"{Guid.NewGuid()}", "x")) == "InsufficientCapacity"
+            );
             await Client.AbortMultipartUploadAsync(Name, upload.Key, upload.UploadId);
             await Task.WhenAll((await ListKeysAsync()).Select(key => Client.DeleteObjectAsync(Name, key)));
             await MaintainUntilAsync(async () => await ListPiecesAsync(cluster) is []);

@@ -19,10 +19,16 @@ public sealed class GatewaySetupTests
         await gateway.StartAsync();
         Amazon.Runtime.AWSCredentials user = await InProcessGateway.CreateUserAsync(cluster, "alice");
         using AmazonS3Client client = gateway.Connect(user);
-        Task<PutObjectResponse> PutAsync(string key) => client.PutObjectAsync(new()
-        {
-            BucketName = "bucket", Key = key, ContentBody = new('x', 5000), ServerSideEncryptionMethod = ServerSideEncryptionMethod.AES256,
-        });
+        Task<PutObjectResponse> PutAsync(string key) =>
+            client.PutObjectAsync(
+                new()
+                {
+                    BucketName = "bucket",
+                    Key = key,
+                    ContentBody = new('x', 5000),
+                    ServerSideEncryptionMethod = ServerSideEncryptionMethod.AES256,
+                }
+            );
         await client.PutBucketAsync("bucket");
         await PutAsync("old");
 
@@ -37,7 +43,11 @@ public sealed class GatewaySetupTests
         (await reader.GetObjectAsync("bucket", "new")).Dispose();
 
         await cluster.CairnAsync("pool", "rename", "s3", "other");
-        Assert.Contains("cairn pool rename", (await cluster.TryCairnAsync("s3", "setup")).Error, StringComparison.Ordinal);
+        Assert.Contains(
+            "cairn pool rename",
+            (await cluster.TryCairnAsync("s3", "setup")).Error,
+            StringComparison.Ordinal
+        );
         await cluster.CairnAsync("pool", "rename", "other", "s3");
         await cluster.CairnAsync("pool", "rm", "first", "first", "--yes-i-really-mean-it");
         Assert.Contains("--data-pool", (await cluster.TryCairnAsync("s3", "setup")).Error, StringComparison.Ordinal);

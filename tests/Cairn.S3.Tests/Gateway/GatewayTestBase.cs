@@ -6,7 +6,9 @@ using Cairn.Client;
 
 namespace Cairn.S3.Tests.Gateway;
 
-/// <summary>Gives each test a bucket. The tests run one at a time, because some fill the cluster or collect all garbage.</summary>
+/// <summary>
+/// Gives each test a bucket. The tests run one at a time, because some fill the cluster or collect all garbage.
+/// </summary>
 [Collection(nameof(GatewayFixture))]
 public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
 {
@@ -15,7 +17,7 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
     private protected string Name { get; } = $"b-{Guid.NewGuid():N}";
 
     private protected AmazonS3Client[] Clients { get; } =
-        [s3.Gateways[0].Connect(s3.User), s3.Gateways[1].Connect(s3.User, isHttps: true)];
+    [s3.Gateways[0].Connect(s3.User), s3.Gateways[1].Connect(s3.User, isHttps: true)];
 
     private protected HttpClient Anonymous { get; } =
         new(new SocketsHttpHandler { UseProxy = false }) { Timeout = Timeout.InfiniteTimeSpan };
@@ -36,7 +38,15 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
         ((AmazonS3Exception?)await Record.ExceptionAsync(() => request))?.ErrorCode;
 
     private protected Task<PutObjectResponse> PutAsync(string key, string body, int gateway = 0) =>
-        Clients[gateway].PutObjectAsync(new() { BucketName = Name, Key = key, ContentBody = body });
+        Clients[gateway]
+            .PutObjectAsync(
+                new()
+                {
+                    BucketName = Name,
+                    Key = key,
+                    ContentBody = body,
+                }
+            );
 
     private protected async Task<int> ReadValueAsync(AmazonS3Client client, string key)
     {
@@ -65,18 +75,34 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
     /// <param name="denied">The members of a statement that denies something to everyone.</param>
     private protected Task<PutBucketPolicyResponse> AllowAnyoneAsync(string action = "s3:*", string? denied = null)
     {
-        string denial = denied is null ? "" : $$""", {"Effect": "Deny", "Principal": "*", "Resource": "*", {{denied}} }""";
+        string denial = denied is null
+            ? ""
+            : $$""", {"Effect": "Deny", "Principal": "*", "Resource": "*", {{denied}} }""";
         return Client.PutBucketPolicyAsync(
-            Name, $$"""{"Statement": [{"Effect": "Allow", "Principal": "*", "Resource": "*", "Action": "{{action}}"}{{denial}}]}""");
+            Name,
+            $$"""{"Statement": [{"Effect": "Allow", "Principal": "*", "Resource": "*", "Action": "{{action}}"}{{denial}}]}"""
+        );
     }
 
     /// <summary>Sends an anonymous request, and returns "OK" or the error code.</summary>
     /// <param name="path">Relative to the bucket, unless it starts with a slash.</param>
-    private protected async Task<string> SendAsync(string method, string path, HttpContent? body, params string[] headers)
+    private protected async Task<string> SendAsync(
+        string method,
+        string path,
+        HttpContent? body,
+        params string[] headers
+    )
     {
-        using HttpRequestMessage request =
-            new(new(method), S3.Gateways[0].GetUrl(isHttps: false) + (path[0] == '/' ? path : $"/{Name}/{path}")) { Content = body };
-        Array.ForEach(headers, header => request.Headers.TryAddWithoutValidation(header.Split(": ")[0], header.Split(": ")[1]));
+        using HttpRequestMessage request = new(
+            new(method),
+            S3.Gateways[0].GetUrl(isHttps: false) + (path[0] == '/' ? path : $"/{Name}/{path}")
+        )
+        {
+            Content = body,
+        };
+        Array.ForEach(headers, header =>
+            request.Headers.TryAddWithoutValidation(header.Split(": ")[0], header.Split(": ")[1])
+        );
         using HttpResponseMessage response = await Anonymous.SendAsync(request);
         return response.IsSuccessStatusCode ? "OK" : GetField(await response.Content.ReadAsStringAsync(), "Code");
     }
@@ -96,7 +122,8 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
     private protected static async Task<PoolContext> OpenDataPoolAsync(CairnClient cluster) =>
         (await cluster.OpenPoolAsync("bulk")).WithNamespace("s3");
 
-    private protected async Task<string> GetHealthAsync() => (await S3.Cluster.TryCairnAsync("health", "detail")).Output;
+    private protected async Task<string> GetHealthAsync() =>
+        (await S3.Cluster.TryCairnAsync("health", "detail")).Output;
 
     /// <summary>Runs a gateway whose days last a second. It would also collect any upload that takes longer.</summary>
     private protected async Task MaintainUntilAsync(Func<Task<bool>> isDone)
@@ -123,8 +150,11 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
     private protected async Task<string[]> ListPiecesAsync(CairnClient cluster)
     {
         string id = (await OpenBucketAsync(cluster, new())).Record.Id;
-        return await (await OpenDataPoolAsync(cluster)).ListObjectsAsync().Select(static piece => piece.Name)
-            .Where(name => name.StartsWith(id, StringComparison.Ordinal)).ToArrayAsync();
+        return await (await OpenDataPoolAsync(cluster))
+            .ListObjectsAsync()
+            .Select(static piece => piece.Name)
+            .Where(name => name.StartsWith(id, StringComparison.Ordinal))
+            .ToArrayAsync();
     }
 
     private protected async Task<string[]> ListKeysAsync() =>
@@ -134,7 +164,21 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
     {
         string id = (await Client.InitiateMultipartUploadAsync(Name, key)).UploadId;
         UploadPartResponse part = await Client.UploadPartAsync(
-            new() { BucketName = Name, Key = key, UploadId = id, PartNumber = 1, InputStream = new MemoryStream(new byte[12_345]) });
-        return new() { BucketName = Name, Key = key, UploadId = id, PartETags = [new(1, part.ETag)] };
+            new()
+            {
+                BucketName = Name,
+                Key = key,
+                UploadId = id,
+                PartNumber = 1,
+                InputStream = new MemoryStream(new byte[12_345]),
+            }
+        );
+        return new()
+        {
+            BucketName = Name,
+            Key = key,
+            UploadId = id,
+            PartETags = [new(1, part.ETag)],
+        };
     }
 }

@@ -27,11 +27,21 @@ public sealed class GatewayTests(GatewayFixture s3) : GatewayTestBase(s3)
         await transfer.UploadAsync(new MemoryStream(data), Name, Key);
         await Clients[writer].CopyObjectAsync(Name, Key, Name, "copy");
 
-        Assert.Equal([Key, "copy"], (await Clients[1 - writer].ListObjectsAsync(Name)).S3Objects.Select(static o => o.Key));
-        Assert.Equal(data, await ReadAsync(Clients[1 - writer], new() { Key = "copy", ChecksumMode = ChecksumMode.ENABLED }));
-        Assert.Equal(data[(size / 3)..], await ReadAsync(Client, new() { Key = Key, ByteRange = size == 0 ? null : new(size / 3, size) }));
-        DeleteObjectsResponse deleted =
-            await Client.DeleteObjectsAsync(new() { BucketName = Name, Objects = [new() { Key = Key }, new() { Key = "copy" }] });
+        Assert.Equal(
+            [Key, "copy"],
+            (await Clients[1 - writer].ListObjectsAsync(Name)).S3Objects.Select(static o => o.Key)
+        );
+        Assert.Equal(
+            data,
+            await ReadAsync(Clients[1 - writer], new() { Key = "copy", ChecksumMode = ChecksumMode.ENABLED })
+        );
+        Assert.Equal(
+            data[(size / 3)..],
+            await ReadAsync(Client, new() { Key = Key, ByteRange = size == 0 ? null : new(size / 3, size) })
+        );
+        DeleteObjectsResponse deleted = await Client.DeleteObjectsAsync(
+            new() { BucketName = Name, Objects = [new() { Key = Key }, new() { Key = "copy" }] }
+        );
         Assert.Equal(2, deleted.DeletedObjects.Count);
         await Client.DeleteBucketAsync(Name);
     }
@@ -40,26 +50,57 @@ public sealed class GatewayTests(GatewayFixture s3) : GatewayTestBase(s3)
     public async Task Default_encryption_hides_the_data_from_the_OSDs_but_not_from_another_gateway()
     {
         await TestRecoveryKey.InstallAsync(S3.Cluster);
-        ServerSideEncryptionRule rule =
-            new() { ServerSideEncryptionByDefault = new() { ServerSideEncryptionAlgorithm = ServerSideEncryptionMethod.AES256 } };
+        ServerSideEncryptionRule rule = new()
+        {
+            ServerSideEncryptionByDefault = new() { ServerSideEncryptionAlgorithm = ServerSideEncryptionMethod.AES256 },
+        };
         await Client.PutBucketEncryptionAsync(
-            new() { BucketName = Name, ServerSideEncryptionConfiguration = new() { ServerSideEncryptionRules = [rule] } });
+            new()
+            {
+                BucketName = Name,
+                ServerSideEncryptionConfiguration = new() { ServerSideEncryptionRules = [rule] },
+            }
+        );
         await PutAsync("k", new string('x', 70_000));
 
         Assert.Equal(Enumerable.Repeat((byte)'x', 70_000), await ReadAsync(Clients[1], new() { Key = "k" }));
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
-        byte[] stored = await (await OpenDataPoolAsync(cluster)).ReadAsync(Assert.Single(await ListPiecesAsync(cluster)));
+        byte[] stored = await (await OpenDataPoolAsync(cluster)).ReadAsync(
+            Assert.Single(await ListPiecesAsync(cluster))
+        );
         Assert.Equal(-1, stored.AsSpan().IndexOf("xxxxxxxx"u8));
     }
 
     [Fact]
     public async Task Exactly_one_of_100_clients_takes_a_lock_even_after_a_delete_marker()
     {
-        await Client.PutBucketVersioningAsync(new() { BucketName = Name, VersioningConfig = new() { Status = VersionStatus.Enabled } });
+        await Client.PutBucketVersioningAsync(
+            new()
+            {
+                BucketName = Name,
+                VersioningConfig = new() { Status = VersionStatus.Enabled },
+            }
+        );
         await Client.DeleteObjectAsync(Name, "lock");
 
-        string?[] errors = await Task.WhenAll(Enumerable.Range(0, 100).Select(i => GetErrorAsync(
-            Clients[i % 2].PutObjectAsync(new() { BucketName = Name, Key = "lock", ContentBody = $"{i}", IfNoneMatch = "*" }))));
+        string?[] errors = await Task.WhenAll(
+            Enumerable
+                .Range(0, 100)
+                .Select(i =>
+                    GetErrorAsync(
+                        Clients[i % 2]
+                            .PutObjectAsync(
+                                new()
+                                {
+                                    BucketName = Name,
+                                    Key = "lock",
+                                    ContentBody = $"{i}",
+                                    IfNoneMatch = "*",
+                                }
+                            )
+                    )
+                )
+        );
 
         Assert.Equal([null, .. Enumerable.Repeat("PreconditionFailed", 99)], errors.Order());
     }
@@ -70,7 +111,15 @@ public sealed class GatewayTests(GatewayFixture s3) : GatewayTestBase(s3)
         await PutAsync("secret", "x");
         DateTime expiry = DateTime.UtcNow.AddDays(1);
         string url = await Client.GetPreSignedURLAsync(
-            new() { BucketName = Name, Key = "in", Verb = HttpVerb.PUT, Protocol = Amazon.S3.Protocol.HTTP, Expires = expiry });
+            new()
+            {
+                BucketName = Name,
+                Key = "in",
+                Verb = HttpVerb.PUT,
+                Protocol = Amazon.S3.Protocol.HTTP,
+                Expires = expiry,
+            }
+        );
         using HttpClient http = new(new SocketsHttpHandler { UseProxy = false });
         Assert.Equal(HttpStatusCode.OK, (await http.PutAsync(url, new ByteArrayContent([1]))).StatusCode);
 
@@ -85,20 +134,36 @@ public sealed class GatewayTests(GatewayFixture s3) : GatewayTestBase(s3)
     {
         byte[] data = RandomNumberGenerator.GetBytes((4 << 20) + 77);
         string key = Convert.ToBase64String(RandomNumberGenerator.GetBytes(32));
-        await Clients[1].PutObjectAsync(new()
-        {
-            BucketName = Name, Key = "k", InputStream = new MemoryStream(data), ServerSideEncryptionCustomerProvidedKey = key,
-            ServerSideEncryptionCustomerMethod = ServerSideEncryptionCustomerMethod.AES256,
-        });
+        await Clients[1]
+            .PutObjectAsync(
+                new()
+                {
+                    BucketName = Name,
+                    Key = "k",
+                    InputStream = new MemoryStream(data),
+                    ServerSideEncryptionCustomerProvidedKey = key,
+                    ServerSideEncryptionCustomerMethod = ServerSideEncryptionCustomerMethod.AES256,
+                }
+            );
 
         Assert.Equal("InvalidRequest", await GetErrorAsync(Clients[1].GetObjectAsync(Name, "k")));
-        foreach ((int first, int last) in new[] { (0, 0), (65_519, 65_520), (65_520, 3 << 20), (4_193_279, data.Length - 1) })
+        foreach (
+            (int first, int last) in new[] { (0, 0), (65_519, 65_520), (65_520, 3 << 20), (4_193_279, data.Length - 1) }
+        )
         {
-            Assert.Equal(data[first..(last + 1)], await ReadAsync(Clients[1], new()
-            {
-                Key = "k", ByteRange = new(first, last), ServerSideEncryptionCustomerProvidedKey = key,
-                ServerSideEncryptionCustomerMethod = ServerSideEncryptionCustomerMethod.AES256,
-            }));
+            Assert.Equal(
+                data[first..(last + 1)],
+                await ReadAsync(
+                    Clients[1],
+                    new()
+                    {
+                        Key = "k",
+                        ByteRange = new(first, last),
+                        ServerSideEncryptionCustomerProvidedKey = key,
+                        ServerSideEncryptionCustomerMethod = ServerSideEncryptionCustomerMethod.AES256,
+                    }
+                )
+            );
         }
     }
 
@@ -124,26 +189,40 @@ public sealed class GatewayTests(GatewayFixture s3) : GatewayTestBase(s3)
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         Bucket splitting = await OpenBucketAsync(cluster, new() { ShardWeight = 4000 });
         ConcurrentBag<string> written = [];
-        Task writers = Parallel.ForAsync(0, Keys, new ParallelOptions { MaxDegreeOfParallelism = 8 }, async (i, token) =>
-        {
-            string key = $"{i * 7 % Keys:d4}".PadRight(1024, 'k');
-            if (i % 3 == 0)
+        Task writers = Parallel.ForAsync(
+            0,
+            Keys,
+            new ParallelOptions { MaxDegreeOfParallelism = 8 },
+            async (i, token) =>
             {
-                await splitting.PutAsync(key, new(new MemoryStream([1]), 1), static () => new() { Owner = "alice" }, null, token);
-            }
-            else
-            {
-                await PutAsync(key, "x", i % 2);
-            }
+                string key = $"{i * 7 % Keys:d4}".PadRight(1024, 'k');
+                if (i % 3 == 0)
+                {
+                    await splitting.PutAsync(
+                        key,
+                        new(new MemoryStream([1]), 1),
+                        static () => new() { Owner = "alice" },
+                        null,
+                        token
+                    );
+                }
+                else
+                {
+                    await PutAsync(key, "x", i % 2);
+                }
 
-            written.Add(key);
-        });
-        for (bool isLast = false; !isLast;)
+                written.Add(key);
+            }
+        );
+        for (bool isLast = false; !isLast; )
         {
             isLast = writers.IsCompleted;
             string[] before = [.. written];
             ListObjectsV2Request request = new() { BucketName = Name, MaxKeys = Keys / 2 };
-            string[] listed = await Client.Paginators.ListObjectsV2(request).S3Objects.Select(static o => o.Key).ToArrayAsync();
+            string[] listed = await Client
+                .Paginators.ListObjectsV2(request)
+                .S3Objects.Select(static o => o.Key)
+                .ToArrayAsync();
             Assert.Empty(before.Except(listed));
             Assert.Equal(listed.Distinct().Order(StringComparer.Ordinal), listed);
         }
@@ -151,8 +230,9 @@ public sealed class GatewayTests(GatewayFixture s3) : GatewayTestBase(s3)
         await writers;
         PoolContext index = await cluster.OpenPoolAsync("s3");
         string prefix = $"index.{splitting.Record.Id}.";
-        await Hang.UntilAsync(
-            async () => await index.ListObjectsAsync().AnyAsync(o => o.Name.StartsWith(prefix, StringComparison.Ordinal)));
+        await Hang.UntilAsync(async () =>
+            await index.ListObjectsAsync().AnyAsync(o => o.Name.StartsWith(prefix, StringComparison.Ordinal))
+        );
     }
 
     [Fact]
@@ -163,7 +243,10 @@ public sealed class GatewayTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.Equal("CN=second", await GetSubjectAsync());
         await File.WriteAllTextAsync(gateway.CertificatePath, "half a file");
         Assert.Equal("CN=second", await GetSubjectAsync());
-        await Hang.UntilAsync(() => GetHealthAsync(), health => health.Contains(gateway.CertificatePath, StringComparison.Ordinal));
+        await Hang.UntilAsync(
+            () => GetHealthAsync(),
+            health => health.Contains(gateway.CertificatePath, StringComparison.Ordinal)
+        );
         gateway.WriteCertificate("weak", rsaBits: 1024);
         Assert.Equal("CN=second", await GetSubjectAsync());
         gateway.WriteCertificate("third", rsaBits: 2048);

@@ -8,25 +8,54 @@ namespace Cairn.S3.Tests.Gateway;
 public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
 {
     [Theory]
-    [InlineData("""
-        "Action": "s3:PutObject", "Condition": {"Null": {"s3:if-none-match": "true"}}
-        """, "PUT", "k", "if-none-match: \"bogus\"")]
-    [InlineData("""
-        "Action": "s3:DeleteObject"
-        """, "DELETE", "k?versionId=null")]
-    [InlineData("""
-        "Action": "s3:GetObjectTagging"
-        """, "PUT", "copy", "x-amz-copy-source: BUCKET/k")]
-    [InlineData("""
-        "Action": "s3:GetObjectVersionAttributes"
-        """, "GET", "k?attributes&versionId=null", "x-amz-object-attributes: ETag")]
+    [InlineData(
+        """
+            "Action": "s3:PutObject", "Condition": {"Null": {"s3:if-none-match": "true"}}
+            """,
+        "PUT",
+        "k",
+        "if-none-match: \"bogus\""
+    )]
+    [InlineData(
+        """
+            "Action": "s3:DeleteObject"
+            """,
+        "DELETE",
+        "k?versionId=null"
+    )]
+    [InlineData(
+        """
+            "Action": "s3:GetObjectTagging"
+            """,
+        "PUT",
+        "copy",
+        "x-amz-copy-source: BUCKET/k"
+    )]
+    [InlineData(
+        """
+            "Action": "s3:GetObjectVersionAttributes"
+            """,
+        "GET",
+        "k?attributes&versionId=null",
+        "x-amz-object-attributes: ETag"
+    )]
     public async Task A_denial_cannot_be_bypassed(string denied, string method, string path, params string[] headers)
     {
         await Client.PutObjectAsync(
-            new() { BucketName = Name, Key = "k", ContentBody = "x", TagSet = [new() { Key = "a", Value = "b" }] });
+            new()
+            {
+                BucketName = Name,
+                Key = "k",
+                ContentBody = "x",
+                TagSet = [new() { Key = "a", Value = "b" }],
+            }
+        );
         await AllowAnyoneAsync(denied: denied);
 
-        Assert.Equal("AccessDenied", await SendAsync(method, path, null, [.. headers.Select(h => h.Replace("BUCKET", Name))]));
+        Assert.Equal(
+            "AccessDenied",
+            await SendAsync(method, path, null, [.. headers.Select(h => h.Replace("BUCKET", Name))])
+        );
     }
 
     [Fact]
@@ -48,13 +77,18 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
         await PutAsync("secret", "x");
         await PutAsync("public", "y");
         await AllowAnyoneAsync();
-        using HttpResponseMessage created = await Anonymous.PostAsync($"{S3.Gateways[0].GetUrl(false)}/{Name}/k?uploads", null);
+        using HttpResponseMessage created = await Anonymous.PostAsync(
+            $"{S3.Gateways[0].GetUrl(false)}/{Name}/k?uploads",
+            null
+        );
         string id = GetField(await created.Content.ReadAsStringAsync(), "UploadId");
         string part = $"k?partNumber=1&uploadId={id}";
 
-        await AllowAnyoneAsync(denied: $$"""
+        await AllowAnyoneAsync(
+            denied: $$"""
             "Action": "s3:PutObject", "Condition": {"{{comparison}}": {"s3:x-amz-copy-source": "{{Name}}/{{key}}"} }
-            """);
+            """
+        );
 
         Assert.Equal("AccessDenied", await SendAsync("PUT", part, null, $"x-amz-copy-source: {Name}/secret"));
         Assert.Equal("AccessDenied", await SendAsync("PUT", part, null, $"x-amz-copy-source: /{Name}/%73ecret"));
@@ -71,14 +105,23 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
     public async Task Only_a_verified_signature_supplies_its_fields_to_a_policy(string field)
     {
         await PutAsync("k", "x");
-        await AllowAnyoneAsync(denied: $$"""
+        await AllowAnyoneAsync(
+            denied: $$"""
             "Action": "s3:GetObject", "Condition": {"Null": {"s3:{{field}}": "true"} }
-            """);
+            """
+        );
 
         Assert.Equal("AccessDenied", await SendAsync("GET", "k", null, $"{field}: 1"));
 
         string url = await Client.GetPreSignedURLAsync(
-            new() { BucketName = Name, Key = "k", Protocol = Amazon.S3.Protocol.HTTP, Expires = DateTime.UtcNow.AddHours(1) });
+            new()
+            {
+                BucketName = Name,
+                Key = "k",
+                Protocol = Amazon.S3.Protocol.HTTP,
+                Expires = DateTime.UtcNow.AddHours(1),
+            }
+        );
         Assert.Equal("x", await Anonymous.GetStringAsync(url));
     }
 
@@ -87,9 +130,11 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
     {
         const string Red = "x-amz-meta-team: red";
         await PutAsync("plain", "x");
-        await AllowAnyoneAsync(denied: """
+        await AllowAnyoneAsync(
+            denied: """
             "Action": "s3:PutObject", "Condition": {"StringNotEquals": {"s3:x-amz-meta-team": "red"}}
-            """);
+            """
+        );
         string source = $"x-amz-copy-source: {Name}/plain";
 
         Assert.Equal("AccessDenied", await SendAsync("PUT", "red", null, source, Red));
@@ -101,10 +146,16 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
     public async Task A_completion_cannot_claim_an_encryption_that_the_upload_lacks()
     {
         await AllowAnyoneAsync();
-        using HttpResponseMessage created = await Anonymous.PostAsync($"{S3.Gateways[0].GetUrl(false)}/{Name}/k?uploads", null);
+        using HttpResponseMessage created = await Anonymous.PostAsync(
+            $"{S3.Gateways[0].GetUrl(false)}/{Name}/k?uploads",
+            null
+        );
         string id = GetField(await created.Content.ReadAsStringAsync(), "UploadId");
 
-        Assert.Equal("InvalidArgument", await SendAsync("POST", $"k?uploadId={id}", null, "x-amz-server-side-encryption: AES256"));
+        Assert.Equal(
+            "InvalidArgument",
+            await SendAsync("POST", $"k?uploadId={id}", null, "x-amz-server-side-encryption: AES256")
+        );
     }
 
     [Fact]
@@ -125,8 +176,14 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
         await Task.WhenAll(Enumerable.Range(0, 40).Select(i => SendAsync("PUT", $"{i}", null)));
         Assert.InRange((await ListKeysAsync()).Length, 1, 5);
 
-        Assert.Equal("QuotaExceeded", await SendAsync("POST", "k?uploads", null, $"x-amz-meta-a: {new string('x', 2000)}"));
-        Assert.Equal("EntityTooLarge", await SendAsync("PUT", "k", new ByteArrayContent(new byte[2000]), "transfer-encoding: chunked"));
+        Assert.Equal(
+            "QuotaExceeded",
+            await SendAsync("POST", "k?uploads", null, $"x-amz-meta-a: {new string('x', 2000)}")
+        );
+        Assert.Equal(
+            "EntityTooLarge",
+            await SendAsync("PUT", "k", new ByteArrayContent(new byte[2000]), "transfer-encoding: chunked")
+        );
     }
 
     [Fact]
@@ -147,11 +204,21 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
     public async Task The_quota_of_a_user_covers_all_buckets_at_once()
     {
         Amazon.Runtime.AWSCredentials user = await InProcessGateway.CreateUserAsync(S3.Cluster, "carol");
-        using AmazonS3Client carol = S3.Gateways[0].Connect(user), elsewhere = S3.Gateways[1].Connect(user);
+        using AmazonS3Client carol = S3.Gateways[0].Connect(user),
+            elsewhere = S3.Gateways[1].Connect(user);
         await S3.Cluster.CairnAsync("s3", "quota", "user", "carol", "--max-size", "10");
         await Task.WhenAll(carol.PutBucketAsync("carol1"), carol.PutBucketAsync("carol2"));
         Task<string?> WriteAsync(string bucket, string key = "k", AmazonS3Client? client = null) =>
-            GetErrorAsync((client ?? carol).PutObjectAsync(new() { BucketName = bucket, Key = key, ContentBody = "123456" }));
+            GetErrorAsync(
+                (client ?? carol).PutObjectAsync(
+                    new()
+                    {
+                        BucketName = bucket,
+                        Key = key,
+                        ContentBody = "123456",
+                    }
+                )
+            );
 
         Assert.Equal((null, "QuotaExceeded"), (await WriteAsync("carol1"), await WriteAsync("carol2")));
         await carol.DeleteObjectAsync("carol1", "k");
@@ -185,8 +252,9 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
     public async Task Removing_a_bucket_does_not_free_the_quota_before_the_data_of_its_uploads()
     {
         await UploadPartAsync("k");
-        InitiateMultipartUploadResponse[] others =
-            await Task.WhenAll(Enumerable.Range(100, 400).Select(i => Client.InitiateMultipartUploadAsync(Name, $"{i}")));
+        InitiateMultipartUploadResponse[] others = await Task.WhenAll(
+            Enumerable.Range(100, 400).Select(i => Client.InitiateMultipartUploadAsync(Name, $"{i}"))
+        );
         await S3.Cluster.CairnAsync("s3", "quota", "bucket", Name, "--max-size", "12000");
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         string piece = Assert.Single(await ListPiecesAsync(cluster));
@@ -195,8 +263,10 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
         // These aborts race with those of the removal, and must not end it early.
         Task removal = Client.DeleteBucketAsync(Name);
         await Parallel.ForEachAsync(
-            others, new ParallelOptions { MaxDegreeOfParallelism = 16 },
-            async (upload, token) => await bucket.Uploads.AbortIfOpenAsync(upload.Key, upload.UploadId, token));
+            others,
+            new ParallelOptions { MaxDegreeOfParallelism = 16 },
+            async (upload, token) => await bucket.Uploads.AbortIfOpenAsync(upload.Key, upload.UploadId, token)
+        );
         await removal;
 
         PoolContext data = await OpenDataPoolAsync(cluster);
@@ -211,11 +281,23 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
         await AllowAnyoneAsync();
         Amazon.Runtime.AWSCredentials user = await InProcessGateway.CreateUserAsync(S3.Cluster, name);
         using AmazonS3Client client = S3.Gateways[0].Connect(user);
-        Uri url = new(await client.GetPreSignedURLAsync(
-            new() { BucketName = Name, Key = "k", Verb = HttpVerb.PUT, Expires = DateTime.UtcNow.AddDays(1) }));
+        Uri url = new(
+            await client.GetPreSignedURLAsync(
+                new()
+                {
+                    BucketName = Name,
+                    Key = "k",
+                    Verb = HttpVerb.PUT,
+                    Expires = DateTime.UtcNow.AddDays(1),
+                }
+            )
+        );
         string[] arguments = ["s3", .. command.Replace("KEY", (await user.GetCredentialsAsync()).AccessKey).Split(' ')];
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
 
-        Assert.Equal("AccessDenied", await PutWithPauseAsync(cluster, () => S3.Cluster.CairnAsync(arguments), url.PathAndQuery));
+        Assert.Equal(
+            "AccessDenied",
+            await PutWithPauseAsync(cluster, () => S3.Cluster.CairnAsync(arguments), url.PathAndQuery)
+        );
     }
 }

@@ -6,7 +6,8 @@ namespace Cairn.S3.Tests.Gateway;
 
 /// <summary>Runs cairn-s3 in this process.</summary>
 internal sealed class InProcessGateway(InProcessCluster cluster, int port, params string[] options)
-    : GatewayEndpoint(cluster.Address, port, cluster.DataDirectory), IAsyncDisposable
+    : GatewayEndpoint(cluster.Address, port, cluster.DataDirectory),
+        IAsyncDisposable
 {
     private InProcessService? _service;
 
@@ -16,7 +17,10 @@ internal sealed class InProcessGateway(InProcessCluster cluster, int port, param
     public async Task StartAsync()
     {
         WriteCertificate("first");
-        _service = InProcessService.Start(S3CommandLine.Build(), ["--conf", cluster.ConfPath, .. ListenOptions, .. options]);
+        _service = InProcessService.Start(
+            S3CommandLine.Build(),
+            ["--conf", cluster.ConfPath, .. ListenOptions, .. options]
+        );
 
         // The port for HTTPS is the last one that the gateway opens.
         await _service.WaitUntilListeningAsync(new IPEndPoint(IPAddress.Parse(cluster.Address), Port + 1));

@@ -4,7 +4,9 @@ using Google.Protobuf;
 
 namespace Cairn.S3.Tests.Gateway;
 
-/// <summary>The monitors store the key for SSE-S3 only if they have a recovery key. Generating one takes seconds of CPU time.</summary>
+/// <summary>
+/// The monitors store the key for SSE-S3 only if they have a recovery key. Generating one takes seconds of CPU time.
+/// </summary>
 internal static class TestRecoveryKey
 {
     /// <summary>The public half of an RSA-4096 key whose private half was discarded.</summary>

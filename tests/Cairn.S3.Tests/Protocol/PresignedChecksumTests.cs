@@ -1,6 +1,8 @@
 namespace Cairn.S3.Tests.Protocol;
 
-/// <summary>By default, the AWS SDK for JavaScript puts the checksum of an empty body into each URL that it presigns.</summary>
+/// <summary>
+/// By default, the AWS SDK for JavaScript puts the checksum of an empty body into each URL that it presigns.
+/// </summary>
 public sealed class PresignedChecksumTests
 {
     private const string Presigned = "X-Amz-Signature=0&X-Amz-Content-Sha256=UNSIGNED-PAYLOAD";
@@ -9,7 +11,10 @@ public sealed class PresignedChecksumTests
 
     [Theory]
     [InlineData($"{Announced}&{EmptyCrc}", "NhCmhg==")]
-    [InlineData("x-amz-sdk-checksum-algorithm=SHA1&x-amz-checksum-sha1=2jmj7l5rSw0yVb%2FvlWAYkK%2FYBwk%3D", "qvTGHdzF6KLavt4PO0gs2a6pQ00=")]
+    [InlineData(
+        "x-amz-sdk-checksum-algorithm=SHA1&x-amz-checksum-sha1=2jmj7l5rSw0yVb%2FvlWAYkK%2FYBwk%3D",
+        "qvTGHdzF6KLavt4PO0gs2a6pQ00="
+    )]
     public void The_placeholder_is_replaced_by_the_checksum_of_the_body(string query, string expected) =>
         Assert.Equal(expected, Upload($"{Presigned}&{query}", []));
 
@@ -24,7 +29,10 @@ public sealed class PresignedChecksumTests
     public void The_same_value_in_a_header_is_verified()
     {
         Dictionary<string, string> headers = new() { ["x-amz-checksum-crc32"] = "AAAAAA==" };
-        Assert.Equal(S3Error.BadDigest, Assert.Throws<S3Exception>(() => Upload($"{Presigned}&{Announced}", headers)).Error);
+        Assert.Equal(
+            S3Error.BadDigest,
+            Assert.Throws<S3Exception>(() => Upload($"{Presigned}&{Announced}", headers)).Error
+        );
     }
 
     /// <returns>The checksum that is stored.</returns>

@@ -13,12 +13,26 @@ public sealed class S3ChecksumTests
     public void A_CRC_has_its_check_value_and_follows_from_those_of_the_parts(string algorithm, string check)
     {
         Assert.Equal(check, Convert.ToHexString(Compute(algorithm, "123456789"u8.ToArray())));
-        Gen.Byte.Array[0, 3000].Array[1, 5].Sample(parts => Assert.Equal(
-            Compute(algorithm, [.. parts.SelectMany(static part => part)]),
-            S3Checksum.Combine(
-                algorithm, isComposite: false,
-                [.. parts.Select(part => new Blob { Size = part.Length, Checksum = ByteString.CopyFrom(Compute(algorithm, part)) })])
-                .Value.ToByteArray()));
+        Gen.Byte.Array[0, 3000]
+            .Array[1, 5]
+            .Sample(parts =>
+                Assert.Equal(
+                    Compute(algorithm, [.. parts.SelectMany(static part => part)]),
+                    S3Checksum
+                        .Combine(
+                            algorithm,
+                            isComposite: false,
+                            [
+                                .. parts.Select(part => new Blob
+                                {
+                                    Size = part.Length,
+                                    Checksum = ByteString.CopyFrom(Compute(algorithm, part)),
+                                }),
+                            ]
+                        )
+                        .Value.ToByteArray()
+                )
+            );
     }
 
     private static byte[] Compute(string algorithm, byte[] data)

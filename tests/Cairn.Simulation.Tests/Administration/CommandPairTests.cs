@@ -5,11 +5,14 @@ namespace Cairn.Simulation.Tests.Administration;
 
 public sealed class CommandPairTests
 {
-    /// <summary>Consecutive seeds run a pair on the same OSD and on different ones, both at once and staggered.</summary>
+    /// <summary>
+    /// Consecutive seeds run a pair on the same OSD and on different ones, both at once and staggered.
+    /// </summary>
     private const int VariantsPerPair = 4;
 
     [Fact]
-    public void No_pair_of_concurrent_destructive_commands_leaves_a_PG_below_min_size() => AssertPairsAreSafe(roundsMin: 1);
+    public void No_pair_of_concurrent_destructive_commands_leaves_a_PG_below_min_size() =>
+        AssertPairsAreSafe(roundsMin: 1);
 
     [Fact]
     [Soak]
@@ -20,18 +23,29 @@ public sealed class CommandPairTests
         // Refusing everything would be safe too. Only 'osd destroy' always needs its flag.
         HashSet<string> uncovered =
         [
-            .. DestructiveCommand.All.Select(static c => c.Name == "osd destroy" ? $"refused {c.Name}" : $"accepted {c.Name}"),
-            "operation Drain Completed", "operation Replace Completed", "operation Retire Completed", "operation RemoveHost Completed",
+            .. DestructiveCommand.All.Select(static c =>
+                c.Name == "osd destroy" ? $"refused {c.Name}" : $"accepted {c.Name}"
+            ),
+            "operation Drain Completed",
+            "operation Replace Completed",
+            "operation Retire Completed",
+            "operation RemoveHost Completed",
             "path safety check repeated",
         ];
         for (int round = 0; round < VariantsPerPair; round++)
         {
             SimulationResult[] results = RunOneVariantOfEachPair(round);
             string[] failed =
-                [.. results.Where(static r => r.Violations.Count > 0).Select(static r => $"--seed {r.Seed}: {r.Violations[0]}")];
+            [
+                .. results
+                    .Where(static r => r.Violations.Count > 0)
+                    .Select(static r => $"--seed {r.Seed}: {r.Violations[0]}"),
+            ];
             Assert.True(failed.Length == 0, $"replay with scripts/soak sim --pairs all\n{string.Join('\n', failed)}");
 
-            uncovered.ExceptWith(results.SelectMany(static r => r.Coverage.Counts).Select(static c => $"{c.Kind} {c.Name}"));
+            uncovered.ExceptWith(
+                results.SelectMany(static r => r.Coverage.Counts).Select(static c => $"{c.Kind} {c.Name}")
+            );
             if (round + 1 >= roundsMin && uncovered.Count == 0)
             {
                 break;
@@ -65,7 +79,9 @@ public sealed class CommandPairTests
         CommandPair pair = new(cluster, Find(first), 0, Find(second), 1, GapUs: 0, FailedOsd: null);
 
         Assert.Empty(PairSimulation.Run(1, pair).Violations);
-        Assert.Contains(PairSimulation.Run(1, pair with { Force = true }).Violations, static v => v.Property == MinSizeChecker.Property);
+        Assert.Contains(PairSimulation.Run(1, pair with { Force = true }).Violations, static v =>
+            v.Property == MinSizeChecker.Property
+        );
     }
 
     private static DestructiveCommand Find(string name) => DestructiveCommand.All.Single(c => c.Name == name);

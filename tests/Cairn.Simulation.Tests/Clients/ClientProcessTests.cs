@@ -66,7 +66,9 @@ public sealed class ClientProcessTests
         SimCluster cluster = StartCluster();
         ClientProcess process = cluster.AddClient();
         cluster.Network.Block(Address.Monitor, process.Address);
-        process.Start(() => process.Client.CreatePoolAsync("other", copies: 3, pgNum: 1)); // With a new ID, the name would be in use.
+
+        // With a new ID, the name would be in use.
+        process.Start(() => process.Client.CreatePoolAsync("other", copies: 3, pgNum: 1));
         Run(cluster, seconds: 5);
         Assert.NotNull(cluster.Monitor.Map.FindPool("other"));
         Assert.Equal(1, process.UnfinishedTasks);
@@ -87,10 +89,15 @@ public sealed class ClientProcessTests
             await pool.WriteFullAsync("a", new byte[1]);
             using CancellationTokenSource cancellation = new();
             Task[] canceled =
-                [pool.ReadAsync("a", 0, 1, cancellation.Token), process.Client.WaitForMapAsync(new(uint.MaxValue), cancellation.Token)];
+            [
+                pool.ReadAsync("a", 0, 1, cancellation.Token),
+                process.Client.WaitForMapAsync(new(uint.MaxValue), cancellation.Token),
+            ];
             cancellation.Cancel();
             await Assert.ThrowsAnyAsync<OperationCanceledException>(() => Task.WhenAll(canceled));
-            Task connecting = Task.WhenAll(Enumerable.Range(0, 20).Select(i => pool.WriteFullAsync($"o{i}", new byte[1])));
+            Task connecting = Task.WhenAll(
+                Enumerable.Range(0, 20).Select(i => pool.WriteFullAsync($"o{i}", new byte[1]))
+            );
             await process.Client.DisposeAsync();
             await Assert.ThrowsAsync<ObjectDisposedException>(() => connecting);
         });
@@ -133,5 +140,6 @@ public sealed class ClientProcessTests
         return cluster;
     }
 
-    private static void Run(SimCluster cluster, int seconds) => cluster.Events.RunUntil(cluster.Events.NowUs + (seconds * SecondUs));
+    private static void Run(SimCluster cluster, int seconds) =>
+        cluster.Events.RunUntil(cluster.Events.NowUs + (seconds * SecondUs));
 }

@@ -12,8 +12,16 @@ public sealed class StaleHandleTests
     private const int Block = VolumePool.BlockBytes;
     private const int ObjectBytes = 64 << 10;
 
-    private readonly SimCluster _cluster =
-        new(seed: 1, new ClusterOptions { LateMapShare = 0, ProposeMinUs = 1_000, ProposeMaxUs = 2_000 }, new EventTrace(0));
+    private readonly SimCluster _cluster = new(
+        seed: 1,
+        new ClusterOptions
+        {
+            LateMapShare = 0,
+            ProposeMinUs = 1_000,
+            ProposeMaxUs = 2_000,
+        },
+        new EventTrace(0)
+    );
 
     private readonly ClientProcess _stale;
     private readonly ClientProcess _other;
@@ -55,7 +63,9 @@ public sealed class StaleHandleTests
     public void A_snapshot_that_was_created_while_the_clock_was_behind_does_not_hide_an_older_one()
     {
         VolumeSnapshot right = null!;
-        Run(_other, async pool => right = await pool.Snapshots.CreateAsync(await pool.CreateAsync("v", Block, ObjectBytes), "right"));
+        Run(_other, async pool =>
+            right = await pool.Snapshots.CreateAsync(await pool.CreateAsync("v", Block, ObjectBytes), "right")
+        );
         _cluster.Monitor.WallClockOffsetMs = -86_400_000;
         Run(_other, static pool => pool.Snapshots.CreateAsync("v", "behind"));
         Run(_other, async pool => Assert.Equal(right.Id, (await pool.Snapshots.FindAsync("v", right.Created)).Id));
@@ -124,7 +134,8 @@ public sealed class StaleHandleTests
             await volume.WriteAsync(end, new byte[] { 7 });
             await pool.Snapshots.CreateAsync("v", "large");
         });
-        _cluster.Monitor.Committed += (change, _, _) => (change.Command?.Volume?.BeginJob is null ? null : _stale)?.Kill();
+        _cluster.Monitor.Committed += (change, _, _) =>
+            (change.Command?.Volume?.BeginJob is null ? null : _stale)?.Kill();
         Run(_stale, pool => pool.ResizeAsync("v", end, allowShrink: true));
 
         Run(_other, async pool =>
@@ -145,7 +156,7 @@ public sealed class StaleHandleTests
     private void Run(ClientProcess process, Func<VolumePool, Task> work)
     {
         process.Start(async () => await work(await VolumePool.OpenAsync(process.Client, "sim")));
-        for (long untilUs = _cluster.Events.NowUs + 60_000_000; process.UnfinishedTasks > 0;)
+        for (long untilUs = _cluster.Events.NowUs + 60_000_000; process.UnfinishedTasks > 0; )
         {
             Assert.True(_cluster.Events.RunNext(untilUs), "the process did not finish");
         }

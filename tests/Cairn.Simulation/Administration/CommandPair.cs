@@ -6,21 +6,32 @@ using Cairn.Simulation.Stores;
 namespace Cairn.Simulation.Administration;
 
 /// <summary>Two destructive commands, and the cluster in which they race.</summary>
-/// <param name="GapUs">The time between the commands. If it is zero, both are checked against one state and proposed in one entry.</param>
+/// <param name="GapUs">
+/// The time between the commands. If it is zero, both are checked against one state and proposed in one entry.
+/// </param>
 /// <param name="FailedOsd">An OSD that fails and is marked out shortly before the commands, or null.</param>
 public sealed record CommandPair(
-    ClusterOptions Cluster, DestructiveCommand First, int FirstOsd, DestructiveCommand Second, int SecondOsd, long GapUs, int? FailedOsd)
+    ClusterOptions Cluster,
+    DestructiveCommand First,
+    int FirstOsd,
+    DestructiveCommand Second,
+    int SecondOsd,
+    long GapUs,
+    int? FailedOsd
+)
 {
     private static readonly (DestructiveCommand A, DestructiveCommand B, bool IsSameOsd, bool IsStaggered)[] Cases =
     [
         .. from a in DestructiveCommand.All.Index()
-           from b in DestructiveCommand.All.Skip(a.Index)
-           from isSameOsd in (bool[])[true, false]
-           from isStaggered in (bool[])[true, false]
-           select (a.Item, b, isSameOsd, isStaggered),
+        from b in DestructiveCommand.All.Skip(a.Index)
+        from isSameOsd in (bool[])[true, false]
+        from isStaggered in (bool[])[true, false]
+        select (a.Item, b, isSameOsd, isStaggered),
     ];
 
-    /// <summary>This many consecutive seeds run every pair on the same OSD and on different ones, both at once and staggered.</summary>
+    /// <summary>
+    /// This many consecutive seeds run every pair on the same OSD and on different ones, both at once and staggered.
+    /// </summary>
     public static int CaseCount => Cases.Length;
 
     public bool Force { get; init; }
@@ -28,7 +39,9 @@ public sealed record CommandPair(
     public static CommandPair FromSeed(ulong seed)
     {
         var random = new SeededRandom(seed ^ 0x9a125);
-        (DestructiveCommand a, DestructiveCommand b, bool isSameOsd, bool isStaggered) = Cases[seed % (ulong)Cases.Length];
+        (DestructiveCommand a, DestructiveCommand b, bool isSameOsd, bool isStaggered) = Cases[
+            seed % (ulong)Cases.Length
+        ];
         (a, b) = random.NextBool(0.5) ? (a, b) : (b, a);
         ClusterOptions cluster = CreateCluster(random);
         int first = random.NextBelow(cluster.OsdCount);
@@ -36,7 +49,8 @@ public sealed record CommandPair(
         long gapUs = isStaggered ? random.NextInRange(1, random.Pick([100_000, 500_000, 2_000_000])) : 0;
 
         // These two commands apply only to an OSD that is down.
-        int? failed = a.Name is "osd rm" or "osd destroy" && random.NextBool(0.7) ? first
+        int? failed =
+            a.Name is "osd rm" or "osd destroy" && random.NextBool(0.7) ? first
             : b.Name is "osd rm" or "osd destroy" && random.NextBool(0.7) ? second
             : random.NextBool(0.2) ? random.NextBelow(cluster.OsdCount)
             : null;
@@ -65,7 +79,13 @@ public sealed record CommandPair(
             ProposeMinUs = 2_000,
             ProposeMaxUs = random.Pick([10_000, 100_000]),
             Disk = new DiskOptions { ReadMaxUs = 200_000 },
-            Pg = new PgOptions { MinLogEntries = logEntries, MaxLogEntries = logEntries, LogTrimBatch = 1, RecoveryMaxActive = 1 },
+            Pg = new PgOptions
+            {
+                MinLogEntries = logEntries,
+                MaxLogEntries = logEntries,
+                LogTrimBatch = 1,
+                RecoveryMaxActive = 1,
+            },
         };
     }
 }

@@ -6,10 +6,13 @@ using Cairn.Simulation.Cluster;
 namespace Cairn.Simulation.Administration;
 
 /// <summary>
-/// Checks that no PG is ever below min_size, from the processes and the contents of the disks rather than from any statistics. Counting
-/// only OSDs that are running and up, min_size of them must have all of a PG's initial objects, and min_size must have each later one.
+/// Checks that no PG is ever below min_size, from the processes and the contents of the disks rather than from any
+/// statistics. Counting only OSDs that are running and up, min_size of them must have all of a PG's initial objects,
+/// and min_size must have each later one.
 /// </summary>
-/// <remarks>Later objects are counted one by one, because a PG that is moving writes them only to its new OSDs.</remarks>
+/// <remarks>
+/// Later objects are counted one by one, because a PG that is moving writes them only to its new OSDs.
+/// </remarks>
 public sealed class MinSizeChecker(SimCluster simCluster) : IChecker
 {
     public const string Property = "no PG is below min_size";
@@ -25,8 +28,11 @@ public sealed class MinSizeChecker(SimCluster simCluster) : IChecker
     public void Add(params IEnumerable<ObjectId> objects)
     {
         uint pgNum = simCluster.Options.PgCount;
-        _groups.AddRange(objects.GroupBy(o => new PgId(o.Pool, ObjectHash.StableMod(o.Hash, pgNum, ObjectHash.GetPgNumMask(pgNum))))
-            .Select(static g => (g.Key, g.ToList())));
+        _groups.AddRange(
+            objects
+                .GroupBy(o => new PgId(o.Pool, ObjectHash.StableMod(o.Hash, pgNum, ObjectHash.GetPgNumMask(pgNum))))
+                .Select(static g => (g.Key, g.ToList()))
+        );
     }
 
     public void Observe()
@@ -41,19 +47,28 @@ public sealed class MinSizeChecker(SimCluster simCluster) : IChecker
         (_lastSeen, LastChangeUs) = (seen, simCluster.Events.NowUs);
         foreach ((PgId pg, List<ObjectId> objects) in _groups)
         {
-            int complete = simCluster.Osds.Count(o => o.IsRunning && map.IsUp(o.Id)
-                && o.Disk.Store.Content.TryGetValue(pg, out var replica) && objects.TrueForAll(replica.Objects.ContainsKey));
+            int complete = simCluster.Osds.Count(o =>
+                o.IsRunning
+                && map.IsUp(o.Id)
+                && o.Disk.Store.Content.TryGetValue(pg, out var replica)
+                && objects.TrueForAll(replica.Objects.ContainsKey)
+            );
             if (complete < map.Pools[pg.Pool].MinSize)
             {
-                _violation ??= new Violation(Property, FormattableString.Invariant(
-                    $"after {LastChangeUs / 1e6} s, in {map.Epoch}, only {complete} OSD(s) have {string.Join(", ", objects)} of pg {pg}"));
+                _violation ??= new Violation(
+                    Property,
+                    FormattableString.Invariant(
+                        $"after {LastChangeUs / 1e6} s, in {map.Epoch}, only {complete} OSD(s) have {string.Join(", ", objects)} of pg {pg}"
+                    )
+                );
             }
         }
     }
 
     public IEnumerable<Violation> Check(SimCluster simCluster)
     {
-        // A PG can stay active on OSDs that it is leaving. It must also have somewhere to go once hosts and replaced disks are back.
+        // A PG can stay active on OSDs that it is leaving. It must also have somewhere to go once hosts and replaced
+        // disks are back.
         OsdMap map = simCluster.Monitor.Map;
         map = map with { Osds = [.. map.Osds.Select(static o => o is null ? null : o with { Up = true })] };
         IEnumerable<Violation> unplaced = map.EnumeratePgs()

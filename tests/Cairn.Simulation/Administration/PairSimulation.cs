@@ -13,8 +13,9 @@ using Cairn.Simulation.Workloads;
 namespace Cairn.Simulation.Administration;
 
 /// <summary>
-/// Runs a pair of destructive commands while a client writes, and lets their operations go as far as they can. A host that enters
-/// maintenance is stopped and stays down. Every acknowledged object must then be readable, which also shows that the PGs are active.
+/// Runs a pair of destructive commands while a client writes, and lets their operations go as far as they can. A host
+/// that enters maintenance is stopped and stays down. Every acknowledged object must then be readable, which also shows
+/// that the PGs are active.
 /// </summary>
 public sealed class PairSimulation
 {
@@ -23,7 +24,9 @@ public sealed class PairSimulation
     private const long PollIntervalUs = 20_000;
     private const long TimeoutUs = 60_000_000;
 
-    /// <summary>Longer than a command, a step of an operation or the stop of a host takes to have a visible effect.</summary>
+    /// <summary>
+    /// Longer than a command, a step of an operation or the stop of a host takes to have a visible effect.
+    /// </summary>
     private const long QuietUs = 2_500_000;
 
     private readonly CommandPair _pair;
@@ -63,8 +66,14 @@ public sealed class PairSimulation
         IChecker[] checkers = [run._minSize, simCluster.Peering, simCluster.Durability];
         Violation[] violations = [.. checkers.SelectMany(checker => checker.Check(simCluster)), .. run._violations];
         return new SimulationResult(
-            seed, [.. violations.Select(v => v with { Text = $"{v.Text} ({pair})" })], run._acknowledged.Count,
-            simCluster.Events.ProcessedCount, simCluster.Events.NowUs, simCluster.Coverage, simCluster.Log);
+            seed,
+            [.. violations.Select(v => v with { Text = $"{v.Text} ({pair})" })],
+            run._acknowledged.Count,
+            simCluster.Events.ProcessedCount,
+            simCluster.Events.NowUs,
+            simCluster.Coverage,
+            simCluster.Log
+        );
     }
 
     private static byte[] GetContent(ObjectId id) => Encoding.ASCII.GetBytes(id.Name);
@@ -88,7 +97,9 @@ public sealed class PairSimulation
         _simCluster.Events.Schedule(startUs + _pair.GapUs, () => Submit(_pair.Second, _pair.SecondOsd));
         RunUntil("the commands and writes are answered", () => _answered == 2 && client.UnfinishedTasks == 0);
         long answeredUs = _simCluster.Events.NowUs;
-        RunUntil("the cluster settles", () => _simCluster.Events.NowUs > Math.Max(answeredUs, _minSize.LastChangeUs) + QuietUs);
+        RunUntil("the cluster settles", () =>
+            _simCluster.Events.NowUs > Math.Max(answeredUs, _minSize.LastChangeUs) + QuietUs
+        );
 
         _acknowledged.ForEach(id => client.Start(() => VerifyAsync(client, id)));
         RunUntil("the final reads are answered", () => client.UnfinishedTasks == 0);
@@ -102,7 +113,9 @@ public sealed class PairSimulation
     {
         (ClusterOptions options, SimMonitor monitor) = (_pair.Cluster, _simCluster.Monitor);
         RunUntil("the OSDs boot", () => _simCluster.Osds.All(o => monitor.Map.IsUp(o.Id)));
-        monitor.Submit(SimCommands.CreatePool(DestructiveCommand.PoolName, options.PgCount, options.PoolSize, options.PoolMinSize));
+        monitor.Submit(
+            SimCommands.CreatePool(DestructiveCommand.PoolName, options.PgCount, options.PoolSize, options.PoolMinSize)
+        );
         RunUntil("the pool is clean", () => monitor.Map.Pools.Count > 0 && _simCluster.IsClean);
         ClientProcess client = _simCluster.AddClient();
         foreach (int index in Enumerable.Range(0, InitialObjects))
@@ -117,7 +130,9 @@ public sealed class PairSimulation
             _simCluster.Osds[failed].Stop();
             monitor.Submit(SimCommands.MarkOut(new OsdId(failed)));
             long untilUs = _simCluster.Events.NowUs + _random.NextInRange(0, _random.Pick([1, 4_000_000]));
-            RunUntil("the failure is known", () => !monitor.Map.IsUp(new OsdId(failed)) && _simCluster.Events.NowUs >= untilUs);
+            RunUntil("the failure is known", () =>
+                !monitor.Map.IsUp(new OsdId(failed)) && _simCluster.Events.NowUs >= untilUs
+            );
         }
 
         return client;
@@ -134,8 +149,9 @@ public sealed class PairSimulation
             _simCluster.Coverage.Count(result.Status == CommandStatus.Ok ? "accepted" : "refused", destructive.Name);
             if (result.Status == CommandStatus.Ok && command.OsdMaintenance is { } maintenance)
             {
-                _simCluster.Events.Schedule(
-                    _random.NextInRange(0, 2_000_000), () => maintenance.Osds.ToList().ForEach(o => _simCluster.Osds[o].Stop()));
+                _simCluster.Events.Schedule(_random.NextInRange(0, 2_000_000), () =>
+                    maintenance.Osds.ToList().ForEach(o => _simCluster.Osds[o].Stop())
+                );
             }
         });
     }
@@ -144,7 +160,9 @@ public sealed class PairSimulation
     {
         var id = new ObjectId(Simulation.PoolId, "", FormattableString.Invariant($"object-{index}"));
         OsdOpReply reply = await client.ApplyAsync(id, [new WriteFullOp(GetContent(id))]);
-        _acknowledged.Add(reply.Status == OpStatus.Ok ? id : throw new InvalidOperationException($"cannot write {id}: {reply.Status}"));
+        _acknowledged.Add(
+            reply.Status == OpStatus.Ok ? id : throw new InvalidOperationException($"cannot write {id}: {reply.Status}")
+        );
         return id;
     }
 
@@ -153,7 +171,9 @@ public sealed class PairSimulation
         OsdOpReply reply = await client.ApplyAsync(id, [new ReadOp(0, 0)]);
         if (reply.Status != OpStatus.Ok || !reply.Results[0].Data.Span.SequenceEqual(GetContent(id)))
         {
-            _violations.Add(new Violation("acknowledged data is readable", $"{id} is missing or has changed: {reply.Status}"));
+            _violations.Add(
+                new Violation("acknowledged data is readable", $"{id} is missing or has changed: {reply.Status}")
+            );
         }
     }
 

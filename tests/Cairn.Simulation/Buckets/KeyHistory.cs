@@ -30,12 +30,14 @@ public sealed class KeyRequest(KeyAction action, int value, long started, int ex
     /// <summary>Whether the write was refused because of its condition.</summary>
     public bool IsRefused { get; set; }
 
-    public override string ToString() => $"{started}..{(Ended == long.MaxValue ? "?" : Ended)} {action} {value}"
+    public override string ToString() =>
+        $"{started}..{(Ended == long.MaxValue ? "?" : Ended)} {action} {value}"
         + $"{(action == KeyAction.Swap ? $" if {expected}" : "")}{(IsRefused ? " refused" : "")}";
 }
 
 /// <summary>
-/// Checks that the requests for one key are linearizable. The state is the stack of its versions, with 0 for a delete marker.
+/// Checks that the requests for one key are linearizable. The state is the stack of its versions, with 0 for a delete
+/// marker.
 /// </summary>
 /// <remarks>Source: Wing and Gong 1993, with Lowe's memoization of visited states.</remarks>
 public static class KeyHistory
@@ -64,10 +66,15 @@ public static class KeyHistory
             }
 
             // The most urgent request is tried first.
-            foreach (int i in ready.Where(i => requests[i].Started <= deadline).OrderByDescending(i => requests[i].Ended))
+            foreach (
+                int i in ready.Where(i => requests[i].Started <= deadline).OrderByDescending(i => requests[i].Ended)
+            )
             {
-                if (Apply(state.Versions, requests[i], isVersioned) is { } versions
-                    && (state.Done | (System.Numerics.BigInteger.One << i), versions) is var next && seen.Add(next))
+                if (
+                    Apply(state.Versions, requests[i], isVersioned) is { } versions
+                    && (state.Done | (System.Numerics.BigInteger.One << i), versions) is var next
+                    && seen.Add(next)
+                )
                 {
                     open.Push(next);
                 }
@@ -81,7 +88,10 @@ public static class KeyHistory
     private static string? Apply(string versions, KeyRequest request, bool isVersioned)
     {
         int current = versions.Length == 0 ? 0 : versions[0];
-        string Push(int value) => isVersioned ? (char)value + versions : value == 0 ? "" : $"{(char)value}";
+        string Push(int value) =>
+            isVersioned ? (char)value + versions
+            : value == 0 ? ""
+            : $"{(char)value}";
         return request.Action switch
         {
             KeyAction.Read => current == request.Value ? versions : null,

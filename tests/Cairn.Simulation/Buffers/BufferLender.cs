@@ -10,8 +10,8 @@ using Cairn.Simulation.Network;
 namespace Cairn.Simulation.Buffers;
 
 /// <summary>
-/// Lends buffers to PGs for exactly as long as an OSD does. The data of a message or a read is released after the effects of its input. The
-/// data of a client request is released by the effect that answers, drops or parks it.
+/// Lends buffers to PGs for exactly as long as an OSD does. The data of a message or a read is released after the
+/// effects of its input. The data of a client request is released by the effect that answers, drops or parks it.
 /// </summary>
 public sealed class BufferLender
 {
@@ -43,7 +43,10 @@ public sealed class BufferLender
     /// <inheritdoc cref="Pg.PgEnvironment.Allocate"/>
     public Memory<byte> Allocate(long token, int length)
     {
-        Invariant.Require(_requests.TryGetValue(token, out Request? request), "a buffer was allocated for a request that has ended");
+        Invariant.Require(
+            _requests.TryGetValue(token, out Request? request),
+            "a buffer was allocated for a request that has ended"
+        );
         byte[] array = new byte[length];
         Array.Fill(array, BufferRelease.PoisonByte); // Pooled buffers are not cleared.
         var buffer = new LentBuffer(array, "a request's working data");
@@ -125,7 +128,9 @@ public sealed class BufferLender
     {
         public List<LentBuffer> Buffers { get; } = [];
 
-        /// <summary>The number of unanswered operations with this token. Scripted tests use the same token for a resend.</summary>
+        /// <summary>
+        /// The number of unanswered operations with this token. Scripted tests use the same token for a resend.
+        /// </summary>
         public int Attempts { get; set; }
     }
 }

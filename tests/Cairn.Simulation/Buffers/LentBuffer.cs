@@ -4,7 +4,8 @@ using Cairn.Common;
 namespace Cairn.Simulation.Buffers;
 
 /// <summary>
-/// A buffer that a PG borrows. Once it is released, any access fails, so a run need not wait for a client to read the wrong bytes.
+/// A buffer that a PG borrows. Once it is released, any access fails, so a run need not wait for a client to read the
+/// wrong bytes.
 /// </summary>
 /// <param name="description">What the buffer holds, for the error message.</param>
 internal sealed class LentBuffer(byte[] array, string description) : MemoryManager<byte>

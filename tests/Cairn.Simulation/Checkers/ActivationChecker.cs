@@ -7,8 +7,9 @@ using Cairn.Simulation.Cluster;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Checks that peering never settles on a log that ends before a write that was acknowledged in an earlier interval. Clients would notice
-/// only if the PG also had enough members to serve them. The check does not apply if disks that held the only replica were lost.
+/// Checks that peering never settles on a log that ends before a write that was acknowledged in an earlier interval.
+/// Clients would notice only if the PG also had enough members to serve them. The check does not apply if disks that
+/// held the only replica were lost.
 /// </summary>
 /// <remarks>The child of a split is checked only once it has acknowledged a write of its own.</remarks>
 public sealed class ActivationChecker : IChecker
@@ -38,12 +39,14 @@ public sealed class ActivationChecker : IChecker
         {
             _first ??= new Violation(
                 "peering keeps every acknowledged write",
-                $"{primary.Whoami} activates pg {primary.Id} in {primary.Interval.Since} at {primary.Log.Head}, before {acknowledged}");
+                $"{primary.Whoami} activates pg {primary.Id} in {primary.Interval.Since} at {primary.Log.Head}, before {acknowledged}"
+            );
         }
     }
 
     /// <param name="Interval">
-    /// The first epoch of the interval in which the reply was sent. For a resent request, this may be later than the write's own interval.
+    /// The first epoch of the interval in which the reply was sent. For a resent request, this may be later than the
+    /// write's own interval.
     /// </param>
     private readonly record struct Acknowledgement(Eversion Version, Epoch Interval);
 }

@@ -10,8 +10,9 @@ using Cairn.Simulation.Cluster;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Checks that once an OSD has a map in which a key is revoked or a capability is removed, it no longer reads or writes for that client,
-/// however long the operation has been queued. Permissions are computed here independently of the product code.
+/// Checks that once an OSD has a map in which a key is revoked or a capability is removed, it no longer reads or writes
+/// for that client, however long the operation has been queued. Permissions are computed here independently of the
+/// product code.
 /// </summary>
 public sealed class AuthorizationChecker : IChecker
 {
@@ -31,18 +32,26 @@ public sealed class AuthorizationChecker : IChecker
             return;
         }
 
-        foreach (LogEntry entry in pg.Log.GetEntriesAfter(head).Where(static e => e.ChangesObject && e.Request != default))
+        foreach (
+            LogEntry entry in pg.Log.GetEntriesAfter(head).Where(static e => e.ChangesObject && e.Request != default)
+        )
         {
             ClientProcess client = simCluster.Clients.First(c => c.Client.Id == entry.Request.Client);
             if (FindViolatedProperty(map, client, isWrite: true) is { } property)
             {
                 _violations.Add(
-                    new Violation(property, $"{pg.Whoami} pg {pg.Id} has map {map.Epoch}, but wrote {entry} for client.{client.Number}"));
+                    new Violation(
+                        property,
+                        $"{pg.Whoami} pg {pg.Id} has map {map.Epoch}, but wrote {entry} for client.{client.Number}"
+                    )
+                );
             }
         }
     }
 
-    /// <summary>Checks the replies to reads. The reply to a write may reflect a decision made under an earlier map.</summary>
+    /// <summary>
+    /// Checks the replies to reads. The reply to a write may reflect a decision made under an earlier map.
+    /// </summary>
     internal void OnReply(OsdId osd, OsdMap map, OpArrival request, OsdOpReply reply)
     {
         if (request.Connection is not SimConnection connection)
@@ -57,15 +66,24 @@ public sealed class AuthorizationChecker : IChecker
         }
 
         string? property = FindViolatedProperty(map, client, isWrite: false);
-        if (property is null ? reply.Status == OpStatus.PermissionDenied : reply.Status is OpStatus.Ok or OpStatus.NotFound)
+        if (
+            property is null
+                ? reply.Status == OpStatus.PermissionDenied
+                : reply.Status is OpStatus.Ok or OpStatus.NotFound
+        )
         {
-            _violations.Add(new Violation(
-                property ?? "authorized reads are not rejected",
-                $"{osd} has map {map.Epoch}, but replied to read {reply.Id} of client.{client.Number} with {reply.Status}"));
+            _violations.Add(
+                new Violation(
+                    property ?? "authorized reads are not rejected",
+                    $"{osd} has map {map.Epoch}, but replied to read {reply.Id} of client.{client.Number} with {reply.Status}"
+                )
+            );
         }
     }
 
-    /// <returns>The property that an OSD would violate by serving the client, or null if the client is authorized.</returns>
+    /// <returns>
+    /// The property that an OSD would violate by serving the client, or null if the client is authorized.
+    /// </returns>
     private static string? FindViolatedProperty(OsdMap map, ClientProcess client, bool isWrite)
     {
         if (client.Credential.Generation < map.Revocations.Generations.GetValueOrDefault(client.Entity))
@@ -74,7 +92,10 @@ public sealed class AuthorizationChecker : IChecker
         }
 
         string? capability = map.Auth.GetValueOrDefault(client.Entity)?.Osd;
-        return client.Entity == ClientCaps.Administrator || capability == ReadAndWrite || (capability == ReadOnly && !isWrite)
+        return
+            client.Entity == ClientCaps.Administrator
+            || capability == ReadAndWrite
+            || (capability == ReadOnly && !isWrite)
             ? null
             : "a removed capability grants no access";
     }

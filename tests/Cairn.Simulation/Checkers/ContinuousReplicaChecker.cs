@@ -6,8 +6,8 @@ using Cairn.Simulation.Stores;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Checks throughout the run that whenever a primary considers its PG clean and has no write in flight, all replicas in its interval are
-/// identical. A divergence in the middle of a run may have been overwritten by its end.
+/// Checks throughout the run that whenever a primary considers its PG clean and has no write in flight, all replicas in
+/// its interval are identical. A divergence in the middle of a run may have been overwritten by its end.
 /// </summary>
 public sealed class ContinuousReplicaChecker : IChecker
 {
@@ -16,14 +16,14 @@ public sealed class ContinuousReplicaChecker : IChecker
     private readonly List<Violation> _violations = [];
 
     public void Start(SimCluster simCluster) => simCluster.Events.Schedule(PollIntervalUs, () =>
-    {
-        if (_violations.Count == 0)
         {
-            CheckCleanPgs(simCluster);
-        }
+            if (_violations.Count == 0)
+            {
+                CheckCleanPgs(simCluster);
+            }
 
-        Start(simCluster);
-    });
+            Start(simCluster);
+        });
 
     public IEnumerable<Violation> Check(SimCluster simCluster) => _violations;
 
@@ -46,12 +46,25 @@ public sealed class ContinuousReplicaChecker : IChecker
     {
         if (pg.Id.Shard.IsValid)
         {
-            PgCore[] shards = [.. pg.Interval.Acting.Select(o => simCluster.Osds[o.Osd.Value].Process?.Find(pg.Id with { Shard = o.Shard }))
-                .Select(static host => host?.Group.Core).OfType<PgCore>().Where(core => core.Interval.Since == pg.Interval.Since)];
+            PgCore[] shards =
+            [
+                .. pg
+                    .Interval.Acting.Select(o =>
+                        simCluster.Osds[o.Osd.Value].Process?.Find(pg.Id with { Shard = o.Shard })
+                    )
+                    .Select(static host => host?.Group.Core)
+                    .OfType<PgCore>()
+                    .Where(core => core.Interval.Since == pg.Interval.Since),
+            ];
             if (shards.Length == pg.Pool.Size && shards.All(static core => core.Backend.PendingVersions.Count == 0))
             {
-                _violations.AddRange(ShardChecker.Check(
-                    pg.Pool, pg.Id, [.. shards.Select(core => simCluster.Osds[core.Whoami.Osd.Value].Disk.Store.Content[core.Id])]));
+                _violations.AddRange(
+                    ShardChecker.Check(
+                        pg.Pool,
+                        pg.Id,
+                        [.. shards.Select(core => simCluster.Osds[core.Whoami.Osd.Value].Disk.Store.Content[core.Id])]
+                    )
+                );
             }
 
             return;
@@ -61,14 +74,22 @@ public sealed class ContinuousReplicaChecker : IChecker
         foreach ((OsdId replica, _) in pg.Replicas)
         {
             SimOsd osd = simCluster.Osds[replica.Value];
-            bool isInSameInterval = osd.Process?.Find(pg.Id) is { } host && host.Group.Interval.Since == pg.Interval.Since;
-            if (isInSameInterval && osd.Disk.Store.Content.TryGetValue(pg.Id, out ModelCollection? copy)
-                && ReplicaChecker.FindDifference(first, copy) is { } difference)
+            bool isInSameInterval =
+                osd.Process?.Find(pg.Id) is { } host && host.Group.Interval.Since == pg.Interval.Since;
+            if (
+                isInSameInterval
+                && osd.Disk.Store.Content.TryGetValue(pg.Id, out ModelCollection? copy)
+                && ReplicaChecker.FindDifference(first, copy) is { } difference
+            )
             {
-                _violations.Add(new Violation("replicas are equal",
-                    FormattableString.Invariant(
-                        $"after {simCluster.Events.NowUs / 1e6} s, pg {pg.Id} is clean, but {primary.Id} and {replica} differ: ")
-                    + difference));
+                _violations.Add(
+                    new Violation(
+                        "replicas are equal",
+                        FormattableString.Invariant(
+                            $"after {simCluster.Events.NowUs / 1e6} s, pg {pg.Id} is clean, but {primary.Id} and {replica} differ: "
+                        ) + difference
+                    )
+                );
                 return;
             }
         }

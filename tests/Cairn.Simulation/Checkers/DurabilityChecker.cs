@@ -7,8 +7,9 @@ using Cairn.Simulation.Cluster;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Checks the write path's invariants at the moment they apply: a replica acknowledges only what is on its disk, and a primary trims only
-/// committed entries from its log. Violating these loses data only if the right OSDs crash within milliseconds.
+/// Checks the write path's invariants at the moment they apply: a replica acknowledges only what is on its disk, and a
+/// primary trims only committed entries from its log. Violating these loses data only if the right OSDs crash within
+/// milliseconds.
 /// </summary>
 public sealed class DurabilityChecker : IChecker
 {
@@ -21,7 +22,9 @@ public sealed class DurabilityChecker : IChecker
         if (replica.Disk.Store.IsVolatile(pg, reply.Committed))
         {
             _first ??= new Violation(
-                "an acknowledged write is durable", $"{replica.Id} pg {pg} acknowledged {reply.Committed}, which is not on its disk");
+                "an acknowledged write is durable",
+                $"{replica.Id} pg {pg} acknowledged {reply.Committed}, which is not on its disk"
+            );
         }
     }
 
@@ -35,7 +38,8 @@ public sealed class DurabilityChecker : IChecker
         {
             _first ??= new Violation(
                 "only committed entries are trimmed",
-                $"{primary.Whoami} pg {primary.Id} trimmed its log to {tail}, but has committed only {committed}");
+                $"{primary.Whoami} pg {primary.Id} trimmed its log to {tail}, but has committed only {committed}"
+            );
         }
     }
 }

@@ -9,8 +9,8 @@ using Cairn.Simulation.Cluster;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Checks that once an OSD has a map in which a client is blocklisted, or has lost a volume's lock, it applies no more of that client's
-/// writes. A client that takes over a volume relies on this.
+/// Checks that once an OSD has a map in which a client is blocklisted, or has lost a volume's lock, it applies no more
+/// of that client's writes. A client that takes over a volume relies on this.
 /// </summary>
 public sealed class FencingChecker : IChecker
 {
@@ -30,17 +30,26 @@ public sealed class FencingChecker : IChecker
             ClientProcess client = simCluster.Clients.First(c => c.Client.Id == entry.Request.Client);
             if (map.Blocklist.ContainsKey(client.BlocklistKey))
             {
-                _violations.Add(new Violation(
-                    "a blocklisted client cannot write",
-                    $"{pg.Whoami} pg {pg.Id} has map {map.Epoch}, which blocklists {client.BlocklistKey}, but wrote {entry}"));
+                _violations.Add(
+                    new Violation(
+                        "a blocklisted client cannot write",
+                        $"{pg.Whoami} pg {pg.Id} has map {map.Epoch}, which blocklists {client.BlocklistKey}, but wrote {entry}"
+                    )
+                );
             }
 
             NamespaceState? state = map.FindNamespace(entry.Object.Pool, entry.Object.Namespace);
-            if (VolumeNamespace.IsVolume(entry.Object.Namespace) && state?.Writers.Any(w => w.Incarnation == client.Client.Id) != true)
+            if (
+                VolumeNamespace.IsVolume(entry.Object.Namespace)
+                && state?.Writers.Any(w => w.Incarnation == client.Client.Id) != true
+            )
             {
-                _violations.Add(new Violation(
-                    "only the lock owner can write to a volume",
-                    $"{pg.Whoami} pg {pg.Id} has map {map.Epoch}, in which client.{client.Number} is not a writer, but wrote {entry}"));
+                _violations.Add(
+                    new Violation(
+                        "only the lock owner can write to a volume",
+                        $"{pg.Whoami} pg {pg.Id} has map {map.Epoch}, in which client.{client.Number} is not a writer, but wrote {entry}"
+                    )
+                );
             }
         }
     }

@@ -6,8 +6,8 @@ using Cairn.Simulation.History;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Checks that every object behaves as if its operations had executed one at a time: nothing acknowledged is lost or applied twice, and no
-/// read is stale.
+/// Checks that every object behaves as if its operations had executed one at a time: nothing acknowledged is lost or
+/// applied twice, and no read is stale.
 /// </summary>
 public sealed class LinearizabilityChecker : IChecker
 {
@@ -33,11 +33,16 @@ public sealed class LinearizabilityChecker : IChecker
     private static string FormatViolation(ObjectId id, List<Operation> operations, int explained)
     {
         var text = new StringBuilder(
-            $"object {id}: no order of its {operations.Count} operations explains the replies (longest valid prefix: {explained}):\n");
+            $"object {id}: no order of its {operations.Count} operations explains the replies (longest valid prefix: {explained}):\n"
+        );
         foreach (Operation operation in operations.OrderBy(static o => o.AnsweredUs))
         {
-            text.Append("    client.").Append(operation.Client).Append(' ').Append(operation.Id.Sequence).Append(' ').AppendLine(
-                OperationFormatter.Format(operation));
+            text.Append("    client.")
+                .Append(operation.Client)
+                .Append(' ')
+                .Append(operation.Id.Sequence)
+                .Append(' ')
+                .AppendLine(OperationFormatter.Format(operation));
         }
 
         return text.ToString();

@@ -3,12 +3,13 @@ using Cairn.Simulation.History;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Searches for an order of one object's operations in which each takes effect between its invocation and its response, and which is valid
-/// for the sequential model. An operation without a response may take effect at any time after its invocation, or never; some only before a
-/// deadline.
+/// Searches for an order of one object's operations in which each takes effect between its invocation and its response,
+/// and which is valid for the sequential model. An operation without a response may take effect at any time after its
+/// invocation, or never; some only before a deadline.
 /// </summary>
 /// <remarks>
-/// Source: Wing and Gong 1993, with Lowe's memoization of visited states ("Testing for linearizability", 2016), as in Porcupine.
+/// Source: Wing and Gong 1993, with Lowe's memoization of visited states ("Testing for linearizability", 2016), as in
+/// Porcupine.
 /// </remarks>
 public sealed class LinearizabilitySearch
 {
@@ -50,7 +51,8 @@ public sealed class LinearizabilitySearch
                 continue;
             }
 
-            // We reached the response of an operation that is not linearized yet, or the end, so the last choice was wrong.
+            // We reached the response of an operation that is not linearized yet, or the end, so the last choice was
+            // wrong.
             if (!_choices.TryPop(out Choice last))
             {
                 return false;
@@ -65,11 +67,14 @@ public sealed class LinearizabilitySearch
     }
 
     private bool TryLinearize(Node call) =>
-        SequentialObject.Apply(_state, _operations[call.Operation]) is { } after && TryChoose(call, after, isOmitted: false);
+        SequentialObject.Apply(_state, _operations[call.Operation]) is { } after
+        && TryChoose(call, after, isOmitted: false);
 
     /// <summary>For an operation that took effect either before a deadline or never, chooses never.</summary>
     private bool TryOmit(Node call) =>
-        call.Response is not null && !_operations[call.Operation].IsAnswered && TryChoose(call, _state, isOmitted: true);
+        call.Response is not null
+        && !_operations[call.Operation].IsAnswered
+        && TryChoose(call, _state, isOmitted: true);
 
     private bool TryChoose(Node call, ObjectValue after, bool isOmitted)
     {
@@ -177,7 +182,8 @@ public sealed class LinearizabilitySearch
         private readonly ulong[] _done = done;
         private readonly ObjectValue _state = state;
 
-        public bool Equals(Configuration other) => _done.AsSpan().SequenceEqual(other._done) && _state.Equals(other._state);
+        public bool Equals(Configuration other) =>
+            _done.AsSpan().SequenceEqual(other._done) && _state.Equals(other._state);
 
         public override bool Equals(object? obj) => obj is Configuration other && Equals(other);
 

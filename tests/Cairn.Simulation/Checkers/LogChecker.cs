@@ -11,8 +11,9 @@ using Cairn.Simulation.Stores;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Checks that the stored PG logs match the history: they are identical on all replicas, contain no request twice, contain every
-/// acknowledged write as far back as they reach, agree with the stored objects, and have all the dups of the running PGs.
+/// Checks that the stored PG logs match the history: they are identical on all replicas, contain no request twice,
+/// contain every acknowledged write as far back as they reach, agree with the stored objects, and have all the dups of
+/// the running PGs.
 /// </summary>
 /// <param name="checksAcknowledged">
 /// Whether acknowledged writes must be in the logs. This is false if disks that held the only replica were lost.
@@ -24,7 +25,8 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
     public IEnumerable<Violation> Check(SimCluster simCluster)
     {
         OsdMap map = simCluster.Monitor.Map;
-        var acknowledged = simCluster.Operations.ByObject.SelectMany(static o => o.Value)
+        var acknowledged = simCluster
+            .Operations.ByObject.SelectMany(static o => o.Value)
             .Where(static o => o.Reply is { Status: OpStatus.Ok } && o.Steps.Any(static s => s.IsWrite))
             .ToLookup(o => GetPg(map, o.Object));
         foreach (Pool pool in map.Pools.Values)
@@ -131,14 +133,16 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
         }
     }
 
-    /// <summary>Finds the requests that a running PG recognizes as duplicates, but would execute again after a restart.</summary>
+    /// <summary>
+    /// Finds the requests that a running PG recognizes as duplicates, but would execute again after a restart.
+    /// </summary>
     private static IEnumerable<string> FindUnstoredDups(PgLog running, PgLog stored)
     {
         List<DupEntry> storedDups = stored.ListDups();
         foreach (DupEntry dup in running.ListDups())
         {
-            // The store trims dups by version and the PG by count, so they can disagree about the oldest. A log that knows that it has
-            // dropped requests rejects a resend that may be one of them.
+            // The store trims dups by version and the PG by count, so they can disagree about the oldest. A log that
+            // knows that it has dropped requests rejects a resend that may be one of them.
             bool isTrimmed = stored.HasUntrackedRequests && storedDups.Count > 0 && dup.Version < storedDups[0].Version;
             if (dup.Request != default && !isTrimmed && !stored.TryFindRequest(dup.Request, out _))
             {
@@ -147,7 +151,9 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
         }
     }
 
-    /// <summary>A request that seems older than it is may be executed twice. Wall clocks would produce such ages.</summary>
+    /// <summary>
+    /// A request that seems older than it is may be executed twice. Wall clocks would produce such ages.
+    /// </summary>
     private static IEnumerable<string> FindImpossibleAges(PgLog running, long runMs)
     {
         long mostDriftMs = runMs / PgTime.DriftDivisor;

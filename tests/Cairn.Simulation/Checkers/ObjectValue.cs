@@ -28,8 +28,11 @@ public sealed class ObjectValue : IEquatable<ObjectValue>
     public ObjectValue WithData(byte[] data) => new(true, data, Mark);
 
     public bool Equals(ObjectValue? other) =>
-        other is not null && _hash == other._hash && Exists == other.Exists && Mark == other.Mark
-            && Data.AsSpan().SequenceEqual(other.Data);
+        other is not null
+        && _hash == other._hash
+        && Exists == other.Exists
+        && Mark == other.Mark
+        && Data.AsSpan().SequenceEqual(other.Data);
 
     public override bool Equals(object? obj) => Equals(obj as ObjectValue);
 

@@ -9,9 +9,9 @@ using Cairn.Simulation.Stores;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Checks peering invariants at the moment they apply: what a replica reports when peering starts is durable, a PG becomes active only
-/// after every member has, an OSD denies having a PG only if it has none of its objects, and a stray is removed only when every member is
-/// complete. Violating these loses data only if a rare event follows.
+/// Checks peering invariants at the moment they apply: what a replica reports when peering starts is durable, a PG
+/// becomes active only after every member has, an OSD denies having a PG only if it has none of its objects, and a
+/// stray is removed only when every member is complete. Violating these loses data only if a rare event follows.
 /// </summary>
 public sealed class PeeringChecker : IChecker
 {
@@ -22,26 +22,34 @@ public sealed class PeeringChecker : IChecker
     public void OnState(SimCluster simCluster, SimOsd simOsd, PlacementGroup pg, string before)
     {
         PgCore core = pg.Core;
-        if (before is "" or nameof(Reset) && core.State is not Reset && core.Log.Count > 0
-            && simOsd.Disk.Store.IsVolatile(pg.Id, core.Log.Head))
+        if (
+            before is "" or nameof(Reset)
+            && core.State is not Reset
+            && core.Log.Count > 0
+            && simOsd.Disk.Store.IsVolatile(pg.Id, core.Log.Head)
+        )
         {
             Add(
                 simCluster,
                 "what a replica reports is durable",
                 $"{simOsd.Id} pg {pg.Id} enters {core.State.GetType().Name} in {pg.Interval.Since}, "
-                + $"but {core.Log.Head} is not on its disk");
+                    + $"but {core.Log.Head} is not on its disk"
+            );
         }
 
         // If the pool was removed, some members may already know and have deleted their replica.
         if (core.IsActive && before is not nameof(Active) && simCluster.Monitor.Map.Pools.ContainsKey(pg.Id.Pool))
         {
-            foreach (PgCore member in GetMembers(simCluster, core)
-                .Where(m => m.Interval.Since == core.Interval.Since && m.State is not ReplicaActive))
+            foreach (
+                PgCore member in GetMembers(simCluster, core)
+                    .Where(m => m.Interval.Since == core.Interval.Since && m.State is not ReplicaActive)
+            )
             {
                 Add(
                     simCluster,
                     "a PG becomes active only after its members",
-                    $"{simOsd.Id} pg {pg.Id} is active in {pg.Interval.Since}, but {member.Whoami} is {member.State.GetType().Name}");
+                    $"{simOsd.Id} pg {pg.Id} is active in {pg.Interval.Since}, but {member.Whoami} is {member.State.GetType().Name}"
+                );
             }
         }
     }
@@ -59,12 +67,16 @@ public sealed class PeeringChecker : IChecker
         foreach ((PgId stored, ModelCollection collection) in simOsd.Disk.Store.Content)
         {
             bool mayContainPg = stored.Pool == pg.Pool && stored.Shard == pg.Shard && stored.Seed <= pg.Seed;
-            if (mayContainPg && collection.Objects.Keys.Any(id => ObjectHash.StableMod(id.Hash, pool.PgNum, mask) == pg.Seed))
+            if (
+                mayContainPg
+                && collection.Objects.Keys.Any(id => ObjectHash.StableMod(id.Hash, pool.PgNum, mask) == pg.Seed)
+            )
             {
                 Add(
                     simCluster,
                     "an absent PG has no objects",
-                    $"{simOsd.Id} reported pg {pg} as absent in {map.Epoch}, but stores some of its objects in pg {stored}");
+                    $"{simOsd.Id} reported pg {pg} as absent in {map.Epoch}, but stores some of its objects in pg {stored}"
+                );
             }
         }
     }
@@ -72,31 +84,39 @@ public sealed class PeeringChecker : IChecker
     public void OnRemoveRequested(SimCluster simCluster, SimOsd simOsd, PlacementGroup pg, OsdId stray)
     {
         PgCore core = pg.Core;
-        bool isFullyReplicated = core.Missing.IsEmpty && core.LastBackfill.IsComplete
+        bool isFullyReplicated =
+            core.Missing.IsEmpty
+            && core.LastBackfill.IsComplete
             && core.Interval.Acting.Count(static o => o.IsValid) == core.Pool.Size
-            && GetMembers(simCluster, core).All(
-                m => m.LastBackfill.IsComplete && (m.Missing.IsEmpty || IsMissingOnlyInFlightWrites(m, core)));
+            && GetMembers(simCluster, core)
+                .All(m => m.LastBackfill.IsComplete && (m.Missing.IsEmpty || IsMissingOnlyInFlightWrites(m, core)));
         if (!isFullyReplicated)
         {
             Add(
                 simCluster,
                 "strays are kept until the PG is fully replicated",
-                $"{simOsd.Id} asked {stray} to remove its replica of pg {pg.Id}, acting [{string.Join(' ', core.Interval.Acting)}]");
+                $"{simOsd.Id} asked {stray} to remove its replica of pg {pg.Id}, acting [{string.Join(' ', core.Interval.Acting)}]"
+            );
         }
     }
 
-    /// <summary>Whether the member is already in a later interval, which may have a write that this primary has not committed.</summary>
+    /// <summary>
+    /// Whether the member is already in a later interval, which may have a write that this primary has not committed.
+    /// </summary>
     private static bool IsMissingOnlyInFlightWrites(PgCore member, PgCore primary) =>
-        member.Interval.Since > primary.Interval.Since && member.Missing.Items.All(i => primary.WriteReplicator.Find(i.Need) is not null);
+        member.Interval.Since > primary.Interval.Since
+        && member.Missing.Items.All(i => primary.WriteReplicator.Find(i.Need) is not null);
 
     /// <summary>Returns the other members whose running process is the one in the primary's map.</summary>
     private static IEnumerable<PgCore> GetMembers(SimCluster simCluster, PgCore primary)
     {
         foreach ((OsdId osd, ShardId shard) in primary.Interval.Acting.Where(o => o.IsValid && o != primary.Whoami))
         {
-            if (simCluster.Osds[osd.Value].Process is { HasMap: true } process
+            if (
+                simCluster.Osds[osd.Value].Process is { HasMap: true } process
                 && process.NetworkAddress == primary.Map.GetOsd(osd)?.DataAddress
-                && process.Find(primary.Id with { Shard = shard }) is { } host)
+                && process.Find(primary.Id with { Shard = shard }) is { } host
+            )
             {
                 yield return host.Group.Core;
             }
@@ -107,7 +127,9 @@ public sealed class PeeringChecker : IChecker
     {
         if (_violations.Count == 0)
         {
-            _violations.Add(new Violation(property, FormattableString.Invariant($"after {simCluster.Events.NowUs / 1e6} s {text}")));
+            _violations.Add(
+                new Violation(property, FormattableString.Invariant($"after {simCluster.Events.NowUs / 1e6} s {text}"))
+            );
         }
     }
 }

@@ -14,14 +14,14 @@ public sealed class QueueChecker : IChecker
     private readonly List<Violation> _violations = [];
 
     public void Start(SimCluster simCluster) => simCluster.Events.Schedule(PollIntervalUs, () =>
-    {
-        foreach (var (osd, host) in GetHostedPgs(simCluster))
         {
-            CheckBounds(osd, host.Group.Core);
-        }
+            foreach (var (osd, host) in GetHostedPgs(simCluster))
+            {
+                CheckBounds(osd, host.Group.Core);
+            }
 
-        Start(simCluster);
-    });
+            Start(simCluster);
+        });
 
     public IEnumerable<Violation> Check(SimCluster simCluster)
     {
@@ -30,9 +30,13 @@ public sealed class QueueChecker : IChecker
             PgCore pg = host.Group.Core;
             if (pg.Clients.WaitingCount + pg.WriteReplicator.InFlightCount + pg.Recovery.Count > 0)
             {
-                _violations.Add(new Violation("queues drain",
-                    $"{osd.Id} pg {pg.Id}: {pg.Clients.WaitingCount} operations are waiting, "
-                    + $"{pg.WriteReplicator.InFlightCount} writes and {pg.Recovery.Count} recoveries are in flight"));
+                _violations.Add(
+                    new Violation(
+                        "queues drain",
+                        $"{osd.Id} pg {pg.Id}: {pg.Clients.WaitingCount} operations are waiting, "
+                            + $"{pg.WriteReplicator.InFlightCount} writes and {pg.Recovery.Count} recoveries are in flight"
+                    )
+                );
             }
         }
 
@@ -42,13 +46,19 @@ public sealed class QueueChecker : IChecker
     private void CheckBounds(SimOsd osd, PgCore pg)
     {
         int dupsMax = pg.Options.DupsTracked + pg.Options.LogTrimBatch;
-        bool isBounded = pg.Clients.WaitingCount < WaitingMax && pg.Durability.Count < WaitingMax
+        bool isBounded =
+            pg.Clients.WaitingCount < WaitingMax
+            && pg.Durability.Count < WaitingMax
             && (pg.Log.DupCount <= dupsMax || pg.Log.Count + pg.Log.DupCount <= 2 * dupsMax);
         if (!isBounded && _violations.Count == 0)
         {
-            _violations.Add(new Violation("queues are bounded",
-                $"{osd.Id} pg {pg.Id}: {pg.Clients.WaitingCount} operations, {pg.Durability.Count} transactions, {pg.Log.Count} log "
-                + $"entries, {pg.Log.DupCount} dups"));
+            _violations.Add(
+                new Violation(
+                    "queues are bounded",
+                    $"{osd.Id} pg {pg.Id}: {pg.Clients.WaitingCount} operations, {pg.Durability.Count} transactions, {pg.Log.Count} log "
+                        + $"entries, {pg.Log.DupCount} dups"
+                )
+            );
         }
     }
 

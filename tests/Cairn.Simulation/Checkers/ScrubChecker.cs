@@ -5,8 +5,9 @@ using Cairn.Simulation.Cluster;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Checks that a scrub that finds an unreadable copy also finds an intact one. <see cref="Faults.BitRotFault"/> corrupts one copy at a
-/// time, so there always is one. The check cannot wait for the end of the run, because a client has usually repaired the object by then.
+/// Checks that a scrub that finds an unreadable copy also finds an intact one. <see cref="Faults.BitRotFault"/>
+/// corrupts one copy at a time, so there always is one. The check cannot wait for the end of the run, because a client
+/// has usually repaired the object by then.
 /// </summary>
 public sealed class ScrubChecker : IChecker
 {
@@ -23,7 +24,9 @@ public sealed class ScrubChecker : IChecker
 
         foreach (InconsistentObject found in pg.Inconsistencies)
         {
-            bool hasUnreadableCopy = found.ErrorsByOsd.Values.Any(static errors => errors.HasFlag(ScrubErrors.ReadError));
+            bool hasUnreadableCopy = found.ErrorsByOsd.Values.Any(static errors =>
+                errors.HasFlag(ScrubErrors.ReadError)
+            );
             if (hasUnreadableCopy && found.AuthoritativeOsd is null)
             {
                 _first ??= new Violation("a scrub finds an intact copy", $"pg {pg.Id}: {found}");

@@ -5,8 +5,8 @@ using Cairn.Simulation.History;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// The sequential specification of one object, against which histories are checked. It is written as simply as possible and independently
-/// of the product's implementation.
+/// The sequential specification of one object, against which histories are checked. It is written as simply as possible
+/// and independently of the product's implementation.
 /// </summary>
 public static class SequentialObject
 {
@@ -15,7 +15,9 @@ public static class SequentialObject
     {
         if (operation.Reply is { Status: OpStatus.IoError or OpStatus.NoSpace })
         {
-            return before; // The only available replica was corrupt, or there was no space. The error was reported and nothing changed.
+            // The only available replica was corrupt, or there was no space. The error was reported and nothing
+            // changed.
+            return before;
         }
 
         ObjectValue state = before;
@@ -30,8 +32,12 @@ public static class SequentialObject
             }
 
             // A resend that is answered from the log has no results, only the status.
-            if (read is { } bytes && reply is { Status: OpStatus.Ok } && reply.Results.Count > i
-                && !reply.Results[i].Data.Span.SequenceEqual(bytes.Span))
+            if (
+                read is { } bytes
+                && reply is { Status: OpStatus.Ok }
+                && reply.Results.Count > i
+                && !reply.Results[i].Data.Span.SequenceEqual(bytes.Span)
+            )
             {
                 return null;
             }
@@ -73,11 +79,23 @@ public static class SequentialObject
                     : v.Mark is null ? (OpStatus.NoData, v, null)
                     : (OpStatus.Ok, v, Encoding.UTF8.GetBytes(v.Mark));
             case CompareExtentOp s:
-                return (Resize(v.Data, Math.Max(v.Data.Length, s.Data.Length)).AsSpan(0, s.Data.Length).SequenceEqual(s.Data.Span)
-                    ? OpStatus.Ok : OpStatus.CompareFailed, v, null);
+                return (
+                    Resize(v.Data, Math.Max(v.Data.Length, s.Data.Length))
+                        .AsSpan(0, s.Data.Length)
+                        .SequenceEqual(s.Data.Span)
+                        ? OpStatus.Ok
+                        : OpStatus.CompareFailed,
+                    v,
+                    null
+                );
             case CompareXattrOp s:
-                return !v.Exists ? (OpStatus.NotFound, v, null)
-                    : ((v.Mark ?? "") == Encoding.UTF8.GetString(s.Value.Span) ? OpStatus.Ok : OpStatus.CompareFailed, v, null);
+                return !v.Exists
+                    ? (OpStatus.NotFound, v, null)
+                    : (
+                        (v.Mark ?? "") == Encoding.UTF8.GetString(s.Value.Span) ? OpStatus.Ok : OpStatus.CompareFailed,
+                        v,
+                        null
+                    );
             default:
                 throw new NotSupportedException($"no workload uses {step.GetType().Name}");
         }
@@ -86,7 +104,10 @@ public static class SequentialObject
     private static ReadOnlyMemory<byte> Slice(byte[] data, ReadOp read)
     {
         int from = (int)Math.Min(read.Offset, (ulong)data.Length);
-        return data.AsMemory(from, read.Length == 0 ? data.Length - from : (int)Math.Min(read.Length, (ulong)(data.Length - from)));
+        return data.AsMemory(
+            from,
+            read.Length == 0 ? data.Length - from : (int)Math.Min(read.Length, (ulong)(data.Length - from))
+        );
     }
 
     private static byte[] Overwrite(byte[] data, int offset, ReadOnlySpan<byte> with)

@@ -5,7 +5,8 @@ using Cairn.Simulation.Cluster;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Checks that once the cluster is idle, no store has a snapshot clone that no snapshot references, or a whiteout without clones.
+/// Checks that once the cluster is idle, no store has a snapshot clone that no snapshot references, or a whiteout
+/// without clones.
 /// </summary>
 public sealed class SnapshotTrimChecker : IChecker
 {
@@ -18,12 +19,16 @@ public sealed class SnapshotTrimChecker : IChecker
             {
                 foreach (var (id, state) in collection.Objects)
                 {
-                    bool isReferenced = id.Snapshot == ObjectId.Head
-                        ? !state.IsWhiteout || state.Older != 0
-                        : map.GetSnapshots(id.Pool, id.Namespace).HasAnyInRange(state.Since, id.Snapshot);
+                    bool isReferenced =
+                        id.Snapshot == ObjectId.Head
+                            ? !state.IsWhiteout || state.Older != 0
+                            : map.GetSnapshots(id.Pool, id.Namespace).HasAnyInRange(state.Since, id.Snapshot);
                     if (!isReferenced)
                     {
-                        yield return new Violation("unreferenced clones and whiteouts are trimmed", $"{osd.Id} pg {pg} still has {id}");
+                        yield return new Violation(
+                            "unreferenced clones and whiteouts are trimmed",
+                            $"{osd.Id} pg {pg} still has {id}"
+                        );
                     }
                 }
             }

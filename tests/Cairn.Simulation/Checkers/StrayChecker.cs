@@ -3,7 +3,9 @@ using Cairn.Simulation.Cluster;
 
 namespace Cairn.Simulation.Checkers;
 
-/// <summary>Checks that some time after the cluster is clean, a PG is stored only on the OSDs it is mapped to.</summary>
+/// <summary>
+/// Checks that some time after the cluster is clean, a PG is stored only on the OSDs it is mapped to.
+/// </summary>
 public sealed class StrayChecker : IChecker
 {
     public IEnumerable<Violation> Check(SimCluster simCluster)
@@ -13,8 +15,11 @@ public sealed class StrayChecker : IChecker
         {
             foreach (PgId pg in osd.Disk.Store.ListCollections())
             {
-                if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum
-                    || !simCluster.PlacementCache.GetActing(map, pg).Contains((osd.Id, pg)))
+                if (
+                    !map.Pools.TryGetValue(pg.Pool, out Pool? pool)
+                    || pg.Seed >= pool.PgNum
+                    || !simCluster.PlacementCache.GetActing(map, pg).Contains((osd.Id, pg))
+                )
                 {
                     yield return new Violation("strays are removed", $"{osd.Id} still has a replica of pg {pg}");
                 }

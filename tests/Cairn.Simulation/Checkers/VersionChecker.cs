@@ -6,8 +6,8 @@ using Cairn.Simulation.History;
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
-/// Checks that no two acknowledged writes to an object have the same version, and that a write invoked after another's reply has a higher
-/// one.
+/// Checks that no two acknowledged writes to an object have the same version, and that a write invoked after another's
+/// reply has a higher one.
 /// </summary>
 public sealed class VersionChecker : IChecker
 {
@@ -17,9 +17,12 @@ public sealed class VersionChecker : IChecker
         {
             // A truncate may change nothing, in which case its reply has the existing version.
             var changes = operations
-                .Where(static o => o.Reply is { Status: OpStatus.Ok }
-                    && o.Steps.Any(static s => s.IsWrite && s is not (TruncateOp or RemoveOp)))
-                .OrderBy(static o => o.Reply!.Version).ToList();
+                .Where(static o =>
+                    o.Reply is { Status: OpStatus.Ok }
+                    && o.Steps.Any(static s => s.IsWrite && s is not (TruncateOp or RemoveOp))
+                )
+                .OrderBy(static o => o.Reply!.Version)
+                .ToList();
             long latestCallUs = long.MinValue;
             for (int i = 0; i < changes.Count; i++)
             {
@@ -29,7 +32,8 @@ public sealed class VersionChecker : IChecker
                     yield return new Violation(
                         "versions increase",
                         $"object {id}: two writes have the same version:\n    {OperationFormatter.Format(changes[i - 1])}\n    "
-                        + $"{OperationFormatter.Format(change)}");
+                            + $"{OperationFormatter.Format(change)}"
+                    );
                 }
 
                 if (change.AnsweredUs < latestCallUs)
@@ -37,7 +41,8 @@ public sealed class VersionChecker : IChecker
                     yield return new Violation(
                         "versions increase",
                         $"object {id}: a write was acknowledged before one with a lower version was invoked:\n    "
-                        + $"{OperationFormatter.Format(change)}");
+                            + $"{OperationFormatter.Format(change)}"
+                    );
                 }
 
                 latestCallUs = Math.Max(latestCallUs, change.InvokedUs);

@@ -20,8 +20,9 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Simulation.Clients;
 
 /// <summary>
-/// A process on a simulated host that runs the product's <see cref="CairnClient"/>, for which it provides the network, the clock and the
-/// randomness. It starts with the monitors' newest map. Code that uses the client must be run with <see cref="Start"/>.
+/// A process on a simulated host that runs the product's <see cref="CairnClient"/>, for which it provides the network,
+/// the clock and the randomness. It starts with the monitors' newest map. Code that uses the client must be run with
+/// <see cref="Start"/>.
 /// </summary>
 public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnvironment
 {
@@ -44,8 +45,9 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
         Credential = new Credential(EntityName.Parse(entity), generation);
         Rights = new ClientPermissions(entity, generation);
         Time = new ProcessClock(simCluster.Events, _context);
-        CairnConfig config = Configs.GetOrAdd(
-            entity, static name => CairnConfig.Load(null, name, [new("fsid", SimMonitor.Fsid), new("mon_host", "mon:3300")]));
+        CairnConfig config = Configs.GetOrAdd(entity, static name =>
+            CairnConfig.Load(null, name, [new("fsid", SimMonitor.Fsid), new("mon_host", "mon:3300")])
+        );
         _monitors = new SimMonitorSession(simCluster, this, _random, config.GetDuration("rados_mon_op_timeout"));
         Client = new CairnClient(new CairnClientOptions(config) { Simulated = this });
         simCluster.Network.Attach(Address, this);
@@ -86,12 +88,16 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
 
     public bool IsFrozen => _context.IsFrozen;
 
-    /// <summary>The number of tasks from <see cref="Start"/> that have not completed. At the end of a run, there must be none.</summary>
+    /// <summary>
+    /// The number of tasks from <see cref="Start"/> that have not completed. At the end of a run, there must be none.
+    /// </summary>
     public int UnfinishedTasks => IsRunning ? _tasks : 0;
 
     int INetworkNode.ProcessNumber => 0;
 
-    /// <summary>Runs asynchronous code in this process. An exception that it does not handle fails the simulation.</summary>
+    /// <summary>
+    /// Runs asynchronous code in this process. An exception that it does not handle fails the simulation.
+    /// </summary>
     public void Start(Func<Task> work)
     {
         _tasks++;
@@ -101,25 +107,31 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
     /// <summary>Waits for simulated time, rounded down to milliseconds.</summary>
     public Task DelayAsync(long delayUs) => Task.Delay(TimeSpan.FromMicroseconds(delayUs), Time);
 
-    /// <summary>Simulates kill -9: none of its code runs again. Each request that it has sent may still take effect.</summary>
+    /// <summary>
+    /// Simulates kill -9: none of its code runs again. Each request that it has sent may still take effect.
+    /// </summary>
     public void Kill() => _context.Kill();
 
-    /// <summary>Simulates SIGSTOP: its timers and incoming messages are held until <see cref="Thaw"/>, and its clock continues.</summary>
+    /// <summary>
+    /// Simulates SIGSTOP: its timers and incoming messages are held until <see cref="Thaw"/>, and its clock continues.
+    /// </summary>
     public void Freeze() => _context.Freeze();
 
     public void Thaw() => _context.Thaw();
 
-    public void OnMaps(IReadOnlyList<OsdMap> maps, MapVersion? past, Epoch oldest) => Run(() => _monitors.OnMaps(maps, past));
+    public void OnMaps(IReadOnlyList<OsdMap> maps, MapVersion? past, Epoch oldest) =>
+        Run(() => _monitors.OnMaps(maps, past));
 
-    public void OnConnectionLost(Address other) => Run(() =>
-    {
-        if (other == Address.Monitor)
+    public void OnConnectionLost(Address other) =>
+        Run(() =>
         {
-            _monitors.ResendCalls();
-        }
+            if (other == Address.Monitor)
+            {
+                _monitors.ResendCalls();
+            }
 
-        _connections.FindAll(c => c.Remote == other).ForEach(static c => c.Reset());
-    });
+            _connections.FindAll(c => c.Remote == other).ForEach(static c => c.Reset());
+        });
 
     internal void Run(Action action) => _context.Run(action);
 
@@ -152,10 +164,12 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
     }
 
     private void ScheduleTick() => _simCluster.Events.Schedule(_random.NextInRange(500_000, 1_500_000), () => Run(() =>
-    {
-        ScheduleTick();
-        _monitors.RenewSubscription();
-        _monitors.ResendCalls();
-        _connections.FindAll(c => c.AwaitsReplies && _random.NextBool(_simCluster.Options.ResetShare)).ForEach(static c => c.Reset());
-    }));
+            {
+                ScheduleTick();
+                _monitors.RenewSubscription();
+                _monitors.ResendCalls();
+                _connections
+                    .FindAll(c => c.AwaitsReplies && _random.NextBool(_simCluster.Options.ResetShare))
+                    .ForEach(static c => c.Reset());
+            }));
 }

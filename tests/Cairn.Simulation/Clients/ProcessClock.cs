@@ -2,7 +2,9 @@ using Cairn.Simulation.Time;
 
 namespace Cairn.Simulation.Clients;
 
-/// <summary>The clock of a client process. It continues while the process is frozen, and the timers that expire fire afterwards.</summary>
+/// <summary>
+/// The clock of a client process. It continues while the process is frozen, and the timers that expire fire afterwards.
+/// </summary>
 internal sealed class ProcessClock(EventQueue events, ProcessContext context) : TimeProvider
 {
     public override long TimestampFrequency => 1_000_000;
@@ -33,7 +35,9 @@ internal sealed class ProcessClock(EventQueue events, ProcessContext context) : 
             int version = ++_version;
             if (!_isDisposed && dueTime != Timeout.InfiniteTimeSpan)
             {
-                events.Schedule(dueTime.Ticks / TimeSpan.TicksPerMicrosecond, () => context.Run(() => Fire(version, period)));
+                events.Schedule(dueTime.Ticks / TimeSpan.TicksPerMicrosecond, () =>
+                    context.Run(() => Fire(version, period))
+                );
             }
 
             return !_isDisposed;

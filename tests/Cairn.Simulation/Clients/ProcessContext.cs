@@ -5,8 +5,8 @@ using Cairn.Simulation.Time;
 namespace Cairn.Simulation.Clients;
 
 /// <summary>
-/// Runs all code of one client process, one callback at a time and in order, on the simulator's thread. Every await in that code returns
-/// here, so a process is frozen by holding the callbacks and killed by dropping them.
+/// Runs all code of one client process, one callback at a time and in order, on the simulator's thread. Every await in
+/// that code returns here, so a process is frozen by holding the callbacks and killed by dropping them.
 /// </summary>
 internal sealed class ProcessContext(EventQueue events) : SimulationContext
 {
@@ -20,7 +20,9 @@ internal sealed class ProcessContext(EventQueue events) : SimulationContext
 
     public bool IsFrozen { get; private set; }
 
-    /// <summary>Runs an action in the process: now, unless the process is frozen or already running a callback.</summary>
+    /// <summary>
+    /// Runs an action in the process: now, unless the process is frozen or already running a callback.
+    /// </summary>
     public void Run(Action action)
     {
         if (!IsKilled)
@@ -44,7 +46,8 @@ internal sealed class ProcessContext(EventQueue events) : SimulationContext
         }
     }
 
-    public override void Send(SendOrPostCallback d, object? state) => throw new NotSupportedException("a simulated process cannot block");
+    public override void Send(SendOrPostCallback d, object? state) =>
+        throw new NotSupportedException("a simulated process cannot block");
 
     public void Kill()
     {
@@ -72,7 +75,11 @@ internal sealed class ProcessContext(EventQueue events) : SimulationContext
         _isDraining = true;
         try
         {
-            for (int count = 0; !IsFrozen && _ready.TryDequeue(out (SendOrPostCallback Callback, object? State) next); count++)
+            for (
+                int count = 0;
+                !IsFrozen && _ready.TryDequeue(out (SendOrPostCallback Callback, object? State) next);
+                count++
+            )
             {
                 Invariant.Require(count < CallbacksMax, "a client must become idle after an input");
                 next.Callback(next.State);

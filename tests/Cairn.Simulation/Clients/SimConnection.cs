@@ -10,8 +10,8 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Clients;
 
 /// <summary>
-/// A connection from a client to one process of an OSD. As with TCP, nothing arrives after a lost frame in the same direction, and the
-/// client learns of the loss only later, when the connection is reset.
+/// A connection from a client to one process of an OSD. As with TCP, nothing arrives after a lost frame in the same
+/// direction, and the client learns of the loss only later, when the connection is reset.
 /// </summary>
 public sealed class SimConnection : IDataConnection, IClientLink
 {
@@ -133,39 +133,43 @@ public sealed class SimConnection : IDataConnection, IClientLink
         _session.OnFrame(frame, payload);
     }
 
-    private void SendToOsd(Action arrive) => _simCluster.Network.Send(
-        Client.Address,
-        Remote,
-        () =>
-        {
-            if (_osd.ProcessNumber != _osdProcess)
+    private void SendToOsd(Action arrive) =>
+        _simCluster.Network.Send(
+            Client.Address,
+            Remote,
+            () =>
             {
-                Lose(ref _losesRequests);
-            }
-            else if (!_losesRequests)
-            {
-                _osd.Run(arrive);
-            }
-        },
-        () => Lose(ref _losesRequests));
-
-    private void SendToClient(Action arrive) => _simCluster.Network.Send(
-        Remote,
-        Client.Address,
-        () =>
-        {
-            if (!_losesReplies)
-            {
-                Client.Run(() =>
+                if (_osd.ProcessNumber != _osdProcess)
                 {
-                    if (!IsClosed)
+                    Lose(ref _losesRequests);
+                }
+                else if (!_losesRequests)
+                {
+                    _osd.Run(arrive);
+                }
+            },
+            () => Lose(ref _losesRequests)
+        );
+
+    private void SendToClient(Action arrive) =>
+        _simCluster.Network.Send(
+            Remote,
+            Client.Address,
+            () =>
+            {
+                if (!_losesReplies)
+                {
+                    Client.Run(() =>
                     {
-                        arrive();
-                    }
-                });
-            }
-        },
-        () => Lose(ref _losesReplies));
+                        if (!IsClosed)
+                        {
+                            arrive();
+                        }
+                    });
+                }
+            },
+            () => Lose(ref _losesReplies)
+        );
 
     private void Lose(ref bool direction)
     {

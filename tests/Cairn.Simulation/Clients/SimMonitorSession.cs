@@ -12,11 +12,15 @@ using Grpc.Core;
 namespace Cairn.Simulation.Clients;
 
 /// <summary>
-/// A client's session with <see cref="SimMonitor"/>, in place of the gRPC session. A call is resent when the connection is lost and about
-/// once a second, until it is answered or times out.
+/// A client's session with <see cref="SimMonitor"/>, in place of the gRPC session. A call is resent when the connection
+/// is lost and about once a second, until it is answered or times out.
 /// </summary>
-internal sealed class SimMonitorSession(SimCluster simCluster, ClientProcess process, SeededRandom random, TimeSpan callTimeout)
-    : IMonitorSession
+internal sealed class SimMonitorSession(
+    SimCluster simCluster,
+    ClientProcess process,
+    SeededRandom random,
+    TimeSpan callTimeout
+) : IMonitorSession
 {
     private readonly List<Action> _unanswered = [];
     private OsdMap _map = simCluster.Monitor.Map;
@@ -37,29 +41,37 @@ internal sealed class SimMonitorSession(SimCluster simCluster, ClientProcess pro
         Command sent = command.Clone();
         if (sent.Id.IsEmpty)
         {
-            sent.Id = ByteString.CopyFrom([.. BitConverter.GetBytes(random.NextULong()), .. BitConverter.GetBytes(random.NextULong())]);
+            sent.Id = ByteString.CopyFrom([
+                .. BitConverter.GetBytes(random.NextULong()),
+                .. BitConverter.GetBytes(random.NextULong()),
+            ]);
         }
 
         CommandResult result = await CallAsync<CommandResult>(
-            reply => simCluster.Monitor.Serve(sent.Clone(), reply, process), cancellationToken);
+            reply => simCluster.Monitor.Serve(sent.Clone(), reply, process),
+            cancellationToken
+        );
         simCluster.Trace($"{process.Address}: {sent.ActionCase}: {result.Status} in e{result.Epoch}");
         await (process.HoldResult?.Invoke(sent) ?? Task.CompletedTask);
         return result;
     }
 
-    public Task<Epoch> GetLatestEpochAsync(CancellationToken cancellationToken) => CallAsync<Epoch>(
-        reply =>
-        {
-            if (!simCluster.Monitor.HasLostHistory)
+    public Task<Epoch> GetLatestEpochAsync(CancellationToken cancellationToken) =>
+        CallAsync<Epoch>(
+            reply =>
             {
-                reply(simCluster.Monitor.Map.Epoch);
-            }
-        },
-        cancellationToken);
+                if (!simCluster.Monitor.HasLostHistory)
+                {
+                    reply(simCluster.Monitor.Map.Epoch);
+                }
+            },
+            cancellationToken
+        );
 
     Task<T> IMonitorSession.CallAsync<T>(
-        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken) =>
-        throw CreateNoGrpcError();
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call,
+        CancellationToken cancellationToken
+    ) => throw CreateNoGrpcError();
 
     public ValueTask DisposeAsync()
     {
@@ -83,20 +95,31 @@ internal sealed class SimMonitorSession(SimCluster simCluster, ClientProcess pro
     public void RenewSubscription()
     {
         Epoch after = _map.Epoch;
-        simCluster.Network.Send(process.Address, Address.Monitor, () => simCluster.Monitor.OnMapRequest(process.Address, after));
+        simCluster.Network.Send(process.Address, Address.Monitor, () =>
+            simCluster.Monitor.OnMapRequest(process.Address, after)
+        );
     }
 
     public void ResendCalls() => _unanswered.ForEach(static send => send());
 
-    private static NotSupportedException CreateNoGrpcError() => new("the simulated monitors serve only commands and maps");
+    private static NotSupportedException CreateNoGrpcError() =>
+        new("the simulated monitors serve only commands and maps");
 
-    /// <param name="serve">Runs at the monitor each time the request arrives, and is given the function that sends a reply.</param>
+    /// <param name="serve">
+    /// Runs at the monitor each time the request arrives, and is given the function that sends a reply.
+    /// </param>
     private async Task<T> CallAsync<T>(Action<Action<T>> serve, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
         TaskCompletionSource<T> reply = new();
-        Action send = () => simCluster.Network.Send(process.Address, Address.Monitor, () => serve(
-            result => simCluster.Network.Send(Address.Monitor, process.Address, () => process.Run(() => reply.TrySetResult(result)))));
+        Action send = () =>
+            simCluster.Network.Send(process.Address, Address.Monitor, () =>
+                serve(result =>
+                    simCluster.Network.Send(Address.Monitor, process.Address, () =>
+                        process.Run(() => reply.TrySetResult(result))
+                    )
+                )
+            );
         _unanswered.Add(send);
         send();
         try
@@ -105,7 +128,10 @@ internal sealed class SimMonitorSession(SimCluster simCluster, ClientProcess pro
         }
         catch (TimeoutException)
         {
-            throw new MonitorException(StatusCode.Unavailable, $"no monitor was available within {callTimeout.TotalSeconds}s");
+            throw new MonitorException(
+                StatusCode.Unavailable,
+                $"no monitor was available within {callTimeout.TotalSeconds}s"
+            );
         }
         finally
         {

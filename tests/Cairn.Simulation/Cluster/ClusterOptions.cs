@@ -6,8 +6,8 @@ using Cairn.Simulation.Stores;
 namespace Cairn.Simulation.Cluster;
 
 /// <summary>
-/// The cluster configuration of one simulation. Times are in microseconds, and shorter than in a real cluster so that a lot happens in a
-/// minute.
+/// The cluster configuration of one simulation. Times are in microseconds, and shorter than in a real cluster so that a
+/// lot happens in a minute.
 /// </summary>
 public sealed record ClusterOptions
 {
@@ -34,7 +34,9 @@ public sealed record ClusterOptions
     /// <summary><c>mon_osd_down_out_interval</c>.</summary>
     public long DownOutIntervalUs { get; init; } = 15_000_000;
 
-    /// <summary>The monitors' options for marking OSDs down and out. If null, they are derived from the times above.</summary>
+    /// <summary>
+    /// The monitors' options for marking OSDs down and out. If null, they are derived from the times above.
+    /// </summary>
     public LivenessOptions? Liveness { get; init; }
 
     /// <summary>The minimum delay from a change at the monitor to the epoch that contains it.</summary>
@@ -45,16 +47,21 @@ public sealed record ClusterOptions
     /// <summary>The fraction of map deliveries to a receiver that are delayed by seconds.</summary>
     public double LateMapShare { get; init; } = 0.05;
 
-    /// <summary>The fraction of requests for which a duplicate arrives seconds later, possibly long after the reply.</summary>
+    /// <summary>
+    /// The fraction of requests for which a duplicate arrives seconds later, possibly long after the reply.
+    /// </summary>
     public double LateCopyShare { get; init; } = 0.02;
 
     /// <summary>
-    /// The probability, about once a second, that a client's connection with unanswered requests is reset. The client then resends requests
-    /// that are still in progress. Some runs have no such resets, because they would hide a resend that the client fails to make.
+    /// The probability, about once a second, that a client's connection with unanswered requests is reset. The client
+    /// then resends requests that are still in progress. Some runs have no such resets, because they would hide a
+    /// resend that the client fails to make.
     /// </summary>
     public double ResetShare { get; init; }
 
-    /// <summary>Whether OSDs send PG statistics to the monitor over the network. Only its safety checks need them.</summary>
+    /// <summary>
+    /// Whether OSDs send PG statistics to the monitor over the network. Only its safety checks need them.
+    /// </summary>
     public bool ReportsPgStats { get; init; }
 
     /// <summary><c>osd_mon_report_interval</c>, with the daemon's default.</summary>
@@ -72,7 +79,9 @@ public sealed record ClusterOptions
     /// <summary>The number of maps that an OSD retains.</summary>
     public int OsdMapsMax { get; init; } = 1000;
 
-    /// <summary>The number of maps that the monitors always retain. Older ones are retained only while PGs are not clean.</summary>
+    /// <summary>
+    /// The number of maps that the monitors always retain. Older ones are retained only while PGs are not clean.
+    /// </summary>
     public uint MonitorMapsMin { get; init; } = 500;
 
     /// <summary>The maximum number of maps that the monitors retain.</summary>

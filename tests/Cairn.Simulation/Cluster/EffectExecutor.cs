@@ -12,9 +12,17 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Cluster;
 
 /// <summary>Executes the effects of placement groups on the simulated disk and network.</summary>
-public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdProcess process, SimShard shard, SeededRandom random)
+public sealed class EffectExecutor(
+    SimCluster simCluster,
+    SimOsd simOsd,
+    SimOsdProcess process,
+    SimShard shard,
+    SeededRandom random
+)
 {
-    /// <summary>The fraction of messages for which a duplicate from an earlier connection arrives after the interval has ended.</summary>
+    /// <summary>
+    /// The fraction of messages for which a duplicate from an earlier connection arrives after the interval has ended.
+    /// </summary>
     private const double StaleDuplicateShare = 0.003;
     private const long StaleDuplicateMaxUs = 4_000_000;
 
@@ -46,11 +54,14 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
         SimOsd target = simCluster.Osds[to.Value];
         PgMessage copy = WireCopy.Create(message);
         OsdId from = simOsd.Id;
-        simCluster.Network.Send(simOsd.Address, target.Address, () => target.Run(() => target.Process!.OnMessage(from, copy)));
+        simCluster.Network.Send(simOsd.Address, target.Address, () =>
+            target.Run(() => target.Process!.OnMessage(from, copy))
+        );
         if (random.NextBool(StaleDuplicateShare))
         {
-            simCluster.Events.Schedule(
-                random.NextInRange(100_000, StaleDuplicateMaxUs), () => target.Run(() => target.Process!.OnStaleDuplicate(from, copy)));
+            simCluster.Events.Schedule(random.NextInRange(100_000, StaleDuplicateMaxUs), () =>
+                target.Run(() => target.Process!.OnStaleDuplicate(from, copy))
+            );
         }
     }
 
@@ -74,7 +85,10 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
         switch (effect)
         {
             case SendMessage s:
-                if (s.Message is Pull or Push && host.Group.Core is { IsPrimary: true, RecoveryCoordinator.IsReserved: false })
+                if (
+                    s.Message is Pull or Push
+                    && host.Group.Core is { IsPrimary: true, RecoveryCoordinator.IsReserved: false }
+                )
                 {
                     simCluster.Coverage.Count("path", "recovery ahead of the queue: a client waits");
                 }
@@ -106,19 +120,21 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
                 simOsd.Disk.Submit(s.Collection ?? pg, s.Transaction, () => process.Post(pg, new Persisted(s.Token)));
                 break;
             case ReadData s:
-                simOsd.Disk.Read(
-                    pg, s.Object, s.Offset, (ulong)s.Length, (data, error) => process.Post(pg, new DataRead(s.Token, data, error)));
+                simOsd.Disk.Read(pg, s.Object, s.Offset, (ulong)s.Length, (data, error) =>
+                    process.Post(pg, new DataRead(s.Token, data, error))
+                );
                 break;
             case RequestUpThru s:
                 Epoch aliveFrom = process.UpFrom;
-                simCluster.Network.Send(
-                    simOsd.Address, Address.Monitor, () => simCluster.MonitorLink.OnUpThruRequest(simOsd.Id, aliveFrom, s.Epoch));
+                simCluster.Network.Send(simOsd.Address, Address.Monitor, () =>
+                    simCluster.MonitorLink.OnUpThruRequest(simOsd.Id, aliveFrom, s.Epoch)
+                );
                 break;
             case RequestPgTemp s:
                 Epoch upFrom = process.UpFrom;
-                simCluster.Network.Send(
-                    simOsd.Address, Address.Monitor, () =>
-                        simCluster.MonitorLink.OnPgTempRequest(simOsd.Id, upFrom, pg.WithoutShard, s.Acting));
+                simCluster.Network.Send(simOsd.Address, Address.Monitor, () =>
+                    simCluster.MonitorLink.OnPgTempRequest(simOsd.Id, upFrom, pg.WithoutShard, s.Acting)
+                );
                 break;
             case RequestReservation s:
                 process.Reservations.Request(pg, s.Kind, s.Priority);

@@ -6,8 +6,8 @@ using Cairn.Simulation.Network;
 namespace Cairn.Simulation.Cluster;
 
 /// <summary>
-/// The requests that OSDs send to the monitors while nothing fails. <see cref="SimMonitor"/> serves them in a simulation, and
-/// Cairn.InProcess forwards them to a real monitor.
+/// The requests that OSDs send to the monitors while nothing fails. <see cref="SimMonitor"/> serves them in a
+/// simulation, and Cairn.InProcess forwards them to a real monitor.
 /// </summary>
 public interface IMonitorLink
 {

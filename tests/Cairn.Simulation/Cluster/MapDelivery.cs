@@ -7,7 +7,8 @@ namespace Cairn.Simulation.Cluster;
 internal static class MapDelivery
 {
     /// <summary>
-    /// Whether the maps include a newer one from the same history. Other maps are ignored, because the correct monitors will return.
+    /// Whether the maps include a newer one from the same history. Other maps are ignored, because the correct monitors
+    /// will return.
     /// </summary>
     public static bool IsFollowedBy(this OsdMap current, IReadOnlyList<OsdMap> maps, MapVersion? past)
     {

@@ -7,7 +7,9 @@ namespace Cairn.Simulation.Cluster;
 /// <summary>A hosted PG and the simulator's state for it.</summary>
 public sealed class PgHost(PlacementGroup pg) : HostedPg(pg)
 {
-    /// <summary>The monotonic time of the next scheduled tick in milliseconds, or long.MaxValue if none is scheduled.</summary>
+    /// <summary>
+    /// The monotonic time of the next scheduled tick in milliseconds, or long.MaxValue if none is scheduled.
+    /// </summary>
     public long NextWakeMs { get; set; } = long.MaxValue;
 
     /// <summary>Its peering state at the last check.</summary>

@@ -22,7 +22,9 @@ public sealed class PlacementCache
 
     /// <summary>Lists the members of a PG's acting set, with the collections that they store it in.</summary>
     public IEnumerable<(OsdId Osd, PgId Pg)> GetActing(OsdMap map, PgId pg) =>
-        PeerId.FromSet(Map(map, pg).Acting, map.Pools[pg.Pool].Type == PoolType.Erasure).Where(static member => member.IsValid)
+        PeerId
+            .FromSet(Map(map, pg).Acting, map.Pools[pg.Pool].Type == PoolType.Erasure)
+            .Where(static member => member.IsValid)
             .Select(member => (member.Osd, pg with { Shard = member.Shard }));
 
     /// <summary>Returns the map along with the PGs that it maps to an OSD.</summary>

@@ -4,7 +4,9 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Simulation.Cluster;
 
-/// <summary>Monitors that continue from an older backup of their data, and so reuse epochs with different contents.</summary>
+/// <summary>
+/// Monitors that continue from an older backup of their data, and so reuse epochs with different contents.
+/// </summary>
 internal sealed class RolledBackMonitors(MonitorState backup)
 {
     private readonly List<OsdMap> _maps = [backup.Map!];
@@ -22,7 +24,9 @@ internal sealed class RolledBackMonitors(MonitorState backup)
         }
     }
 
-    /// <param name="fullMapOnly">Whether they have trimmed the intermediate epochs, so that only the newest map is left.</param>
+    /// <param name="fullMapOnly">
+    /// Whether they have trimmed the intermediate epochs, so that only the newest map is left.
+    /// </param>
     public IReadOnlyList<OsdMap> GetMapsAfter(Epoch epoch, bool fullMapOnly) =>
         [.. _maps.Where(m => m.Epoch > epoch).TakeLast(fullMapOnly ? 1 : _maps.Count)];
 }

@@ -10,7 +10,9 @@ public abstract record SimArrival : IPendingItem
 {
     public int Bytes => 0;
 
-    /// <summary>OSDs resend their messages. A client resends only after a map change, a rejection or a lost connection.</summary>
+    /// <summary>
+    /// OSDs resend their messages. A client resends only after a map change, a rejection or a lost connection.
+    /// </summary>
     public bool IsRetransmitted => this is MessageArrival;
 }
 

@@ -21,8 +21,15 @@ public sealed class SimCluster
 
     static SimCluster() => BufferRelease.IsPoisoning = true;
 
-    /// <param name="createMonitorLink">Connects the OSDs to a monitor outside the simulation. By default, it is simulated too.</param>
-    public SimCluster(ulong seed, ClusterOptions options, EventTrace trace, Func<SimCluster, IMonitorLink>? createMonitorLink = null)
+    /// <param name="createMonitorLink">
+    /// Connects the OSDs to a monitor outside the simulation. By default, it is simulated too.
+    /// </param>
+    public SimCluster(
+        ulong seed,
+        ClusterOptions options,
+        EventTrace trace,
+        Func<SimCluster, IMonitorLink>? createMonitorLink = null
+    )
     {
         Options = options;
         Random = new SeededRandom(seed);
@@ -47,16 +54,21 @@ public sealed class SimCluster
 
     public IMonitorLink MonitorLink { get; }
 
-    public SimMonitor Monitor => MonitorLink as SimMonitor ?? throw new InvalidOperationException("the monitor is not simulated");
+    public SimMonitor Monitor =>
+        MonitorLink as SimMonitor ?? throw new InvalidOperationException("the monitor is not simulated");
 
-    /// <summary>Whether the monitor and the clients are simulated too, which the checkers and the faults require.</summary>
+    /// <summary>
+    /// Whether the monitor and the clients are simulated too, which the checkers and the faults require.
+    /// </summary>
     public bool IsSelfContained => MonitorLink is SimMonitor;
 
     public IReadOnlyList<SimOsd> Osds { get; }
 
     public IReadOnlyList<ClientProcess> Clients => _clients;
 
-    /// <summary>The requests that were passed to PGs. The index is the token with which a PG addresses its reply.</summary>
+    /// <summary>
+    /// The requests that were passed to PGs. The index is the token with which a PG addresses its reply.
+    /// </summary>
     public List<OpArrival> Requests { get; } = [];
 
     public PlacementCache PlacementCache { get; } = new();
@@ -85,26 +97,37 @@ public sealed class SimCluster
     public SortedDictionary<PgId, PgStats> Stats { get; } = [];
 
     public IEnumerable<Address> Subscribers =>
-        Osds.Select(static o => o.Address).Concat(_clients.Where(static c => c.IsRunning).Select(static c => c.Address));
+        Osds.Select(static o => o.Address)
+            .Concat(_clients.Where(static c => c.IsRunning).Select(static c => c.Address));
 
     /// <summary>Starts a process that runs the client library.</summary>
     /// <param name="generation">The generation of its certificate.</param>
     /// <param name="host">The name of its host. By default, it has a host of its own.</param>
     public ClientProcess AddClient(string entity = ClientCaps.Administrator, uint generation = 0, string? host = null)
     {
-        var client = new ClientProcess(this, _clients.Count, entity, generation, host ?? $"client-host-{_clients.Count}");
+        var client = new ClientProcess(
+            this,
+            _clients.Count,
+            entity,
+            generation,
+            host ?? $"client-host-{_clients.Count}"
+        );
         _clients.Add(client);
         return client;
     }
 
-    public IMapSubscriber GetSubscriber(Address address) => address.Role == Role.Osd ? Osds[address.Number] : _clients[address.Number];
+    public IMapSubscriber GetSubscriber(Address address) =>
+        address.Role == Role.Osd ? Osds[address.Number] : _clients[address.Number];
 
     public void Report(PgStats stats)
     {
         Coverage.Count("state", stats.State);
-        if (!Stats.TryGetValue(stats.Pg, out PgStats? known)
-            || (stats.ReportedEpoch, stats.ReportedSequence).CompareTo((known.ReportedEpoch, known.ReportedSequence)) >= 0
-            || stats.ReportedEpoch > known.ReportedEpoch)
+        if (
+            !Stats.TryGetValue(stats.Pg, out PgStats? known)
+            || (stats.ReportedEpoch, stats.ReportedSequence).CompareTo((known.ReportedEpoch, known.ReportedSequence))
+                >= 0
+            || stats.ReportedEpoch > known.ReportedEpoch
+        )
         {
             Stats[stats.Pg] = stats;
         }
@@ -116,9 +139,18 @@ public sealed class SimCluster
     public IReadOnlyList<PgId> GetUncleanPgs()
     {
         OsdMap map = Monitor.Map;
-        return [.. map.Pools.Values.SelectMany(static p => Enumerable.Range(0, (int)p.PgNum).Select(s => new PgId(p.Id, (uint)s)))
-            .Where(pg => !Stats.TryGetValue(pg, out PgStats? stats) || !stats.State.Contains("active+clean", StringComparison.Ordinal)
-                || stats.ReportedBy != PlacementCache.Map(map, pg).ActingPrimary)];
+        return
+        [
+            .. map
+                .Pools.Values.SelectMany(static p =>
+                    Enumerable.Range(0, (int)p.PgNum).Select(s => new PgId(p.Id, (uint)s))
+                )
+                .Where(pg =>
+                    !Stats.TryGetValue(pg, out PgStats? stats)
+                    || !stats.State.Contains("active+clean", StringComparison.Ordinal)
+                    || stats.ReportedBy != PlacementCache.Map(map, pg).ActingPrimary
+                ),
+        ];
     }
 
     public void Trace(string text) => Log.Add(Events.NowUs, text);

@@ -6,18 +6,28 @@ using Cairn.Simulation.Network;
 
 namespace Cairn.Simulation.Cluster;
 
-/// <summary>Pings every OSD that is up, and reports its own statistics and the failures that the product's table finds.</summary>
-/// <remarks>A silent peer is reported with the next ping, which is up to one interval later than a real OSD reports it.</remarks>
+/// <summary>
+/// Pings every OSD that is up, and reports its own statistics and the failures that the product's table finds.
+/// </summary>
+/// <remarks>
+/// A silent peer is reported with the next ping, which is up to one interval later than a real OSD reports it.
+/// </remarks>
 public sealed class SimHeartbeats(SimCluster simCluster, SimOsd simOsd, SimOsdProcess process)
 {
-    private readonly HeartbeatTable _table = new(simCluster.Options.HeartbeatGraceUs / 1000, simCluster.Options.HeartbeatIntervalUs / 1000);
+    private readonly HeartbeatTable _table = new(
+        simCluster.Options.HeartbeatGraceUs / 1000,
+        simCluster.Options.HeartbeatIntervalUs / 1000
+    );
 
     private long NowMs => simCluster.Events.NowMs;
 
-    public OsdStat Describe() => new()
-    {
-        Osd = simOsd.Id.Value, UpFrom = process.UpFrom.Value, HeartbeatPeers = { _table.Peers.Select(static o => o.Value) },
-    };
+    public OsdStat Describe() =>
+        new()
+        {
+            Osd = simOsd.Id.Value,
+            UpFrom = process.UpFrom.Value,
+            HeartbeatPeers = { _table.Peers.Select(static o => o.Value) },
+        };
 
     public void SendHeartbeats()
     {
@@ -83,19 +93,19 @@ public sealed class SimHeartbeats(SimCluster simCluster, SimOsd simOsd, SimOsdPr
         int life = simOsd.ProcessNumber;
         long sentMs = NowMs;
         simCluster.Network.Send(simOsd.Address, other.Address, () => other.Run(() =>
-        {
-            if (other.Process!.NetworkAddress != address)
             {
-                return;
-            }
-
-            simCluster.Network.Send(other.Address, simOsd.Address, () => simOsd.Run(() =>
-            {
-                if (simOsd.ProcessNumber == life)
+                if (other.Process!.NetworkAddress != address)
                 {
-                    OnReply(peer, sentMs);
+                    return;
                 }
+
+                simCluster.Network.Send(other.Address, simOsd.Address, () => simOsd.Run(() =>
+                    {
+                        if (simOsd.ProcessNumber == life)
+                        {
+                            OnReply(peer, sentMs);
+                        }
+                    }));
             }));
-        }));
     }
 }

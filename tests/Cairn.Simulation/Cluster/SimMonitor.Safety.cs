@@ -8,7 +8,8 @@ using Cairn.Simulation.Network;
 
 namespace Cairn.Simulation.Cluster;
 
-// This part of the class drives SafetyPolicy and OperationPolicy, as the leader does. It requires ClusterOptions.ReportsPgStats.
+// This part of the class drives SafetyPolicy and OperationPolicy, as the leader does. It requires
+// ClusterOptions.ReportsPgStats.
 public sealed partial class SimMonitor
 {
     private const long LeaderIntervalUs = 500_000;
@@ -18,8 +19,11 @@ public sealed partial class SimMonitor
 
     private ClusterMapping? _mapping;
 
-    /// <summary>Submits a command through the leader's safety check, which the other ways to submit one bypass.</summary>
-    public void SubmitChecked(Command command, Action<ChangeResult> onResult) => CheckAndPropose(ToChange(command), onResult);
+    /// <summary>
+    /// Submits a command through the leader's safety check, which the other ways to submit one bypass.
+    /// </summary>
+    public void SubmitChecked(Command command, Action<ChangeResult> onResult) =>
+        CheckAndPropose(ToChange(command), onResult);
 
     /// <summary>Advances the long operations from now on.</summary>
     public void RunOperations()
@@ -65,7 +69,13 @@ public sealed partial class SimMonitor
 
     private ClusterObservation Observe()
     {
-        _mapping = ReferenceEquals(_mapping?.Map, _state.Map) ? _mapping! : ClusterMapping.Compute(_state.Map!, _mapping);
-        return new ClusterObservation(_stats.GetPgViews(_mapping, _simCluster.Events.NowMs, PgStaleAfterMs), [.. _stats.Osds], []);
+        _mapping = ReferenceEquals(_mapping?.Map, _state.Map)
+            ? _mapping!
+            : ClusterMapping.Compute(_state.Map!, _mapping);
+        return new ClusterObservation(
+            _stats.GetPgViews(_mapping, _simCluster.Events.NowMs, PgStaleAfterMs),
+            [.. _stats.Osds],
+            []
+        );
     }
 }

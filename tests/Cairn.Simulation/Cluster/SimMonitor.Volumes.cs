@@ -15,18 +15,22 @@ namespace Cairn.Simulation.Cluster;
 // This part of the class serves the volume catalog with the product's VolumeService, as the leader does.
 public sealed partial class SimMonitor
 {
-    /// <summary>The catalog that each pool's volume directory had at the last recovery, and the time from which it can be read.</summary>
+    /// <summary>
+    /// The catalog that each pool's volume directory had at the last recovery, and the time from which it can be read.
+    /// </summary>
     private readonly SortedDictionary<long, (PoolCatalog Catalog, long ReadableUs)> _directories = [];
 
     private VolumeService _volumes = new();
 
     /// <summary>
-    /// Reports each change in log order, before its sender has the result. The function computes the state right after that change. A
-    /// command that was resent is reported again, with its first result.
+    /// Reports each change in log order, before its sender has the result. The function computes the state right after
+    /// that change. A command that was resent is reported again, with its first result.
     /// </summary>
     public event Action<Change, ChangeResult, Func<MonitorState>>? Committed;
 
-    /// <summary>Reports that the monitors have been replaced by ones that have no handles, or only outdated ones.</summary>
+    /// <summary>
+    /// Reports that the monitors have been replaced by ones that have no handles, or only outdated ones.
+    /// </summary>
     public event Action? Recovered;
 
     /// <summary>The replicated state, for workloads and checkers.</summary>
@@ -34,7 +38,9 @@ public sealed partial class SimMonitor
 
     public bool HasLeader => HasQuorum && !HasLostHistory;
 
-    /// <summary>Handles a client's command. Without a leader, a query gets no reply, and the client resends it.</summary>
+    /// <summary>
+    /// Handles a client's command. Without a leader, a query gets no reply, and the client resends it.
+    /// </summary>
     public void Serve(Command command, Action<CommandResult> reply, ClientProcess sender)
     {
         if (command.Volume is not { } volume)
@@ -47,7 +53,11 @@ public sealed partial class SimMonitor
         }
         else if (!VolumeService.IsQuery(volume))
         {
-            Submit(command, result => reply(VolumeService.Complete(_state, sender.Entity, volume, result.ToWire())), sender);
+            Submit(
+                command,
+                result => reply(VolumeService.Complete(_state, sender.Entity, volume, result.ToWire())),
+                sender
+            );
         }
         else if (HasLeader)
         {
@@ -55,7 +65,10 @@ public sealed partial class SimMonitor
         }
     }
 
-    /// <summary>Replaces the monitors, as <c>cairn-mon rebuild</c> or <c>restore</c> does. The volume directories are up to date.</summary>
+    /// <summary>
+    /// Replaces the monitors, as <c>cairn-mon rebuild</c> or <c>restore</c> does. The volume directories are up to
+    /// date.
+    /// </summary>
     /// <param name="loadMaxUs">The longest time for which a directory cannot be read.</param>
     public void Recover(SeededRandom random, long loadMaxUs)
     {
@@ -65,11 +78,13 @@ public sealed partial class SimMonitor
         }
 
         MonitorState backup = random.Pick([MonitorState.Empty, _state, random.Pick(_states), _states[^1]]);
-        MonitorState recovered = MonitorRecoveryPlan.Create(backup, new RecoveredMaps("osd.0", [.. _maps]), [])!
+        MonitorState recovered = MonitorRecoveryPlan
+            .Create(backup, new RecoveredMaps("osd.0", [.. _maps]), [])!
             .BuildState(new MonitorEntry("b", "10.0.0.2:3300", "10.0.0.2:3301"));
         _simCluster.Trace($"mon: recovered from a backup of e{backup.Epoch.Value}");
 
-        // A real recovery outlasts the clients' timeouts, so no command is resent across it. The cached results have the same effect.
+        // A real recovery outlasts the clients' timeouts, so no command is resent across it. The cached results have
+        // the same effect.
         _changes.Clear();
         _callbacks.Clear();
         _volumes = new VolumeService();
@@ -83,11 +98,17 @@ public sealed partial class SimMonitor
         {
             if (_directories.TryGetValue(pool, out var directory) && directory.ReadableUs <= _simCluster.Events.NowUs)
             {
-                Dictionary<string, byte[]> entries =
-                    directory.Catalog.GetDirectoryChanges([]).ToDictionary(static e => e.Key, static e => e.Value!);
-                foreach (Change change in CatalogLoader.CreateChanges(
-                    pool, _state.Volumes.Pools.GetValueOrDefault(pool), VolumeDirectory.Decode(pool, entries),
-                    VolumeDirectory.EncodeVersion(directory.Catalog.Version)))
+                Dictionary<string, byte[]> entries = directory
+                    .Catalog.GetDirectoryChanges([])
+                    .ToDictionary(static e => e.Key, static e => e.Value!);
+                foreach (
+                    Change change in CatalogLoader.CreateChanges(
+                        pool,
+                        _state.Volumes.Pools.GetValueOrDefault(pool),
+                        VolumeDirectory.Decode(pool, entries),
+                        VolumeDirectory.EncodeVersion(directory.Catalog.Version)
+                    )
+                )
                 {
                     Propose(change);
                 }
@@ -126,8 +147,9 @@ public sealed partial class SimMonitor
         for (int i = 0; i < changes.Length; i++)
         {
             int count = i + 1;
-            Committed?.Invoke(
-                changes[i], results[i], () => count == changes.Length ? _state : before.Apply(CreateLogEntry(changes[..count])).State);
+            Committed?.Invoke(changes[i], results[i], () =>
+                count == changes.Length ? _state : before.Apply(CreateLogEntry(changes[..count])).State
+            );
         }
 
         return results;

@@ -17,8 +17,9 @@ using Cairn.Simulation.Time;
 namespace Cairn.Simulation.Cluster;
 
 /// <summary>
-/// The monitors as the cluster sees them: the real replicated state machine and the real liveness rules, on a single-node log. Changes are
-/// batched for a while and then produce at most one epoch. A fault may remove the quorum, after which nothing changes.
+/// The monitors as the cluster sees them: the real replicated state machine and the real liveness rules, on a
+/// single-node log. Changes are batched for a while and then produce at most one epoch. A fault may remove the quorum,
+/// after which nothing changes.
 /// </summary>
 public sealed partial class SimMonitor : INetworkNode, IMonitorLink
 {
@@ -35,7 +36,12 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     private readonly LivenessOptions _liveness;
 
     // Boots are delayed only briefly, not for minutes as in a real cluster, because a run lasts one minute.
-    private readonly Limits _limits = new() { FlapDownsMax = 5, FlapPeriodMs = 30_000, FlapDelayMs = 500 };
+    private readonly Limits _limits = new()
+    {
+        FlapDownsMax = 5,
+        FlapPeriodMs = 30_000,
+        FlapDelayMs = 500,
+    };
     private MonitorState _state = MonitorState.Empty;
     private RolledBackMonitors? _rolledBack;
     private bool _proposing;
@@ -44,13 +50,14 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     public SimMonitor(SimCluster simCluster)
     {
         _simCluster = simCluster;
-        _liveness = simCluster.Options.Liveness ?? new LivenessOptions
-        {
-            DownOutIntervalMs = simCluster.Options.DownOutIntervalUs / 1000,
-            ReportLifetimeMs = 2 * simCluster.Options.HeartbeatGraceUs / 1000,
-            ReportTimeoutMs = GetSilenceTimeoutUs(simCluster.Options) / 1000,
-            MinInRatio = 0.3, // More permissive than in a real cluster, so that more data moves.
-        };
+        _liveness = simCluster.Options.Liveness
+            ?? new LivenessOptions
+            {
+                DownOutIntervalMs = simCluster.Options.DownOutIntervalUs / 1000,
+                ReportLifetimeMs = 2 * simCluster.Options.HeartbeatGraceUs / 1000,
+                ReportTimeoutMs = GetSilenceTimeoutUs(simCluster.Options) / 1000,
+                MinInRatio = 0.3, // More permissive than in a real cluster, so that more data moves.
+            };
         Apply([new Change { Genesis = new Genesis { Fsid = WireGuid.Write(new Guid(Fsid)) } }]);
         Apply([.. Enumerable.Range(0, simCluster.Options.OsdCount).Select(i => ToChange(SimCommands.CreateOsd(i, 0)))]);
         simCluster.Network.Attach(Address.Monitor, this);
@@ -64,7 +71,9 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     /// <summary>Whether there is a quorum. Without one, maps are served but not changed.</summary>
     public bool HasQuorum { get; set; } = true;
 
-    /// <summary>Whether the monitors were restored from an older backup and know nothing of what happened after it.</summary>
+    /// <summary>
+    /// Whether the monitors were restored from an older backup and know nothing of what happened after it.
+    /// </summary>
     public bool HasLostHistory => _rolledBack is not null;
 
     /// <summary>The newest map as subscribers have it, built from the incrementals that they are sent.</summary>
@@ -76,7 +85,8 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     private long ClockMs => EventQueue.UnixStartMs + _simCluster.Events.NowMs;
 
     /// <summary>
-    /// Returns the time within which an unresponsive OSD must be marked down, allowing for the reports and the final epochs.
+    /// Returns the time within which an unresponsive OSD must be marked down, allowing for the reports and the final
+    /// epochs.
     /// </summary>
     public static long GetDetectionTimeoutUs(ClusterOptions options) =>
         (2 * GetSilenceTimeoutUs(options)) + (5 * options.HeartbeatIntervalUs);
@@ -86,14 +96,13 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     /// <summary>The oldest map that the monitors retain.</summary>
     public Epoch Oldest { get; private set; } = new(1);
 
-    public void OnConnectionLost(Address other)
-    {
-    }
+    public void OnConnectionLost(Address other) { }
 
     public void OnMapRequest(Address by, Epoch after) => SendMaps(by, after);
 
     /// <summary>
-    /// Serves an OSD's request for past maps, starting at an epoch or at the oldest map. It returns none if the first has been trimmed.
+    /// Serves an OSD's request for past maps, starting at an epoch or at the oldest map. It returns none if the first
+    /// has been trimmed.
     /// </summary>
     public void OnHistoryRequest(SimOsd by, Epoch from, Action<IReadOnlyList<OsdMap>> answer)
     {
@@ -105,19 +114,23 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
                 return; // The OSD detects that these monitors have the wrong history, and retries.
             }
 
-            IReadOnlyList<OsdMap> maps = from == Epoch.None ? GetMapsFrom(Oldest) : from < Oldest ? [] : GetMapsFrom(from);
+            IReadOnlyList<OsdMap> maps =
+                from == Epoch.None ? GetMapsFrom(Oldest)
+                : from < Oldest ? []
+                : GetMapsFrom(from);
             _simCluster.Network.Send(Address.Monitor, by.Address, () => by.Run(() =>
-            {
-                if (by.ProcessNumber == life)
                 {
-                    answer(maps);
-                }
-            }));
+                    if (by.ProcessNumber == life)
+                    {
+                        answer(maps);
+                    }
+                }));
         });
     }
 
     /// <summary>
-    /// Restores the monitors from an older backup, lets them advance without any OSD seeing it, and then publishes the resulting maps.
+    /// Restores the monitors from an older backup, lets them advance without any OSD seeing it, and then publishes the
+    /// resulting maps.
     /// </summary>
     /// <param name="lost">The number of epochs that are lost.</param>
     /// <param name="changes">The commands to apply in the meantime. Each creates an epoch.</param>
@@ -130,7 +143,8 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
         }
 
         _simCluster.Trace(
-            $"mon: rolled back to {_rolledBack.Origin.Version} and advanced to {_rolledBack.State.Map!.Version}; {Map.Version} is lost");
+            $"mon: rolled back to {_rolledBack.Origin.Version} and advanced to {_rolledBack.State.Map!.Version}; {Map.Version} is lost"
+        );
         foreach (Address subscriber in _simCluster.Subscribers)
         {
             Publish(subscriber, Map.Epoch);
@@ -158,7 +172,9 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     /// <summary>Submits an administrative command.</summary>
     public void Submit(Command command) => Propose(ToChange(command));
 
-    /// <summary>Submits a command and reports its result. A resubmitted command gets the result of the first submission.</summary>
+    /// <summary>
+    /// Submits a command and reports its result. A resubmitted command gets the result of the first submission.
+    /// </summary>
     /// <param name="sender">The client that sent it, if any. Its monitor capabilities are not checked.</param>
     public void Submit(Command command, Action<ChangeResult> onResult, ClientProcess? sender = null)
     {
@@ -168,26 +184,29 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
         Propose(change);
     }
 
-    public void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation) => Propose(new Change
-    {
-        OsdBooted = new OsdBooted
-        {
-            Osd = osd.Value,
-            Uuid = WireGuid.Write(uuid),
-            DataAddress = address,
-            HeartbeatAddress = address,
-            AdminAddress = address,
-            Location =
+    public void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation) =>
+        Propose(
+            new Change
             {
-                new CrushLocation { Type = "root", Name = "default" },
-                new CrushLocation { Type = "host", Name = _simCluster.Options.GetHost(osd.Value) },
-            },
-            CrushWeight = 1,
-            Incarnation = incarnation,
-            Generation = generation,
-            FeatureLevel = FeatureLevel.Latest,
-        },
-    });
+                OsdBooted = new OsdBooted
+                {
+                    Osd = osd.Value,
+                    Uuid = WireGuid.Write(uuid),
+                    DataAddress = address,
+                    HeartbeatAddress = address,
+                    AdminAddress = address,
+                    Location =
+                    {
+                        new CrushLocation { Type = "root", Name = "default" },
+                        new CrushLocation { Type = "host", Name = _simCluster.Options.GetHost(osd.Value) },
+                    },
+                    CrushWeight = 1,
+                    Incarnation = incarnation,
+                    Generation = generation,
+                    FeatureLevel = FeatureLevel.Latest,
+                },
+            }
+        );
 
     public void OnFailureReport(FailureReport report)
     {
@@ -195,26 +214,62 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
         EvaluateFailures();
     }
 
-    public void OnStatsReport(OsdStat stat, IReadOnlyList<PgStat> pgs) => _stats.Record(Map, stat, pgs, _simCluster.Events.NowMs);
+    public void OnStatsReport(OsdStat stat, IReadOnlyList<PgStat> pgs) =>
+        _stats.Record(Map, stat, pgs, _simCluster.Events.NowMs);
 
-    /// <summary>Marks an OSD down at its own request before it stops, or at the request of its host after it has died.</summary>
+    /// <summary>
+    /// Marks an OSD down at its own request before it stops, or at the request of its host after it has died.
+    /// </summary>
     public void MarkDown(OsdId osd, string address, DownCause cause)
     {
         if (Map.GetOsd(osd) is { Up: true } state && state.DataAddress == address)
         {
-            Propose(new Change { OsdMarkDown = new OsdMarkDown { Osd = osd.Value, UpFrom = state.UpFrom.Value, Cause = cause } });
+            Propose(
+                new Change
+                {
+                    OsdMarkDown = new OsdMarkDown
+                    {
+                        Osd = osd.Value,
+                        UpFrom = state.UpFrom.Value,
+                        Cause = cause,
+                    },
+                }
+            );
         }
     }
 
-    public void OnUpThruRequest(OsdId osd, Epoch upFrom, Epoch epoch) => Propose(new Change
-    {
-        OsdAlive = new OsdAlive { Osd = osd.Value, UpFrom = upFrom.Value, UpThru = epoch.Value },
-    });
+    public void OnUpThruRequest(OsdId osd, Epoch upFrom, Epoch epoch) =>
+        Propose(
+            new Change
+            {
+                OsdAlive = new OsdAlive
+                {
+                    Osd = osd.Value,
+                    UpFrom = upFrom.Value,
+                    UpThru = epoch.Value,
+                },
+            }
+        );
 
     public void OnPgTempRequest(OsdId by, Epoch upFrom, PgId pg, ImmutableArray<OsdId> acting)
     {
-        var entry = new PgTempRequest.Types.Entry { Pool = pg.Pool, Seed = pg.Seed, Acting = { acting.Select(static o => o.Value) } };
-        Propose(new Change { PgTemp = new PgTempRequest { Osd = by.Value, UpFrom = upFrom.Value, Entries = { entry } } });
+        var entry = new PgTempRequest.Types.Entry
+        {
+            Pool = pg.Pool,
+            Seed = pg.Seed,
+            Acting = { acting.Select(static o => o.Value) },
+        };
+        Propose(
+            new Change
+            {
+                PgTemp = new PgTempRequest
+                {
+                    Osd = by.Value,
+                    UpFrom = upFrom.Value,
+                    Entries = { entry },
+                },
+            }
+        );
     }
 
     private Change ToChange(Command command)
@@ -230,7 +285,9 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
         {
             _proposing = true;
             _simCluster.Events.Schedule(
-                _simCluster.Random.NextInRange(_simCluster.Options.ProposeMinUs, _simCluster.Options.ProposeMaxUs), Commit);
+                _simCluster.Random.NextInRange(_simCluster.Options.ProposeMinUs, _simCluster.Options.ProposeMaxUs),
+                Commit
+            );
         }
     }
 
@@ -275,14 +332,15 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
         }
     }
 
-    private LogEntry CreateLogEntry(Change[] changes) => new()
-    {
-        StampUnixMs = ClockMs + WallClockOffsetMs,
-        ClockMs = ClockMs,
-        Changes = { changes },
-        Limits = _limits,
-        FeatureLevel = FeatureLevel.Latest,
-    };
+    private LogEntry CreateLogEntry(Change[] changes) =>
+        new()
+        {
+            StampUnixMs = ClockMs + WallClockOffsetMs,
+            ClockMs = ClockMs,
+            Changes = { changes },
+            Limits = _limits,
+            FeatureLevel = FeatureLevel.Latest,
+        };
 
     private IReadOnlyList<ChangeResult> Apply(Change[] changes)
     {
@@ -300,7 +358,9 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
         else if (_state.Epoch > Map.Epoch)
         {
             Invariant.Require(
-                _state.History.TryGetDelta(_state.Epoch, out ReadOnlyMemory<byte> delta), "the newest epoch must be in the history");
+                _state.History.TryGetDelta(_state.Epoch, out ReadOnlyMemory<byte> delta),
+                "the newest epoch must be in the history"
+            );
             _maps.Add(Map.Apply(OsdMapIncremental.Decode(delta.Span)));
         }
 
@@ -311,7 +371,14 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     {
         OsdMap before = _state.Map!;
         OsdMap next = change(before).AsSuccessorOf(before);
-        Replace(_state with { Map = next, History = _state.History.Append(before, next), Digests = _state.Digests.WithMap(next) });
+        Replace(
+            _state with
+            {
+                Map = next,
+                History = _state.History.Append(before, next),
+                Digests = _state.Digests.WithMap(next),
+            }
+        );
     }
 
     /// <summary>Continues from a state that is one epoch ahead, and publishes its map.</summary>
@@ -331,8 +398,11 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     private void EvaluateFailures()
     {
         long now = _simCluster.Events.NowMs;
-        foreach (OsdMarkDown verdict in _failures.Evaluate(Map, _liveness, now).Concat(
-            _silence.Evaluate(Map, _stats, _failures, _liveness, now)))
+        foreach (
+            OsdMarkDown verdict in _failures
+                .Evaluate(Map, _liveness, now)
+                .Concat(_silence.Evaluate(Map, _stats, _failures, _liveness, now))
+        )
         {
             _simCluster.Trace($"mon: osd.{verdict.Osd} is down: {verdict.Reason}");
             Propose(new Change { OsdMarkDown = verdict });
@@ -367,15 +437,23 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     }
 
     /// <summary>
-    /// Trims old maps. PGs that are not clean need all maps since they were last clean, to determine which OSDs may have their writes.
+    /// Trims old maps. PGs that are not clean need all maps since they were last clean, to determine which OSDs may
+    /// have their writes.
     /// </summary>
     private void TrimMaps()
     {
-        uint needed = Map.Pools.Values
-            .SelectMany(static pool => Enumerable.Range(0, (int)pool.PgNum).Select(seed => new PgId(pool.Id, (uint)seed)))
-            .Select(pg => !_simCluster.Stats.TryGetValue(pg, out Cairn.Pg.Info.PgStats? stats) ? Epoch.None
-                : stats.LastEpochClean > Epoch.None ? stats.LastEpochClean : stats.Created)
-            .DefaultIfEmpty(Map.Epoch).Min().Value;
+        uint needed = Map
+            .Pools.Values.SelectMany(static pool =>
+                Enumerable.Range(0, (int)pool.PgNum).Select(seed => new PgId(pool.Id, (uint)seed))
+            )
+            .Select(pg =>
+                !_simCluster.Stats.TryGetValue(pg, out Cairn.Pg.Info.PgStats? stats) ? Epoch.None
+                : stats.LastEpochClean > Epoch.None ? stats.LastEpochClean
+                : stats.Created
+            )
+            .DefaultIfEmpty(Map.Epoch)
+            .Min()
+            .Value;
         uint newest = Map.Epoch.Value;
         uint oldest = Math.Min(needed, newest - Math.Min(newest, _simCluster.Options.MonitorMapsMin));
         oldest = Math.Max(oldest, newest - Math.Min(newest, _simCluster.Options.MonitorMapsMax));
@@ -388,15 +466,17 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     private IReadOnlyList<OsdMap> GetMapsFrom(Epoch epoch) => [.. _maps.Skip((int)epoch.Value - 1)];
 
     private PgView[] GetPgViews() =>
-    [
-        .. from pool in Map.Pools.Values
-           from seed in Enumerable.Range(0, (int)pool.PgNum)
-           let pg = new PgId(pool.Id, (uint)seed)
-           let stats = _simCluster.Stats.GetValueOrDefault(pg)
-           let through = stats?.TrimmedThrough.Value ?? 0
-           let stat = stats is null ? null : new PgStat { NamespacesRemovedThrough = through, SnapshotsTrimmedThrough = through }
-           select new PgView(pg, stat, "", default, _simCluster.PlacementCache.Map(Map, pg)),
-    ];
+        [
+            .. from pool in Map.Pools.Values
+            from seed in Enumerable.Range(0, (int)pool.PgNum)
+            let pg = new PgId(pool.Id, (uint)seed)
+            let stats = _simCluster.Stats.GetValueOrDefault(pg)
+            let through = stats?.TrimmedThrough.Value ?? 0
+            let stat = stats is null
+                ? null
+                : new PgStat { NamespacesRemovedThrough = through, SnapshotsTrimmedThrough = through }
+            select new PgView(pg, stat, "", default, _simCluster.PlacementCache.Map(Map, pg)),
+        ];
 
     private void Publish(Address to, Epoch after)
     {
@@ -414,8 +494,8 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     {
         if (after <= _rolledBack?.Origin.Epoch)
         {
-            // A subscriber that has seen none of the lost epochs could be misled. It checks with the leader first, which has learned of the
-            // loss from the other OSDs.
+            // A subscriber that has seen none of the lost epochs could be misled. It checks with the leader first,
+            // which has learned of the loss from the other OSDs.
             return;
         }
 
@@ -426,7 +506,9 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
         Epoch oldest = _rolledBack is null ? Oldest : new Epoch(1);
         if (maps.Count > 0)
         {
-            _simCluster.Network.Send(Address.Monitor, to, () => _simCluster.GetSubscriber(to).OnMaps(maps, past, oldest));
+            _simCluster.Network.Send(Address.Monitor, to, () =>
+                _simCluster.GetSubscriber(to).OnMaps(maps, past, oldest)
+            );
         }
     }
 }

@@ -73,7 +73,9 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
         Process.Start();
     }
 
-    /// <summary>Simulates kill -9 or a power loss, which are equivalent for a store that is crash-consistent after either.</summary>
+    /// <summary>
+    /// Simulates kill -9 or a power loss, which are equivalent for a store that is crash-consistent after either.
+    /// </summary>
     public void Kill()
     {
         if (!IsRunning)
@@ -151,7 +153,8 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
     }
 
     /// <summary>
-    /// Delivers an input to the process. It is dropped if no process is running, and deferred while the process is paused.
+    /// Delivers an input to the process. It is dropped if no process is running, and deferred while the process is
+    /// paused.
     /// </summary>
     public void Run(Action action)
     {
@@ -170,11 +173,10 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
     public void OnMaps(IReadOnlyList<OsdMap> maps, MapVersion? past, Epoch oldest) =>
         Run(() => Process!.OnMaps(maps, past, oldest));
 
-    public void OnConnectionLost(Address other)
-    {
-    }
+    public void OnConnectionLost(Address other) { }
 
     /// <summary>Returns an address that identifies one process, as host, port and nonce do.</summary>
     public string GetAddress(int incarnation) =>
-        ListenAddress ?? string.Create(CultureInfo.InvariantCulture, $"osd{Id.Value}-{ProcessNumber}-{incarnation}:6800");
+        ListenAddress
+        ?? string.Create(CultureInfo.InvariantCulture, $"osd{Id.Value}-{ProcessNumber}-{incarnation}:6800");
 }

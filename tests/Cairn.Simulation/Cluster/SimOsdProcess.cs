@@ -15,8 +15,8 @@ using Cairn.Simulation.Time;
 namespace Cairn.Simulation.Cluster;
 
 /// <summary>
-/// One run of an OSD daemon. It follows the maps, boots, and hosts placement groups on its shards. The product's own hosting code decides
-/// which PGs it hosts, and from which epoch.
+/// One run of an OSD daemon. It follows the maps, boots, and hosts placement groups on its shards. The product's own
+/// hosting code decides which PGs it hosts, and from which epoch.
 /// </summary>
 public sealed class SimOsdProcess
 {
@@ -50,14 +50,23 @@ public sealed class SimOsdProcess
         _monotonicStartMs = random.NextInRange(0, 1_000_000_000);
         _drift = random.NextInRange(-DriftMaxPerMille, DriftMaxPerMille);
         _startUs = simCluster.Events.NowUs;
-        Environment = new PgEnvironment(simOsd.Id, simOsd.Disk.Store, simCluster.PlacementCache.Map, simCluster.Options.Pg)
+        Environment = new PgEnvironment(
+            simOsd.Id,
+            simOsd.Disk.Store,
+            simCluster.PlacementCache.Map,
+            simCluster.Options.Pg
+        )
         {
             Allocate = Buffers.Allocate,
             TryReserve = (_, _) => ++_reservations % 16 != 0,
         };
         _progress = new PgShardTracker(simCluster.Options.ShardCount);
         _shards =
-            [.. Enumerable.Range(0, _progress.Count).Select(i => new SimShard(simCluster, simOsd, this, _progress, i, random.Fork()))];
+        [
+            .. Enumerable
+                .Range(0, _progress.Count)
+                .Select(i => new SimShard(simCluster, simOsd, this, _progress, i, random.Fork())),
+        ];
         _shardsLoading = _shards.Length;
     }
 
@@ -78,16 +87,19 @@ public sealed class SimOsdProcess
     public string NetworkAddress => _simOsd.GetAddress(_incarnation);
 
     /// <summary>Whether the map shows this particular process as up.</summary>
-    public bool IsActive => Maps.Newest?.GetOsd(_simOsd.Id) is { Up: true } state && state.DataAddress == NetworkAddress;
+    public bool IsActive =>
+        Maps.Newest?.GetOsd(_simOsd.Id) is { Up: true } state && state.DataAddress == NetworkAddress;
 
     /// <summary>Identifies this process in its requests to the monitor.</summary>
     public Epoch UpFrom => Maps.Newest?.GetOsd(_simOsd.Id)?.UpFrom ?? Epoch.None;
 
     public IEnumerable<PgHost> Pgs => _shards.SelectMany(static s => s.Registry.All);
 
-    public PgTime Now => new(
-        _monotonicStartMs + ((_simCluster.Events.NowUs - _startUs) * (1000 + _drift) / 1_000_000),
-        EventQueue.UnixStartMs + _simCluster.Events.NowMs + _simOsd.WallClockOffsetMs);
+    public PgTime Now =>
+        new(
+            _monotonicStartMs + ((_simCluster.Events.NowUs - _startUs) * (1000 + _drift) / 1_000_000),
+            EventQueue.UnixStartMs + _simCluster.Events.NowMs + _simOsd.WallClockOffsetMs
+        );
 
     public SimShard GetShard(PgId pg) => _shards[_progress.GetShard(pg)];
 
@@ -104,7 +116,9 @@ public sealed class SimOsdProcess
         if (HasMap)
         {
             Epoch after = Map.Epoch;
-            _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () => _simCluster.MonitorLink.OnMapRequest(_simOsd.Address, after));
+            _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () =>
+                _simCluster.MonitorLink.OnMapRequest(_simOsd.Address, after)
+            );
         }
     }
 
@@ -152,7 +166,8 @@ public sealed class SimOsdProcess
         });
     }
 
-    public void OnMessage(OsdId from, PgMessage message) => GetShard(message.Pg).Receive(new MessageArrival(from, message));
+    public void OnMessage(OsdId from, PgMessage message) =>
+        GetShard(message.Pg).Receive(new MessageArrival(from, message));
 
     /// <summary>Handles a duplicate of an earlier message. It is delivered only if its interval has ended.</summary>
     public void OnStaleDuplicate(OsdId from, PgMessage message)
@@ -163,10 +178,12 @@ public sealed class SimOsdProcess
         }
     }
 
-    public void OnClientOp(OsdOp op, IClientLink from) => GetShard(op.Pg).Receive(new OpArrival(op, from, Now.MonotonicMs));
+    public void OnClientOp(OsdOp op, IClientLink from) =>
+        GetShard(op.Pg).Receive(new OpArrival(op, from, Now.MonotonicMs));
 
     /// <summary>
-    /// Fetches past maps for a PG of which this OSD is the primary but has no replica. The request is retried until it is answered.
+    /// Fetches past maps for a PG of which this OSD is the primary but has no replica. The request is retried until it
+    /// is answered.
     /// </summary>
     public void FetchHistory(FetchMapHistory fetch)
     {
@@ -186,8 +203,9 @@ public sealed class SimOsdProcess
     public void AnnounceStop()
     {
         string address = NetworkAddress;
-        _simCluster.Network.Send(
-            _simOsd.Address, Address.Monitor, () => _simCluster.Monitor.MarkDown(_simOsd.Id, address, DownCause.Stopped));
+        _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () =>
+            _simCluster.Monitor.MarkDown(_simOsd.Id, address, DownCause.Stopped)
+        );
     }
 
     public void OnFullnessChanged()
@@ -203,13 +221,13 @@ public sealed class SimOsdProcess
     public void OnConnectionRefused(OsdId peer) => _simHeartbeats.OnConnectionRefused(peer);
 
     private void FetchMaps() => _simCluster.MonitorLink.OnHistoryRequest(_simOsd, Epoch.None, maps =>
-    {
-        StoredPgIndex stored = StoredPgIndex.Load(Environment.Catalog);
-        if (!HasMap && maps.Count > 0 && maps[^1].Epoch >= stored.Newest)
         {
-            Load(stored, maps);
-        }
-    });
+            StoredPgIndex stored = StoredPgIndex.Load(Environment.Catalog);
+            if (!HasMap && maps.Count > 0 && maps[^1].Epoch >= stored.Newest)
+            {
+                Load(stored, maps);
+            }
+        });
 
     private void Load(StoredPgIndex stored, IReadOnlyList<OsdMap> maps)
     {
@@ -234,7 +252,9 @@ public sealed class SimOsdProcess
             shard.Post(() =>
             {
                 _shardsLoading--;
-                SendBoot(); // Peers send to an OSD once it is up, so it must not boot before its PGs have caught up with the map.
+
+                // Peers send to an OSD once it is up, so it must not boot before its PGs have caught up with the map.
+                SendBoot();
             });
         }
     }
@@ -263,8 +283,10 @@ public sealed class SimOsdProcess
     }
 
     private bool IsWronglyDown(OsdMap before, OsdMap next) =>
-        before.GetOsd(_simOsd.Id) is { Up: true } was && was.DataAddress == NetworkAddress && !IsActive
-            && next.GetOsd(_simOsd.Id) is not null;
+        before.GetOsd(_simOsd.Id) is { Up: true } was
+        && was.DataAddress == NetworkAddress
+        && !IsActive
+        && next.GetOsd(_simOsd.Id) is not null;
 
     private void SendBoot()
     {
@@ -278,8 +300,9 @@ public sealed class SimOsdProcess
         Guid uuid = _simOsd.DiskUuid;
         ulong incarnation = ((ulong)_simOsd.ProcessNumber << 32) | (uint)_incarnation;
         uint generation = _simOsd.Generation;
-        _simCluster.Network.Send(
-            _simOsd.Address, Address.Monitor, () => _simCluster.MonitorLink.Boot(_simOsd.Id, uuid, address, incarnation, generation));
+        _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () =>
+            _simCluster.MonitorLink.Boot(_simOsd.Id, uuid, address, incarnation, generation)
+        );
     }
 
     private void ScheduleTick()

@@ -11,12 +11,14 @@ public sealed class SimReservations(SimCluster simCluster, SimOsdProcess process
     private readonly Dictionary<ReservationKind, Reserver> _reservers = new()
     {
         [ReservationKind.Local] = new Reserver(maxSlots: 2),
-        [ReservationKind.Remote] = new Reserver(maxSlots: simCluster.Options.DataShards > 0 ? 1 : 2), // An OSD can have two shards.
+        // An OSD can have two shards.
+        [ReservationKind.Remote] = new Reserver(maxSlots: simCluster.Options.DataShards > 0 ? 1 : 2),
         [ReservationKind.Scrub] = new Reserver(maxSlots: 1),
         [ReservationKind.Removal] = new Reserver(maxSlots: 1),
     };
 
-    public void Request(PgId pg, ReservationKind side, int priority) => Notify(side, _reservers[side].Request(pg, priority));
+    public void Request(PgId pg, ReservationKind side, int priority) =>
+        Notify(side, _reservers[side].Request(pg, priority));
 
     public void Release(PgId pg, ReservationKind side) => Notify(side, _reservers[side].Release(pg));
 

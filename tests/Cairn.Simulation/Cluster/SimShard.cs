@@ -13,8 +13,8 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Cluster;
 
 /// <summary>
-/// One shard of an OSD: the product's own <see cref="PgRegistry{T}"/> plus a simulation of its thread. It runs its work in order, and
-/// sometimes pauses so that other shards run ahead.
+/// One shard of an OSD: the product's own <see cref="PgRegistry{T}"/> plus a simulation of its thread. It runs its work
+/// in order, and sometimes pauses so that other shards run ahead.
 /// </summary>
 public sealed class SimShard
 {
@@ -36,7 +36,14 @@ public sealed class SimShard
     private bool _isBusy;
     private HostingEffect? _lastEffect;
 
-    public SimShard(SimCluster simCluster, SimOsd simOsd, SimOsdProcess process, PgShardTracker shards, int number, SeededRandom random)
+    public SimShard(
+        SimCluster simCluster,
+        SimOsd simOsd,
+        SimOsdProcess process,
+        PgShardTracker shards,
+        int number,
+        SeededRandom random
+    )
     {
         _simCluster = simCluster;
         _simOsd = simOsd;
@@ -45,7 +52,12 @@ public sealed class SimShard
         _life = simOsd.ProcessNumber;
         _executor = new EffectExecutor(simCluster, simOsd, process, this, random.Fork());
         Registry = new PgRegistry<PgHost>(
-            process.Environment, shards, number, process.Maps.Find, static group => new PgHost(group));
+            process.Environment,
+            shards,
+            number,
+            process.Maps.Find,
+            static group => new PgHost(group)
+        );
     }
 
     public PgRegistry<PgHost> Registry { get; }
@@ -61,12 +73,13 @@ public sealed class SimShard
         }
     }
 
-    public void Load(PgId pg, OsdMap map) => Post(() =>
-    {
-        Registry.Load(pg, map);
-        RunUntilIdle();
-        CountRestart(Registry.Find(pg)!.Group.Core);
-    });
+    public void Load(PgId pg, OsdMap map) =>
+        Post(() =>
+        {
+            Registry.Load(pg, map);
+            RunUntilIdle();
+            CountRestart(Registry.Find(pg)!.Group.Core);
+        });
 
     public void Receive(SimArrival arrival) => Post(() => Accept(arrival));
 
@@ -113,12 +126,12 @@ public sealed class SimShard
     }
 
     private void Schedule(long delayUs, Action work) => _simCluster.Events.Schedule(delayUs, () => _simOsd.Run(() =>
-    {
-        if (_simOsd.ProcessNumber == _life)
-        {
-            Post(work);
-        }
-    }));
+            {
+                if (_simOsd.ProcessNumber == _life)
+                {
+                    Post(work);
+                }
+            }));
 
     private void ProcessMailbox()
     {
@@ -144,7 +157,10 @@ public sealed class SimShard
         int steps = 0;
         while (!Registry.IsIdle)
         {
-            Invariant.Require(++steps < StepsMax, $"{_simOsd.Id} must become idle after an input; last effect: {_lastEffect}");
+            Invariant.Require(
+                ++steps < StepsMax,
+                $"{_simOsd.Id} must become idle after an input; last effect: {_lastEffect}"
+            );
             if (Registry.ProcessNextPg(_process.Now, _effects) is { } host)
             {
                 Execute(host);
@@ -160,7 +176,9 @@ public sealed class SimShard
     {
         _lastEffect = effect;
         _simCluster.Coverage.Count(
-            "hosting", effect is FetchMapHistory { From.Value: 0 } ? "FetchMapHistory from the oldest map" : effect.GetType().Name);
+            "hosting",
+            effect is FetchMapHistory { From.Value: 0 } ? "FetchMapHistory from the oldest map" : effect.GetType().Name
+        );
         switch (effect)
         {
             case RedeliverItem again:
@@ -209,7 +227,14 @@ public sealed class SimShard
         if (reception == RoutingResult.Deliverable)
         {
             _simCluster.Requests.Add(arrival);
-            Feed(host!, new ClientOp(op.WithDelay(_process.Now.MonotonicMs - arrival.ArrivedMs), _simCluster.Requests.Count - 1, rights));
+            Feed(
+                host!,
+                new ClientOp(
+                    op.WithDelay(_process.Now.MonotonicMs - arrival.ArrivedMs),
+                    _simCluster.Requests.Count - 1,
+                    rights
+                )
+            );
         }
         else if (refusal is not null)
         {
@@ -254,7 +279,9 @@ public sealed class SimShard
         if (state != host.LastState)
         {
             _simCluster.Coverage.Count("peering", state);
-            _simCluster.Trace($"{_simOsd.Id} pg {pg.Id}: {host.LastState} -> {state} in {pg.Interval}; {host.Group.Info}");
+            _simCluster.Trace(
+                $"{_simOsd.Id} pg {pg.Id}: {host.LastState} -> {state} in {pg.Interval}; {host.Group.Info}"
+            );
             string before = host.LastState;
             host.LastState = state;
             _simCluster.Peering.OnState(_simCluster, _simOsd, host.Group, before);
@@ -271,7 +298,15 @@ public sealed class SimShard
     private void CountRestart(PgCore pg)
     {
         bool isBackfilling = !pg.LastBackfill.IsComplete;
-        _simCluster.Coverage.Count("path", isBackfilling ? pg.LastBackfill.IsAtStart ? "restart before backfill" : "restart during backfill"
-            : pg.Missing.IsEmpty ? "restart" : "restart with missing objects");
+        _simCluster.Coverage.Count(
+            "path",
+            isBackfilling
+                ? pg.LastBackfill.IsAtStart
+                    ? "restart before backfill"
+                    : "restart during backfill"
+                : pg.Missing.IsEmpty
+                    ? "restart"
+                    : "restart with missing objects"
+        );
     }
 }

@@ -6,7 +6,9 @@ using Cairn.Simulation.Network;
 
 namespace Cairn.Simulation.Cluster;
 
-/// <summary>Sends the contents of the OSD's own <see cref="PgStatsTable"/> to the monitor, with the delays of the daemon.</summary>
+/// <summary>
+/// Sends the contents of the OSD's own <see cref="PgStatsTable"/> to the monitor, with the delays of the daemon.
+/// </summary>
 public sealed class SimStatsReporter
 {
     private const long BatchDelayUs = 50_000;
@@ -44,10 +46,14 @@ public sealed class SimStatsReporter
         OsdStat osd = _process.Describe();
         PgStat[] pgs =
         [
-            .. _table.CollectForReport(all: false).Where(s => map.Pools.ContainsKey(s.Pg.Pool))
+            .. _table
+                .CollectForReport(all: false)
+                .Where(s => map.Pools.ContainsKey(s.Pg.Pool))
                 .Select(s => s.ToWire(map.Pools[s.Pg.Pool].Size)),
         ];
-        _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () => _simCluster.MonitorLink.OnStatsReport(osd, pgs));
+        _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () =>
+            _simCluster.MonitorLink.OnStatsReport(osd, pgs)
+        );
         _dueUs = long.MaxValue;
         ReportWithin(_simCluster.Options.ReportIntervalUs);
     }

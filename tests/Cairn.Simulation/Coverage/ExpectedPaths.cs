@@ -17,7 +17,6 @@ public static class ExpectedPaths
         ("peering", "Stray", true),
         ("peering", "Down", true),
         ("peering", "Incomplete", false),
-
         ("state", "clean", true),
         ("state", "degraded", true),
         ("state", "undersized", true),
@@ -35,7 +34,6 @@ public static class ExpectedPaths
         ("state", "scrubbing", true),
         ("state", "inconsistent", false),
         ("state", "repair", true),
-
         ("event", "OlderEntries", false),
         ("event", "Dups", true),
         ("event", "FollowedChange", true),
@@ -50,7 +48,6 @@ public static class ExpectedPaths
         ("event", "its pool was removed", true),
         ("event", "does not match its checksum", false),
         ("event", "ReadError", false),
-
         ("message", "PgNotify of a partially backfilled replica", true),
         ("message", "PgNotify of an empty replica", true),
         ("message", "PgActivate for backfill from the start", true),
@@ -82,7 +79,6 @@ public static class ExpectedPaths
         ("message", "ReserveRequest for recovery", true),
         ("message", "ReserveReject", false),
         ("message", "PgRemove", true),
-
         ("path", "recovery ahead of the queue", true),
         ("path", "Local reservation preempted", false),
         ("path", "Remote reservation preempted", false),
@@ -105,7 +101,6 @@ public static class ExpectedPaths
         ("path", "clone outlives its parent's snapshot", true),
         ("path", "write to a volume fenced", true),
         ("path", "read of a volume fenced", true),
-
         ("volume", "open handle invalidated", true),
         ("volume", "handle of a dead process expired", true),
         ("volume", "handle of a live process expired", true),
@@ -121,7 +116,6 @@ public static class ExpectedPaths
         ("volume", "Flatten resumed", false),
         ("volume", "Import resumed", false),
         ("volume", "ImportDiff resumed", false),
-
         ("hosting", "RedeliverItem", true),
         ("hosting", "FetchMap", true),
         ("hosting", "ReplyForAbsentPg", true),
@@ -131,7 +125,6 @@ public static class ExpectedPaths
         ("hosting", "map history was trimmed", false),
         ("hosting", "intermediate maps were trimmed", false),
         ("hosting", "a stored replica is older than the maps", true),
-
         ("fault", "bit rot", true),
         ("fault", "disk lost", true),
         ("fault", "key revoked", true),
@@ -147,7 +140,9 @@ public static class ExpectedPaths
         var seen = counts.Counts.ToLookup(static c => c.Kind, static c => c.Name);
         return
         [
-            .. All.Where(e => (e.IsCommon || !commonOnly) && !seen[e.Kind].Any(n => n.Contains(e.Part, StringComparison.Ordinal)))
+            .. All.Where(e =>
+                    (e.IsCommon || !commonOnly) && !seen[e.Kind].Any(n => n.Contains(e.Part, StringComparison.Ordinal))
+                )
                 .Select(static e => $"{e.Kind}: {e.Part}"),
         ];
     }

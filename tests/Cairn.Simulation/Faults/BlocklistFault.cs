@@ -4,7 +4,9 @@ using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Faults;
 
-/// <summary>Permanently blocklists a client in the middle of its work, as when another client takes over its volume.</summary>
+/// <summary>
+/// Permanently blocklists a client in the middle of its work, as when another client takes over its volume.
+/// </summary>
 public sealed class BlocklistFault(long meanGapUs) : RepeatedFault(meanGapUs)
 {
     public override void Heal(SimCluster simCluster)

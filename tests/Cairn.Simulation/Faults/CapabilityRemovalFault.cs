@@ -7,8 +7,8 @@ using Cairn.Simulation.Workloads;
 namespace Cairn.Simulation.Faults;
 
 /// <summary>
-/// Restricts an entity in the middle of its work to read-only access, to another pool, or to no access. Its capabilities are restored
-/// later.
+/// Restricts an entity in the middle of its work to read-only access, to another pool, or to no access. Its
+/// capabilities are restored later.
 /// </summary>
 public sealed class CapabilityRemovalFault(long meanGapUs) : RepeatedFault(meanGapUs)
 {
@@ -37,9 +37,9 @@ public sealed class CapabilityRemovalFault(long meanGapUs) : RepeatedFault(meanG
             {
                 simCluster.Coverage.Count("fault", "capability withdrawn");
                 simCluster.Trace($"mon: capabilities of {Entity} reduced to '{remaining}'");
-                simCluster.Events.Schedule(
-                    random.NextInRange(0, RestrictedMaxUs),
-                    () => simCluster.Monitor.Submit(SimCommands.SetCapability(Entity, AuthorizationChecker.ReadAndWrite)));
+                simCluster.Events.Schedule(random.NextInRange(0, RestrictedMaxUs), () =>
+                    simCluster.Monitor.Submit(SimCommands.SetCapability(Entity, AuthorizationChecker.ReadAndWrite))
+                );
             }
         });
     }

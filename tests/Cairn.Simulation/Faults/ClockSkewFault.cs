@@ -4,20 +4,19 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Faults;
 
 /// <summary>
-/// Changes a host's wall clock, slightly as NTP does or by hours as a dead battery or an administrator does. Monotonic clocks are
-/// unaffected.
+/// Changes a host's wall clock, slightly as NTP does or by hours as a dead battery or an administrator does. Monotonic
+/// clocks are unaffected.
 /// </summary>
 public sealed class ClockSkewFault(long meanGapUs) : RepeatedFault(meanGapUs)
 {
-    public override void Heal(SimCluster simCluster)
-    {
-    }
+    public override void Heal(SimCluster simCluster) { }
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
         if (random.NextBool(0.2))
         {
-            simCluster.Monitor.WallClockOffsetMs = SimOsd.PickWallClockOffsetMs(random); // Another monitor becomes the leader.
+            // Another monitor becomes the leader.
+            simCluster.Monitor.WallClockOffsetMs = SimOsd.PickWallClockOffsetMs(random);
             return;
         }
 

@@ -7,9 +7,7 @@ namespace Cairn.Simulation.Faults;
 /// <summary>Breaks a connection from time to time. Messages in flight are lost.</summary>
 public sealed class ConnectionResetFault(long meanGapUs) : RepeatedFault(meanGapUs)
 {
-    public override void Heal(SimCluster simCluster)
-    {
-    }
+    public override void Heal(SimCluster simCluster) { }
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {

@@ -7,9 +7,12 @@ using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Faults;
 
-/// <summary>Destroys a disk with all its data. The administrator destroys the OSD, which later returns with an empty disk.</summary>
+/// <summary>
+/// Destroys a disk with all its data. The administrator destroys the OSD, which later returns with an empty disk.
+/// </summary>
 /// <param name="isDisaster">
-/// Whether to lose the disk regardless of other failures. Data that only this disk had is then lost, with no guarantees.
+/// Whether to lose the disk regardless of other failures. Data that only this disk had is then lost, with no
+/// guarantees.
 /// </param>
 public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFault(meanGapUs)
 {
@@ -24,7 +27,8 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
-        bool othersHaveAll = simCluster.IsClean && simCluster.Network.IsFullyConnected && simCluster.Osds.All(static o => o.IsRunning);
+        bool othersHaveAll =
+            simCluster.IsClean && simCluster.Network.IsFullyConnected && simCluster.Osds.All(static o => o.IsRunning);
         if (_isReplacing)
         {
             return;
@@ -46,7 +50,8 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
     }
 
     /// <summary>
-    /// Simulates a power failure that also takes down all other OSDs. The first to return is the one with the empty disk.
+    /// Simulates a power failure that also takes down all other OSDs. The first to return is the one with the empty
+    /// disk.
     /// </summary>
     private void FailPower(SimCluster simCluster, SeededRandom random, SimOsd first)
     {
@@ -63,31 +68,44 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
 
     private void StartAfter(SimCluster simCluster, SeededRandom random, SimOsd first, long waitUs) =>
         simCluster.Events.Schedule(PollIntervalUs, () =>
-    {
-        if (waitUs > 0 && !_isHealed)
         {
-            // The wait starts when the first OSD is back.
-            StartAfter(simCluster, random, first, first.IsRunning ? waitUs - PollIntervalUs : waitUs - (PollIntervalUs / 4));
-            return;
-        }
+            if (waitUs > 0 && !_isHealed)
+            {
+                // The wait starts when the first OSD is back.
+                StartAfter(
+                    simCluster,
+                    random,
+                    first,
+                    first.IsRunning ? waitUs - PollIntervalUs : waitUs - (PollIntervalUs / 4)
+                );
+                return;
+            }
 
-        foreach (SimOsd osd in simCluster.Osds.Where(o => o != first))
-        {
-            osd.Start();
-        }
-    });
+            foreach (SimOsd osd in simCluster.Osds.Where(o => o != first))
+            {
+                osd.Start();
+            }
+        });
 
     // The worst case is losing a primary that still has to recover its replicas.
     private void LoseDiskDuringRecovery(SimCluster simCluster, SeededRandom random, int pollsLeft)
     {
-        PgStats? recovering = simCluster.Stats.Values.FirstOrDefault(static s => s.State.Contains("recovering", StringComparison.Ordinal));
+        PgStats? recovering = simCluster.Stats.Values.FirstOrDefault(static s =>
+            s.State.Contains("recovering", StringComparison.Ordinal)
+        );
         if (recovering is not null || pollsLeft == 0)
         {
-            LoseDisk(simCluster, random, recovering is null ? random.Pick(simCluster.Osds) : simCluster.Osds[recovering.ReportedBy.Value]);
+            LoseDisk(
+                simCluster,
+                random,
+                recovering is null ? random.Pick(simCluster.Osds) : simCluster.Osds[recovering.ReportedBy.Value]
+            );
         }
         else
         {
-            simCluster.Events.Schedule(TargetPollIntervalUs, () => LoseDiskDuringRecovery(simCluster, random, pollsLeft - 1));
+            simCluster.Events.Schedule(TargetPollIntervalUs, () =>
+                LoseDiskDuringRecovery(simCluster, random, pollsLeft - 1)
+            );
         }
     }
 
@@ -126,7 +144,8 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
         }
         else
         {
-            simCluster.Monitor.Submit(SimCommands.DestroyOsd(osd.Id)); // This is rejected while the map shows the OSD as up.
+            // This is rejected while the map shows the OSD as up.
+            simCluster.Monitor.Submit(SimCommands.DestroyOsd(osd.Id));
         }
 
         simCluster.Events.Schedule(PollIntervalUs, () => Replace(simCluster, osd));

@@ -5,8 +5,8 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Faults;
 
 /// <summary>
-/// Drops all replies to a client while its requests are still executed, until others have written so much that its requests may have been
-/// trimmed from the log.
+/// Drops all replies to a client while its requests are still executed, until others have written so much that its
+/// requests may have been trimmed from the log.
 /// </summary>
 public sealed class DroppedReplyFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {

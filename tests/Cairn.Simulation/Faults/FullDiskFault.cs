@@ -5,8 +5,8 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Faults;
 
 /// <summary>
-/// Fills a disk for a while, so that its OSD accepts no backfill and usually no writes. Sometimes the monitors stop writes in the entire
-/// cluster.
+/// Fills a disk for a while, so that its OSD accepts no backfill and usually no writes. Sometimes the monitors stop
+/// writes in the entire cluster.
 /// </summary>
 public sealed class FullDiskFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {

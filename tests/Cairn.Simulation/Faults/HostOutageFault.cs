@@ -4,8 +4,8 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Faults;
 
 /// <summary>
-/// Makes several or all hosts unresponsive at the same time, as when a rack loses power. No connection is refused, and hardly any OSD is
-/// left to report the failures.
+/// Makes several or all hosts unresponsive at the same time, as when a rack loses power. No connection is refused, and
+/// hardly any OSD is left to report the failures.
 /// </summary>
 public sealed class HostOutageFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {

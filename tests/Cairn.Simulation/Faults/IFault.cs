@@ -3,7 +3,9 @@ using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Faults;
 
-/// <summary>One kind of fault. It schedules itself in the simulation's event queue, and <see cref="Heal"/> undoes its effects.</summary>
+/// <summary>
+/// One kind of fault. It schedules itself in the simulation's event queue, and <see cref="Heal"/> undoes its effects.
+/// </summary>
 public interface IFault
 {
     void Start(SimCluster simCluster, SeededRandom random, long untilUs);
@@ -11,7 +13,5 @@ public interface IFault
     void Heal(SimCluster simCluster);
 
     /// <summary>Runs the administrative commands that are needed once the cluster is stable again.</summary>
-    void Repair(SimCluster simCluster)
-    {
-    }
+    void Repair(SimCluster simCluster) { }
 }

@@ -5,8 +5,8 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Faults;
 
 /// <summary>
-/// An administrator pauses recovery and backfill for a while so that replicas fall behind. An OSD with a partially backfilled replica or
-/// missing objects is then killed, or its PG is split.
+/// An administrator pauses recovery and backfill for a while so that replicas fall behind. An OSD with a partially
+/// backfilled replica or missing objects is then killed, or its PG is split.
 /// </summary>
 public sealed class InterruptedRecoveryFault(long meanGapUs, long pauseMaxUs) : RepeatedFault(meanGapUs)
 {
@@ -32,8 +32,9 @@ public sealed class InterruptedRecoveryFault(long meanGapUs, long pauseMaxUs) : 
         {
             string flag = random.Pick(Flags);
             simCluster.Monitor.Submit(SimCommands.SetFlag(flag));
-            simCluster.Events.Schedule(
-                random.NextInRange(500_000, pauseMaxUs), () => simCluster.Monitor.Submit(SimCommands.UnsetFlags(flag)));
+            simCluster.Events.Schedule(random.NextInRange(500_000, pauseMaxUs), () =>
+                simCluster.Monitor.Submit(SimCommands.UnsetFlags(flag))
+            );
         }
 
         InterruptWhenBehind(simCluster, random, random.NextBool(0.4), PollsMax);
@@ -41,7 +42,9 @@ public sealed class InterruptedRecoveryFault(long meanGapUs, long pauseMaxUs) : 
 
     private void InterruptWhenBehind(SimCluster simCluster, SeededRandom random, bool split, int pollsLeft)
     {
-        var behind = simCluster.Osds.Where(o => !o.IsPaused && o.Process?.Pgs.Any(p => IsBehind(p.Group.Core, split)) == true).ToList();
+        var behind = simCluster
+            .Osds.Where(o => !o.IsPaused && o.Process?.Pgs.Any(p => IsBehind(p.Group.Core, split)) == true)
+            .ToList();
         if (_isHealed || pollsLeft == 0)
         {
             return;
@@ -49,12 +52,16 @@ public sealed class InterruptedRecoveryFault(long meanGapUs, long pauseMaxUs) : 
 
         if (behind.Count == 0)
         {
-            simCluster.Events.Schedule(PollIntervalUs, () => InterruptWhenBehind(simCluster, random, split, pollsLeft - 1));
+            simCluster.Events.Schedule(PollIntervalUs, () =>
+                InterruptWhenBehind(simCluster, random, split, pollsLeft - 1)
+            );
         }
         else if (split && simCluster.Monitor.Map.Pools.GetValueOrDefault(Simulation.PoolId) is { } pool)
         {
             simCluster.Coverage.Count("fault", "split while objects are missing");
-            simCluster.Monitor.Submit(SimCommands.SetPool(pool.Name, "pg_num", Math.Min(12, pool.PgNum + random.NextInRange(1, 3))));
+            simCluster.Monitor.Submit(
+                SimCommands.SetPool(pool.Name, "pg_num", Math.Min(12, pool.PgNum + random.NextInRange(1, 3)))
+            );
         }
         else
         {

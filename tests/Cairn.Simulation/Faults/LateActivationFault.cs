@@ -7,8 +7,8 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Faults;
 
 /// <summary>
-/// Delays the message that would create a PG on a new member. Meanwhile, the PG moves back and is split, and its children move as well. The
-/// message may therefore arrive at an OSD that has a child, but has never had the parent.
+/// Delays the message that would create a PG on a new member. Meanwhile, the PG moves back and is split, and its
+/// children move as well. The message may therefore arrive at an OSD that has a child, but has never had the parent.
 /// </summary>
 public sealed class LateActivationFault(long meanGapUs) : RepeatedFault(meanGapUs)
 {
@@ -31,7 +31,8 @@ public sealed class LateActivationFault(long meanGapUs) : RepeatedFault(meanGapU
         OsdId replaced = random.Pick(simCluster.Osds).Id;
         long delayUs = random.NextInRange(DelayMinUs, DelayMaxUs);
 
-        // The primary must send its message before the next interval begins, and the split must be complete when the message arrives.
+        // The primary must send its message before the next interval begins, and the split must be complete when the
+        // message arrives.
         long splitAfterUs = delayUs / 8;
         simCluster.Monitor.Submit(SimCommands.MarkOut(replaced));
         Poll();

@@ -6,7 +6,9 @@ using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Faults;
 
-/// <summary>An administrator reverts or deletes unfound objects whenever a PG reports any (<c>mark_unfound_lost</c>).</summary>
+/// <summary>
+/// An administrator reverts or deletes unfound objects whenever a PG reports any (<c>mark_unfound_lost</c>).
+/// </summary>
 public sealed class MarkUnfoundLostFault : IFault
 {
     private const long PollIntervalUs = 1_500_000;
@@ -15,9 +17,7 @@ public sealed class MarkUnfoundLostFault : IFault
         simCluster.Events.Schedule(PollIntervalUs, () => Poll(simCluster, random));
 
     /// <summary>Keeps running, because objects that are unfound when the faults end are never found.</summary>
-    public void Heal(SimCluster simCluster)
-    {
-    }
+    public void Heal(SimCluster simCluster) { }
 
     private static void Poll(SimCluster simCluster, SeededRandom random)
     {

@@ -4,7 +4,9 @@ using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Faults;
 
-/// <summary>Kills one or several OSDs and restarts them after a while, before or after they are marked down or out.</summary>
+/// <summary>
+/// Kills one or several OSDs and restarts them after a while, before or after they are marked down or out.
+/// </summary>
 /// <param name="allShare">The probability that all OSDs die at the same time, as in a power failure.</param>
 public sealed class OsdKillFault(long meanGapUs, long downtimeMaxUs, double allShare) : RepeatedFault(meanGapUs)
 {
@@ -25,14 +27,18 @@ public sealed class OsdKillFault(long meanGapUs, long downtimeMaxUs, double allS
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
         bool all = random.NextBool(allShare);
-        int count = all
-            ? simCluster.Osds.Count
-            : random.NextBool(0.7) ? 1 : random.NextInRange(1, simCluster.Osds.Count) is var many ? (int)many : 1;
+        int count =
+            all ? simCluster.Osds.Count
+            : random.NextBool(0.7) ? 1
+            : random.NextInRange(1, simCluster.Osds.Count) is var many ? (int)many
+            : 1;
         var victims = simCluster.Osds.ToList();
         random.Shuffle(victims);
         foreach (SimOsd victim in victims.Take(count))
         {
-            long downtimeUs = random.NextBool(0.5) ? random.NextInRange(10_000, 2_000_000) : random.NextInRange(10_000, downtimeMaxUs);
+            long downtimeUs = random.NextBool(0.5)
+                ? random.NextInRange(10_000, 2_000_000)
+                : random.NextInRange(10_000, downtimeMaxUs);
             if (random.NextBool(0.2))
             {
                 Stop(simCluster, victim);
@@ -54,8 +60,9 @@ public sealed class OsdKillFault(long meanGapUs, long downtimeMaxUs, double allS
         if (address is not null && random.NextBool(0.5))
         {
             // Connections are refused, so its peers report it to the monitor immediately.
-            simCluster.Events.Schedule(
-                random.NextInRange(1_000, 500_000), () => simCluster.Monitor.MarkDown(victim.Id, address, DownCause.ProcessGone));
+            simCluster.Events.Schedule(random.NextInRange(1_000, 500_000), () =>
+                simCluster.Monitor.MarkDown(victim.Id, address, DownCause.ProcessGone)
+            );
         }
     }
 

@@ -3,7 +3,9 @@ using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Faults;
 
-/// <summary>Pauses an OSD as SIGSTOP does. It resumes later with old maps, old messages, and leases that it must not trust.</summary>
+/// <summary>
+/// Pauses an OSD as SIGSTOP does. It resumes later with old maps, old messages, and leases that it must not trust.
+/// </summary>
 public sealed class OsdPauseFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {
     public override void Heal(SimCluster simCluster)

@@ -10,7 +10,8 @@ public sealed class PoolRemovalFault(long meanGapUs, long lifeMaxUs) : RepeatedF
 {
     private readonly List<string> _names = [];
 
-    public override void Heal(SimCluster simCluster) => _names.ForEach(n => simCluster.Monitor.Submit(SimCommands.RemovePool(n)));
+    public override void Heal(SimCluster simCluster) =>
+        _names.ForEach(n => simCluster.Monitor.Submit(SimCommands.RemovePool(n)));
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
@@ -22,8 +23,13 @@ public sealed class PoolRemovalFault(long meanGapUs, long lifeMaxUs) : RepeatedF
         {
             if (simCluster.Monitor.Map.FindPool(name) is { } pool)
             {
-                new ObjectWorkload(Clients: 1, Objects: 4, Outstanding: 2, ThinkMaxUs: 300_000, LargeBytes: 6_000)
-                    .Start(simCluster, random.Fork(), pool.Id, simCluster.Events.NowUs + life + 1_000_000);
+                new ObjectWorkload(
+                    Clients: 1,
+                    Objects: 4,
+                    Outstanding: 2,
+                    ThinkMaxUs: 300_000,
+                    LargeBytes: 6_000
+                ).Start(simCluster, random.Fork(), pool.Id, simCluster.Events.NowUs + life + 1_000_000);
             }
         });
         simCluster.Events.Schedule(life, () => simCluster.Monitor.Submit(SimCommands.RemovePool(name)));

@@ -6,7 +6,8 @@ namespace Cairn.Simulation.Faults;
 /// <summary>A fault that is injected repeatedly, at random intervals around a mean.</summary>
 public abstract class RepeatedFault(long meanGapUs) : IFault
 {
-    public void Start(SimCluster simCluster, SeededRandom random, long untilUs) => ScheduleNext(simCluster, random, untilUs);
+    public void Start(SimCluster simCluster, SeededRandom random, long untilUs) =>
+        ScheduleNext(simCluster, random, untilUs);
 
     public abstract void Heal(SimCluster simCluster);
 
@@ -14,11 +15,11 @@ public abstract class RepeatedFault(long meanGapUs) : IFault
 
     private void ScheduleNext(SimCluster simCluster, SeededRandom random, long untilUs) =>
         simCluster.Events.Schedule(random.NextInRange(0, 2 * meanGapUs), () =>
-    {
-        if (simCluster.Events.NowUs < untilUs)
         {
-            Inject(simCluster, random, untilUs);
-            ScheduleNext(simCluster, random, untilUs);
-        }
-    });
+            if (simCluster.Events.NowUs < untilUs)
+            {
+                Inject(simCluster, random, untilUs);
+                ScheduleNext(simCluster, random, untilUs);
+            }
+        });
 }

@@ -4,7 +4,8 @@ using Cairn.Common;
 namespace Cairn.Simulation.History;
 
 /// <summary>
-/// A human-readable trace of a run. It retains the most recent lines, and always a checksum of all lines for comparing two runs.
+/// A human-readable trace of a run. It retains the most recent lines, and always a checksum of all lines for comparing
+/// two runs.
 /// </summary>
 /// <param name="linesMax">The number of lines to retain, or 0 for none.</param>
 public sealed class EventTrace(int linesMax)
@@ -16,7 +17,9 @@ public sealed class EventTrace(int linesMax)
 
     public IEnumerable<string> Lines => _lines;
 
-    /// <summary>Whether lines are retained. Formatting is expensive, so purely informational lines can be skipped otherwise.</summary>
+    /// <summary>
+    /// Whether lines are retained. Formatting is expensive, so purely informational lines can be skipped otherwise.
+    /// </summary>
     public bool IsEnabled => linesMax > 0;
 
     public void Add(long atUs, string text)
@@ -33,6 +36,6 @@ public sealed class EventTrace(int linesMax)
             _lines.Dequeue();
         }
 
-        _lines.Enqueue(string.Create(CultureInfo.InvariantCulture, $"{atUs / 1e6,11:F6} {text}"));
+        _lines.Enqueue(string.Create(CultureInfo.InvariantCulture, $"{atUs / 1e6, 11:F6} {text}"));
     }
 }

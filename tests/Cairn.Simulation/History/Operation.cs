@@ -18,7 +18,8 @@ public sealed class Operation
     public required long InvokedUs { get; init; }
 
     /// <summary>
-    /// The time of the reply, or long.MaxValue if there is none, in which case the operation may take effect at any time or never.
+    /// The time of the reply, or long.MaxValue if there is none, in which case the operation may take effect at any
+    /// time or never.
     /// </summary>
     public long AnsweredUs { get; set; } = long.MaxValue;
 

@@ -17,7 +17,13 @@ public sealed class OperationHistory(EventQueue events)
 
     public Operation RecordInvocation(int client, ObjectId target, IReadOnlyList<ObjectOp> steps)
     {
-        var operation = new Operation { Client = client, Object = target, Steps = steps, InvokedUs = events.NowUs };
+        var operation = new Operation
+        {
+            Client = client,
+            Object = target,
+            Steps = steps,
+            InvokedUs = events.NowUs,
+        };
         if (!_byObject.TryGetValue(target, out List<Operation>? operations))
         {
             _byObject[target] = operations = [];

@@ -20,10 +20,11 @@ public readonly record struct Address(Role Role, int Number)
 
     public OsdId Osd => new(Number);
 
-    public override string ToString() => Role switch
-    {
-        Role.Monitor => "mon",
-        Role.Osd => $"osd.{Number}",
-        _ => $"client.{Number}",
-    };
+    public override string ToString() =>
+        Role switch
+        {
+            Role.Monitor => "mon",
+            Role.Osd => $"osd.{Number}",
+            _ => $"client.{Number}",
+        };
 }

@@ -8,7 +8,8 @@ public sealed record NetworkOptions
     public long DelayMaxUs { get; init; } = 1_000;
 
     /// <summary>
-    /// The fraction of messages that take up to <see cref="SlowDelayMaxUs"/>. Later messages on the same connection are delayed too.
+    /// The fraction of messages that take up to <see cref="SlowDelayMaxUs"/>. Later messages on the same connection are
+    /// delayed too.
     /// </summary>
     public double SlowShare { get; init; } = 0.01;
 

@@ -4,9 +4,9 @@ using Cairn.Simulation.Time;
 namespace Cairn.Simulation.Network;
 
 /// <summary>
-/// Simulates connections between all nodes. Messages in one direction of a connection arrive in order or not at all, and messages on
-/// different connections can be reordered. A connection that breaks loses its in-flight messages in both directions, and both ends are
-/// eventually notified.
+/// Simulates connections between all nodes. Messages in one direction of a connection arrive in order or not at all,
+/// and messages on different connections can be reordered. A connection that breaks loses its in-flight messages in
+/// both directions, and both ends are eventually notified.
 /// </summary>
 public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOptions options)
 {
@@ -43,8 +43,12 @@ public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOp
         events.Schedule(arrival - events.NowUs, () =>
         {
             // A message in flight is lost if the link is cut, the connection breaks, or the receiver dies.
-            if (link.Session == session && _nodes[to].ProcessNumber == processNumber && _nodes[to].IsRunning
-                && !_blocked.Contains((from, to)))
+            if (
+                link.Session == session
+                && _nodes[to].ProcessNumber == processNumber
+                && _nodes[to].IsRunning
+                && !_blocked.Contains((from, to))
+            )
             {
                 Delivered++;
                 deliver();

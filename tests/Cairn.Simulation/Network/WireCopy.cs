@@ -8,8 +8,8 @@ using Cairn.Pg.Messages;
 namespace Cairn.Simulation.Network;
 
 /// <summary>
-/// Produces a message as the receiver sees it. Every message goes through the real codec, so anything that is lost on the wire is also lost
-/// here.
+/// Produces a message as the receiver sees it. Every message goes through the real codec, so anything that is lost on
+/// the wire is also lost here.
 /// </summary>
 public static class WireCopy
 {

@@ -2,11 +2,16 @@ using System.Numerics;
 
 namespace Cairn.Simulation.Randomness;
 
-/// <summary>The source of all randomness in a simulation. The same seed gives the same numbers on every host and .NET version.</summary>
+/// <summary>
+/// The source of all randomness in a simulation. The same seed gives the same numbers on every host and .NET version.
+/// </summary>
 /// <remarks>Source: Blackman and Vigna, xoshiro256** 1.0, seeded with SplitMix64.</remarks>
 public sealed class SeededRandom
 {
-    private ulong _a, _b, _c, _d;
+    private ulong _a,
+        _b,
+        _c,
+        _d;
 
     public SeededRandom(ulong seed)
     {

@@ -5,7 +5,8 @@ using Cairn.Objects;
 namespace Cairn.Simulation.Stores;
 
 /// <summary>
-/// An object in a <see cref="ModelStore"/>. It is immutable, including the data array by convention: a write creates a new array.
+/// An object in a <see cref="ModelStore"/>. It is immutable, including the data array by convention: a write creates a
+/// new array.
 /// </summary>
 public sealed record ModelObject
 {
@@ -39,7 +40,12 @@ public sealed record ModelObject
     public bool Corrupt { get; init; }
 
     public ObjectStat Stat =>
-        new((ulong)Data.Length, Version, ModifiedUnixMs) { Since = Since, OlderClone = Older, IsWhiteout = IsWhiteout };
+        new((ulong)Data.Length, Version, ModifiedUnixMs)
+        {
+            Since = Since,
+            OlderClone = Older,
+            IsWhiteout = IsWhiteout,
+        };
 
     public ModelObject Write(ulong offset, ReadOnlySpan<byte> bytes)
     {
@@ -72,7 +78,9 @@ public sealed record ModelObject
         return this with { Data = data, IsStored = stored, Corrupt = Corrupt && size > 0 };
     }
 
-    /// <summary>Counts the bytes at the start that have the same value and the same allocation in both objects.</summary>
+    /// <summary>
+    /// Counts the bytes at the start that have the same value and the same allocation in both objects.
+    /// </summary>
     public int CountEqualLeadingBytes(ModelObject other) =>
         Math.Min(Data.AsSpan().CommonPrefixLength(other.Data), IsStored.AsSpan().CommonPrefixLength(other.IsStored));
 
@@ -82,7 +90,8 @@ public sealed record ModelObject
         long count = 0;
         for (int at = CountEqualLeadingBytes(newer); at < Data.Length; at++)
         {
-            count += IsStored[at] && !(at < newer.Data.Length && newer.IsStored[at] && newer.Data[at] == Data[at]) ? 1 : 0;
+            count +=
+                IsStored[at] && !(at < newer.Data.Length && newer.IsStored[at] && newer.Data[at] == Data[at]) ? 1 : 0;
         }
 
         return count;

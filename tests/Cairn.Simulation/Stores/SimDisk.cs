@@ -7,8 +7,8 @@ using Cairn.Simulation.Time;
 namespace Cairn.Simulation.Stores;
 
 /// <summary>
-/// A model store on simulated hardware. Flushes run one at a time and take time, and transactions submitted in the meantime go into the
-/// next flush.
+/// A model store on simulated hardware. Flushes run one at a time and take time, and transactions submitted in the
+/// meantime go into the next flush.
 /// </summary>
 public sealed class SimDisk(EventQueue events, SeededRandom random, DiskOptions options)
 {
@@ -81,21 +81,21 @@ public sealed class SimDisk(EventQueue events, SeededRandom random, DiskOptions 
 
         // Wait in steps, so that a disk that has recovered speeds up immediately.
         void ScheduleStep(int done) => events.Schedule(durationUs, () =>
-        {
-            if (processNumber != _processNumber)
             {
-                return;
-            }
+                if (processNumber != _processNumber)
+                {
+                    return;
+                }
 
-            if (done + 1 < SlowdownFactor)
-            {
-                ScheduleStep(done + 1);
-            }
-            else
-            {
-                EndFlush(covered);
-            }
-        });
+                if (done + 1 < SlowdownFactor)
+                {
+                    ScheduleStep(done + 1);
+                }
+                else
+                {
+                    EndFlush(covered);
+                }
+            });
     }
 
     private void EndFlush(int covered)

@@ -2,7 +2,9 @@ using Cairn.Common;
 
 namespace Cairn.Simulation.Time;
 
-/// <summary>The simulated clock and its scheduled events. Events at the same time run in the order in which they were scheduled.</summary>
+/// <summary>
+/// The simulated clock and its scheduled events. Events at the same time run in the order in which they were scheduled.
+/// </summary>
 public sealed class EventQueue
 {
     /// <summary>The wall clock time at which every simulation starts.</summary>
@@ -33,8 +35,8 @@ public sealed class EventQueue
     }
 
     /// <summary>
-    /// Returns whether this is the simulator's thread. If not, the run fails at its next event, because it could not be replayed. Throwing
-    /// here would end the process along with all its other runs.
+    /// Returns whether this is the simulator's thread. If not, the run fails at its next event, because it could not be
+    /// replayed. Throwing here would end the process along with all its other runs.
     /// </summary>
     public bool CheckThread()
     {
@@ -50,9 +52,7 @@ public sealed class EventQueue
     /// <summary>Runs all events up to the given time.</summary>
     public void RunUntil(long untilUs)
     {
-        while (RunNext(untilUs))
-        {
-        }
+        while (RunNext(untilUs)) { }
 
         NowUs = Math.Max(NowUs, untilUs);
     }

@@ -1,9 +1,19 @@
 namespace Cairn.Simulation.Volumes;
 
-/// <summary>One value that a block was given, or may have been given. Times are ticks of <see cref="CatalogModel.Tick"/>.</summary>
-/// <param name="origin">The snapshot whose block this is, for a clone or a restore. Otherwise the value is <paramref name="tag"/>.</param>
+/// <summary>
+/// One value that a block was given, or may have been given. Times are ticks of <see cref="CatalogModel.Tick"/>.
+/// </summary>
+/// <param name="origin">
+/// The snapshot whose block this is, for a clone or a restore. Otherwise the value is <paramref name="tag"/>.
+/// </param>
 /// <param name="writer">The handle that wrote it, or null if a command did so in <paramref name="period"/>.</param>
-internal sealed class BlockVersion(long started, long tag, SnapshotModel? origin = null, HandleModel? writer = null, int period = 0)
+internal sealed class BlockVersion(
+    long started,
+    long tag,
+    SnapshotModel? origin = null,
+    HandleModel? writer = null,
+    int period = 0
+)
 {
     public const long Never = long.MaxValue;
 
@@ -16,7 +26,9 @@ internal sealed class BlockVersion(long started, long tag, SnapshotModel? origin
     /// <summary>See <see cref="VolumeHistory.Period"/>.</summary>
     public int Period => writer?.Period ?? period;
 
-    /// <summary>The order in which versions take effect: by owner of the lock, and for each owner in the order of its calls.</summary>
+    /// <summary>
+    /// The order in which versions take effect: by owner of the lock, and for each owner in the order of its calls.
+    /// </summary>
     public (int Period, long Started) Order => (Period, started);
 
     public long Acknowledged { get; set; } = writer is null ? started : Never;
@@ -31,6 +43,7 @@ internal sealed class BlockVersion(long started, long tag, SnapshotModel? origin
 
     public override string ToString() =>
         $"{(origin is null ? tag : $"@{origin.Id}")} (period {(Period == int.MaxValue ? "none" : Period)}, sent {started}"
-        + (Acknowledged == Never ? "" : $", acknowledged {Acknowledged}") + (Observed == Never ? "" : $", seen {Observed}")
+        + (Acknowledged == Never ? "" : $", acknowledged {Acknowledged}")
+        + (Observed == Never ? "" : $", seen {Observed}")
         + (IsLost ? ", lost)" : ")");
 }

@@ -1,8 +1,9 @@
 namespace Cairn.Simulation.Volumes;
 
 /// <summary>
-/// The content of simulated volumes. Every byte of a block is its tag: the number of the write, which wraps around from 255 to 1, or 0 for
-/// zeros. Two blocks thus differ everywhere or nowhere, and the store model, which compares bytes, reports whole blocks as changed.
+/// The content of simulated volumes. Every byte of a block is its tag: the number of the write, which wraps around from
+/// 255 to 1, or 0 for zeros. Two blocks thus differ everywhere or nowhere, and the store model, which compares bytes,
+/// reports whole blocks as changed.
 /// </summary>
 internal static class Blocks
 {

@@ -15,12 +15,16 @@ using Google.Protobuf;
 namespace Cairn.Simulation.Volumes;
 
 /// <summary>
-/// An independent model of the catalog. It follows the commands that the monitors accept, in log order, and checks that they were right to
-/// accept them. From the product's state, it takes only the IDs and names of the snapshots that the monitors create.
+/// An independent model of the catalog. It follows the commands that the monitors accept, in log order, and checks that
+/// they were right to accept them. From the product's state, it takes only the IDs and names of the snapshots that the
+/// monitors create.
 /// </summary>
 internal sealed class CatalogModel
 {
-    /// <summary>A process that has been running and connected for this long has sent a heartbeat, and has registered its handles.</summary>
+    /// <summary>
+    /// A process that has been running and connected for this long has sent a heartbeat, and has registered its
+    /// handles.
+    /// </summary>
     private const long RecoveryUs = 12_000_000;
 
     private const long PollIntervalUs = 500_000;
@@ -65,33 +69,42 @@ internal sealed class CatalogModel
         if (Violations.Count < ViolationsMax)
         {
             _simCluster.Trace($"VIOLATED {property}: {text}");
-            Violations.Add(new Violation(property, string.Create(CultureInfo.InvariantCulture, $"at {NowUs / 1e6:F3} s, {text}")));
+            Violations.Add(
+                new Violation(property, string.Create(CultureInfo.InvariantCulture, $"at {NowUs / 1e6:F3} s, {text}"))
+            );
         }
     }
 
     public IEnumerable<HandleModel> GetHandles(ClientProcess process) =>
         Volumes.SelectMany(static v => v.Handles).Where(h => h.Process == process);
 
-    /// <summary>Records that a command has returned, after which the handles that it has invalidated or displaced must fail.</summary>
+    /// <summary>
+    /// Records that a command has returned, after which the handles that it has invalidated or displaced must fail.
+    /// </summary>
     public void Complete(ClientProcess process)
     {
         long now = Tick();
         foreach (HandleModel handle in Volumes.SelectMany(static v => v.Handles))
         {
             handle.FailsFrom = handle.Invalidated?.By == process ? Math.Min(handle.FailsFrom, now) : handle.FailsFrom;
-            handle.WritesFailFrom = handle.Displaced?.By == process ? Math.Min(handle.WritesFailFrom, now) : handle.WritesFailFrom;
+            handle.WritesFailFrom =
+                handle.Displaced?.By == process ? Math.Min(handle.WritesFailFrom, now) : handle.WritesFailFrom;
         }
     }
 
     private static SnapshotModel FindSnapshot(VolumeHistory volume, string label) =>
         volume.Snapshots.Last(s => s.Name == label || s.Id.ToString(CultureInfo.InvariantCulture) == label);
 
-    /// <summary>Returns the handles that have acquired the lock and have not been displaced. They may have been closed since.</summary>
+    /// <summary>
+    /// Returns the handles that have acquired the lock and have not been displaced. They may have been closed since.
+    /// </summary>
     private static HandleModel[] GetOwners(VolumeHistory volume) =>
         [.. volume.Handles.Where(static h => h is { Period: < int.MaxValue, Displaced: null })];
 
-    private VolumeHistory Find(VolumeTarget target) => Volumes.Single(
-        v => v.Pool == target.Pool && (target.Id.Length > 0 ? v.Id == target.Id : v.Name == target.Name && !v.IsRemoved));
+    private VolumeHistory Find(VolumeTarget target) =>
+        Volumes.Single(v =>
+            v.Pool == target.Pool && (target.Id.Length > 0 ? v.Id == target.Id : v.Name == target.Name && !v.IsRemoved)
+        );
 
     private ClientProcess FindProcess(ulong id) => _simCluster.Clients.First(c => c.Client.Id == id);
 
@@ -100,8 +113,12 @@ internal sealed class CatalogModel
         SimNetwork network = _simCluster.Network;
         foreach (ClientProcess process in _simCluster.Clients.Where(static c => c.IsRunning))
         {
-            if (process.IsFrozen || !_simCluster.Monitor.HasLeader || network.IsBlocked(process.Address, Address.Monitor)
-                || network.IsBlocked(Address.Monitor, process.Address))
+            if (
+                process.IsFrozen
+                || !_simCluster.Monitor.HasLeader
+                || network.IsBlocked(process.Address, Address.Monitor)
+                || network.IsBlocked(Address.Monitor, process.Address)
+            )
             {
                 _disturbedUs[process] = NowUs;
                 foreach (HandleModel handle in GetHandles(process).Where(static h => h.IsForgotten))
@@ -115,11 +132,20 @@ internal sealed class CatalogModel
     }
 
     private bool IsUndisturbed(ClientProcess process) =>
-        process is { IsRunning: true, IsFrozen: false } && NowUs - _disturbedUs.GetValueOrDefault(process, -RecoveryUs) > RecoveryUs;
+        process is { IsRunning: true, IsFrozen: false }
+        && NowUs - _disturbedUs.GetValueOrDefault(process, -RecoveryUs) > RecoveryUs;
 
     /// <summary>Whether the monitors must regard the handle as open.</summary>
-    private bool MustCount(HandleModel handle) => handle.IsInUse && (handle.DroppedUs is not { } droppedUs
-        || (NowUs - droppedUs > RecoveryUs && IsUndisturbed(handle.Process) && !(handle.HasExpired && handle.Snapshot is not null)));
+    private bool MustCount(HandleModel handle) =>
+        handle.IsInUse
+        && (
+            handle.DroppedUs is not { } droppedUs
+            || (
+                NowUs - droppedUs > RecoveryUs
+                && IsUndisturbed(handle.Process)
+                && !(handle.HasExpired && handle.Snapshot is not null)
+            )
+        );
 
     /// <summary>The handles of undisturbed processes count at once, because the monitors must wait for them.</summary>
     private void OnRecovered()
@@ -142,14 +168,20 @@ internal sealed class CatalogModel
         if (change.Command?.Volume is { } command)
         {
             ClientProcess process = FindProcess(command.Client.Id);
-            VolumeHistory volume = command.Create is null ? Find(command.Volumes[0]) : Create(process, command, result.Volume!.Id);
+            VolumeHistory volume = command.Create is null
+                ? Find(command.Volumes[0])
+                : Create(process, command, result.Volume!.Id);
             _simCluster.Trace(
                 $"model {_clock}: client.{process.Number} {command.ActionCase} {command.BeginJob?.Kind} {volume} @{command.Snapshot} "
-                + $"handle {command.Handle}{(command.Force ? " force" : "")} in e{result.Epoch}");
+                    + $"handle {command.Handle}{(command.Force ? " force" : "")} in e{result.Epoch}"
+            );
             Apply(process, command, volume, result.Volume?.Snapshot ?? 0, getState);
             if (command.BreakLock is not null)
             {
-                _simCluster.Takeovers.OnBroken(new NamespaceId(volume.Pool, VolumeNamespace.GetName(volume.Id)), new Epoch(result.Epoch));
+                _simCluster.Takeovers.OnBroken(
+                    new NamespaceId(volume.Pool, VolumeNamespace.GetName(volume.Id)),
+                    new Epoch(result.Epoch)
+                );
             }
 
             Changed?.Invoke(process, volume);
@@ -169,7 +201,13 @@ internal sealed class CatalogModel
         }
     }
 
-    private void Apply(ClientProcess process, VolumeCommand command, VolumeHistory volume, ulong snapshot, Func<MonitorState> getState)
+    private void Apply(
+        ClientProcess process,
+        VolumeCommand command,
+        VolumeHistory volume,
+        ulong snapshot,
+        Func<MonitorState> getState
+    )
     {
         HandleModel[] own = [.. GetHandles(process).Where(h => h.Number == command.Handle)];
         switch (command)
@@ -195,7 +233,12 @@ internal sealed class CatalogModel
                 RequireWhole(opened is null ? volume : null, "opened");
                 DropPredecessors(process, volume, open.Endpoint);
                 volume.Handles.Add(
-                    new(process, command.Handle, volume, opened, NowUs) { IsWritable = open.Writable, Endpoint = open.Endpoint });
+                    new(process, command.Handle, volume, opened, NowUs)
+                    {
+                        IsWritable = open.Writable,
+                        Endpoint = open.Endpoint,
+                    }
+                );
                 break;
             case { Close: not null }:
                 Array.ForEach(own, static h => h.IsInUse = false);
@@ -227,9 +270,12 @@ internal sealed class CatalogModel
         }
     }
 
-    /// <summary>Only one server listens at an endpoint, so the monitors presume that the others there are dead.</summary>
+    /// <summary>
+    /// Only one server listens at an endpoint, so the monitors presume that the others there are dead.
+    /// </summary>
     private void DropPredecessors(ClientProcess process, VolumeHistory volume, string endpoint) =>
-        volume.Handles.FindAll(h => endpoint.Length > 0 && h.Endpoint == endpoint && h.Process != process)
+        volume
+            .Handles.FindAll(h => endpoint.Length > 0 && h.Endpoint == endpoint && h.Process != process)
             .ForEach(h => h.DroppedUs = NowUs);
 
     private VolumeHistory Create(ClientProcess process, VolumeCommand command, string id)
@@ -245,7 +291,9 @@ internal sealed class CatalogModel
             Remove(process, old, command.Force);
         }
 
-        SnapshotModel? parent = command.Volumes is [_, var source] ? FindSnapshot(Find(source), command.Snapshot) : null;
+        SnapshotModel? parent = command.Volumes is [_, var source]
+            ? FindSnapshot(Find(source), command.Snapshot)
+            : null;
         VolumeHistory volume = new(target.Pool, id, target.Name) { Parent = parent };
         volume.Replace(Tick(), parent?.Size ?? Blocks.Count((long)command.Create.Size), parent);
         Volumes.Add(volume);
@@ -265,7 +313,12 @@ internal sealed class CatalogModel
         volume.Handles.ForEach(static h => h.WasInTrash = true);
     }
 
-    private void BeginJob(ClientProcess process, VolumeCommand command, VolumeHistory volume, Func<MonitorState> getState)
+    private void BeginJob(
+        ClientProcess process,
+        VolumeCommand command,
+        VolumeHistory volume,
+        Func<MonitorState> getState
+    )
     {
         VolumeBeginJob job = command.BeginJob;
         SnapshotModel? named = command.Snapshot.Length > 0 ? FindSnapshot(volume, command.Snapshot) : null;
@@ -320,8 +373,15 @@ internal sealed class CatalogModel
         volume.Import = null;
     }
 
-    private void AddJobHandle(ClientProcess process, VolumeCommand command, VolumeHistory volume) => volume.Handles.Add(
-        new HandleModel(process, command.Handle, volume, null, NowUs) { IsWritable = true, RunsJob = true, IsInUse = true });
+    private void AddJobHandle(ClientProcess process, VolumeCommand command, VolumeHistory volume) =>
+        volume.Handles.Add(
+            new HandleModel(process, command.Handle, volume, null, NowUs)
+            {
+                IsWritable = true,
+                RunsJob = true,
+                IsInUse = true,
+            }
+        );
 
     private void CreateSnapshots(ClientProcess process, VolumeCommand command, ulong id)
     {
@@ -330,11 +390,14 @@ internal sealed class CatalogModel
         foreach (VolumeHistory volume in command.Volumes.Select(Find))
         {
             RequireWhole(volume, "snapshotted");
-            volume.Handles.Add(new HandleModel(process, command.Handle, volume, new SnapshotModel(volume, id, now, group), NowUs)
-            {
-                OwnsSnapshot = true,
-                IsInUse = command.Volumes.Count == 1, // The removal of one volume makes the handle of a group invalid for all.
-            });
+            volume.Handles.Add(
+                new HandleModel(process, command.Handle, volume, new SnapshotModel(volume, id, now, group), NowUs)
+                {
+                    OwnsSnapshot = true,
+                    // The removal of one volume makes the handle of a group invalid for all.
+                    IsInUse = command.Volumes.Count == 1,
+                }
+            );
         }
     }
 
@@ -361,16 +424,27 @@ internal sealed class CatalogModel
         }
     }
 
-    private void Invalidate(ClientProcess process, VolumeHistory volume, Func<HandleModel, bool> predicate, bool isForced)
+    private void Invalidate(
+        ClientProcess process,
+        VolumeHistory volume,
+        Func<HandleModel, bool> predicate,
+        bool isForced
+    )
     {
         foreach (HandleModel handle in volume.Handles.Where(h => h.Invalidated is null && predicate(h)))
         {
             if (!isForced && MustCount(handle) && handle.Process != process)
             {
-                Report("an open volume is not destroyed without force", $"client.{process.Number} has invalidated {handle}");
+                Report(
+                    "an open volume is not destroyed without force",
+                    $"client.{process.Number} has invalidated {handle}"
+                );
             }
 
-            _simCluster.Coverage.Count("volume", handle.IsInUse ? "open handle invalidated" : "closed handle invalidated");
+            _simCluster.Coverage.Count(
+                "volume",
+                handle.IsInUse ? "open handle invalidated" : "closed handle invalidated"
+            );
             handle.Invalidated = (Tick(), volume.Period, process);
         }
     }
@@ -379,13 +453,20 @@ internal sealed class CatalogModel
     {
         if (host.Length > 0)
         {
-            Invalidate(process, volume, h => (h.Snapshot is null || h.OwnsSnapshot) && h.Process.HostName == host, isForced: true);
+            Invalidate(
+                process,
+                volume,
+                h => (h.Snapshot is null || h.OwnsSnapshot) && h.Process.HostName == host,
+                isForced: true
+            );
             return;
         }
 
         // The owners are presumed dead, so their processes count again only after their next heartbeat.
         HandleModel[] owners = GetOwners(volume);
-        volume.Handles.FindAll(h => h.IsWritable && owners.Any(o => o.Process == h.Process)).ForEach(h => h.DroppedUs = NowUs);
+        volume
+            .Handles.FindAll(h => h.IsWritable && owners.Any(o => o.Process == h.Process))
+            .ForEach(h => h.DroppedUs = NowUs);
         volume.LockBreaks++;
         Displace(process, owners);
     }
@@ -395,7 +476,10 @@ internal sealed class CatalogModel
         foreach (HandleModel owner in owners)
         {
             owner.Displaced = (Tick(), NowUs, process);
-            _simCluster.Coverage.Count("path", owner is { IsInUse: true, Invalidated: null } ? "volume taken over" : "volume locked again");
+            _simCluster.Coverage.Count(
+                "path",
+                owner is { IsInUse: true, Invalidated: null } ? "volume taken over" : "volume locked again"
+            );
         }
     }
 
@@ -404,7 +488,11 @@ internal sealed class CatalogModel
         ClientProcess process = FindProcess(acquire.Incarnation);
         VolumeHistory volume = Volumes.Single(v => VolumeNamespace.GetName(v.Id) == acquire.Namespace);
         HandleModel handle = volume.Handles.Last(h => h.Process == process && h.IsWritable);
-        _simCluster.Takeovers.OnAccepted(new NamespaceId(acquire.Pool, acquire.Namespace), new Epoch(acquire.SeenEpoch), epoch);
+        _simCluster.Takeovers.OnAccepted(
+            new NamespaceId(acquire.Pool, acquire.Namespace),
+            new Epoch(acquire.SeenEpoch),
+            epoch
+        );
         _simCluster.Trace($"model {_clock}: {handle} has the lock in e{epoch.Value}, period {volume.Period + 1}");
         if (handle.Invalidated is not null || handle.HasWritten)
         {
@@ -413,10 +501,16 @@ internal sealed class CatalogModel
 
         // The acquisition is repeated if its reply was lost.
         (handle.Period, handle.IsShared) = (int.MaxValue, acquire.Shared);
-        ILookup<bool, HandleModel> owners = GetOwners(volume).ToLookup(h => h.IsShared && handle.IsShared && h.Endpoint != handle.Endpoint);
+        ILookup<bool, HandleModel> owners = GetOwners(volume)
+            .ToLookup(h => h.IsShared && handle.IsShared && h.Endpoint != handle.Endpoint);
         (HandleModel[] joined, HandleModel[] displaced) = ([.. owners[true]], [.. owners[false]]);
-        if (volume.HasStrictLock && displaced.FirstOrDefault(
-            h => h is { Invalidated: null, RunsJob: false } && MustCount(h) && h.Process.HostName != process.HostName) is { } holder)
+        if (
+            volume.HasStrictLock
+            && displaced.FirstOrDefault(h =>
+                h is { Invalidated: null, RunsJob: false } && MustCount(h) && h.Process.HostName != process.HostName
+            )
+                is { } holder
+        )
         {
             Report("a strict lock is not taken over", $"{handle} has taken it from {holder}");
         }
@@ -434,15 +528,22 @@ internal sealed class CatalogModel
 
     private void Expire(ClientProcess process, bool jobsOnly)
     {
-        _simCluster.Trace($"model {_clock}: the {(jobsOnly ? "jobs" : "handles")} of client.{process.Number} have expired");
-        foreach (HandleModel handle in GetHandles(process).Where(h => h is { Invalidated: null } && (h.RunsJob || !jobsOnly)))
+        _simCluster.Trace(
+            $"model {_clock}: the {(jobsOnly ? "jobs" : "handles")} of client.{process.Number} have expired"
+        );
+        foreach (
+            HandleModel handle in GetHandles(process).Where(h => h is { Invalidated: null } && (h.RunsJob || !jobsOnly))
+        )
         {
             if (handle.IsInUse && handle.DroppedUs is null && IsUndisturbed(process))
             {
                 Report("the handle of a live process does not expire", $"{handle} has expired");
             }
 
-            _simCluster.Coverage.Count("volume", $"handle of a {(process.IsRunning ? "live" : "dead")} process expired");
+            _simCluster.Coverage.Count(
+                "volume",
+                $"handle of a {(process.IsRunning ? "live" : "dead")} process expired"
+            );
             (handle.DroppedUs, handle.HasExpired) = (NowUs, true);
         }
     }

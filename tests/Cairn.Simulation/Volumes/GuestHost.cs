@@ -7,8 +7,8 @@ using Cairn.Volumes;
 namespace Cairn.Simulation.Volumes;
 
 /// <summary>
-/// A host whose process serves two guests. Each opens a volume or snapshot, is idle, reads or writes for a while, and closes it. The
-/// process is frozen and killed at random, and is restarted after a kill.
+/// A host whose process serves two guests. Each opens a volume or snapshot, is idle, reads or writes for a while, and
+/// closes it. The process is frozen and killed at random, and is restarted after a kill.
 /// </summary>
 internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int number)
 {
@@ -37,13 +37,17 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
         HandleModel[] interrupted = [.. _interrupted];
         process.Start(async () =>
         {
-            await Task.WhenAll(Enumerable.Range(0, Guests).Select(i => RunGuestAsync(interrupted.ElementAtOrDefault(i))));
+            await Task.WhenAll(
+                Enumerable.Range(0, Guests).Select(i => RunGuestAsync(interrupted.ElementAtOrDefault(i)))
+            );
             process.Kill();
         });
         ScheduleFault();
     }
 
-    /// <summary>Makes some guests of a volume busy now, or as soon as they are thawed, because that is when races happen.</summary>
+    /// <summary>
+    /// Makes some guests of a volume busy now, or as soon as they are thawed, because that is when races happen.
+    /// </summary>
     public void Provoke(VolumeHistory changed)
     {
         if (_open.Exists(v => v.Handle.Volume == changed) && !world.IsOver && random.NextBool(0.4))
@@ -52,7 +56,11 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
             CheckedVolume[] volumes = [.. _open.Where(v => v.Handle.Volume == changed || random.NextBool(0.3))];
             _process.Start(async () =>
             {
-                for (int i = random.NextBelow(4); i >= 0 && random.Pick(volumes) is { HasFailed: false, Handle.IsInUse: true } volume; i--)
+                for (
+                    int i = random.NextBelow(4);
+                    i >= 0 && random.Pick(volumes) is { HasFailed: false, Handle.IsInUse: true } volume;
+                    i--
+                )
                 {
                     await RunOperationAsync(volume);
                 }
@@ -61,22 +69,22 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
     }
 
     private void ScheduleFault() => world.Cluster.Events.Schedule(random.NextInRange(2_000_000, MaxFaultGapUs), () =>
-    {
-        if (world.IsOver)
         {
-            return;
-        }
+            if (world.IsOver)
+            {
+                return;
+            }
 
-        if (random.NextBool(world.HasServers ? 0.7 : 0.25))
-        {
-            world.Kill(_process);
-            Start();
-        }
-        else
-        {
-            world.Freeze(_process, random, ScheduleFault);
-        }
-    });
+            if (random.NextBool(world.HasServers ? 0.7 : 0.25))
+            {
+                world.Kill(_process);
+                Start();
+            }
+            else
+            {
+                world.Freeze(_process, random, ScheduleFault);
+            }
+        });
 
     private async Task RunGuestAsync(HandleModel? interrupted)
     {
@@ -125,7 +133,12 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
     }
 
     /// <param name="previous">The handle that the guest had before its server was restarted, if any.</param>
-    private async Task<CheckedVolume?> OpenAsync(VolumeHistory target, string? snapshot, bool isWriter, HandleModel? previous = null)
+    private async Task<CheckedVolume?> OpenAsync(
+        VolumeHistory target,
+        string? snapshot,
+        bool isWriter,
+        HandleModel? previous = null
+    )
     {
         try
         {
@@ -135,9 +148,11 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
             bool isServed = isWriter && world.HasServers;
             VolumeMode mode = isServed && (previous?.IsShared ?? random.NextBool(0.6)) ? VolumeMode.Shared : default;
             VolumeOpen open = new() { Endpoint = _name, Resuming = previous is not null };
-            Volume volume = await (isServed ? pool.OpenAsync(reference, "", mode | VolumeMode.Write, open, default)
+            Volume volume = await (
+                isServed ? pool.OpenAsync(reference, "", mode | VolumeMode.Write, open, default)
                 : snapshot is null ? pool.OpenAsync(reference, !isWriter)
-                : pool.Snapshots.OpenAsync(reference, snapshot));
+                : pool.Snapshots.OpenAsync(reference, snapshot)
+            );
             return new CheckedVolume(world.Cluster, world.Model, _process, volume);
         }
         catch (CairnException e)
@@ -145,7 +160,10 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
             world.Cluster.Coverage.Count("volume", $"{(previous is null ? "open" : "resumed open")} failed: {e.Code}");
             if (previous is { Invalidated: null } && (e as VolumeException)?.Reason == ErrorCode.VolumeInvalidated)
             {
-                world.Model.Report("a guest resumes after its server has been restarted", $"{previous} was not resumed: {e.Message}");
+                world.Model.Report(
+                    "a guest resumes after its server has been restarted",
+                    $"{previous} was not resumed: {e.Message}"
+                );
             }
 
             return null;
@@ -154,11 +172,14 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
 
     private async Task UseAsync(CheckedVolume volume)
     {
-        long untilUs = world.Cluster.Events.NowUs + random.NextInRange(200_000, random.NextBool(0.15) ? 50_000_000 : 6_000_000);
+        long untilUs =
+            world.Cluster.Events.NowUs + random.NextInRange(200_000, random.NextBool(0.15) ? 50_000_000 : 6_000_000);
         long thinkMaxUs = random.NextBool(0.25) ? 20_000_000 : 1_200_000;
         for (bool isIdle = random.NextBool(0.2); world.Cluster.Events.NowUs < untilUs && !world.IsOver; isIdle = false)
         {
-            await Task.WhenAll(Enumerable.Range(0, isIdle ? 0 : 1 + random.NextBelow(2)).Select(_ => RunOperationAsync(volume)));
+            await Task.WhenAll(
+                Enumerable.Range(0, isIdle ? 0 : 1 + random.NextBelow(2)).Select(_ => RunOperationAsync(volume))
+            );
             if (volume.HasFailed && random.NextBool(0.7))
             {
                 return;
@@ -184,7 +205,8 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
         };
         if (volume.IsShared)
         {
-            // The model does not order the concurrent writes of different hosts, so each host has its own block in every object.
+            // The model does not order the concurrent writes of different hosts, so each host has its own block in
+            // every object.
             (first, count, wideFirst, wideCount) = (start + number, 1, start + number, 1);
         }
 

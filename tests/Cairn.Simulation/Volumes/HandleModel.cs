@@ -2,8 +2,16 @@ using Cairn.Simulation.Clients;
 
 namespace Cairn.Simulation.Volumes;
 
-/// <summary>One open of a volume or snapshot. Times are ticks of <see cref="CatalogModel.Tick"/> unless they end in Us.</summary>
-internal sealed class HandleModel(ClientProcess process, ulong number, VolumeHistory volume, SnapshotModel? snapshot, long openedUs)
+/// <summary>
+/// One open of a volume or snapshot. Times are ticks of <see cref="CatalogModel.Tick"/> unless they end in Us.
+/// </summary>
+internal sealed class HandleModel(
+    ClientProcess process,
+    ulong number,
+    VolumeHistory volume,
+    SnapshotModel? snapshot,
+    long openedUs
+)
 {
     public ClientProcess Process => process;
 
@@ -48,7 +56,9 @@ internal sealed class HandleModel(ClientProcess process, ulong number, VolumeHis
     /// <summary>The period in which it acquired the lock.</summary>
     public int Period { get; set; } = int.MaxValue;
 
-    /// <summary>The oldest period whose writer may still write beside it. That is its own, unless it has joined shared writers.</summary>
+    /// <summary>
+    /// The oldest period whose writer may still write beside it. That is its own, unless it has joined shared writers.
+    /// </summary>
     public int OldestPeriod { get; set; }
 
     public bool HasWritten { get; set; }
@@ -56,7 +66,9 @@ internal sealed class HandleModel(ClientProcess process, ulong number, VolumeHis
     /// <summary>When it lost the lock, and to which process.</summary>
     public (long At, long AtUs, ClientProcess By)? Displaced { get; set; }
 
-    /// <summary>When a command made it invalid, the period that it may still see, and the process that sent the command.</summary>
+    /// <summary>
+    /// When a command made it invalid, the period that it may still see, and the process that sent the command.
+    /// </summary>
     public (long At, int Period, ClientProcess By)? Invalidated { get; set; }
 
     /// <summary>Every operation that starts after this time must fail.</summary>

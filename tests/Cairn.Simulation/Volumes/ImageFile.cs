@@ -16,7 +16,7 @@ internal sealed record ImageFile(byte[] Bytes, bool IsDiff, int Size, long?[] Ta
         using BinaryReader reader = new(new MemoryStream(bytes));
         reader.ReadBytes("rbd diff v1\n".Length);
         ImageFile diff = new(bytes, IsDiff: true, 0, new long?[Blocks.Max]);
-        for (char tag; (tag = (char)reader.ReadByte()) != 'e';)
+        for (char tag; (tag = (char)reader.ReadByte()) != 'e'; )
         {
             if (tag is 'f' or 't')
             {
@@ -41,7 +41,9 @@ internal sealed record ImageFile(byte[] Bytes, bool IsDiff, int Size, long?[] Ta
     {
         if (offset % Blocks.Bytes != 0 || data.Length % Blocks.Bytes != 0)
         {
-            throw new InvalidDataException($"the diff has {data.Length} bytes at {offset}, although only whole blocks were written");
+            throw new InvalidDataException(
+                $"the diff has {data.Length} bytes at {offset}, although only whole blocks were written"
+            );
         }
 
         long[] tags = Blocks.Decode(data);

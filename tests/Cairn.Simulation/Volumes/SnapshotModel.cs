@@ -1,7 +1,8 @@
 namespace Cairn.Simulation.Volumes;
 
 /// <summary>
-/// The model of a snapshot. Concurrent writes may or may not be in it, so the first read of a block decides that block's value for good.
+/// The model of a snapshot. Concurrent writes may or may not be in it, so the first read of a block decides that
+/// block's value for good.
 /// </summary>
 internal sealed class SnapshotModel
 {
@@ -10,13 +11,23 @@ internal sealed class SnapshotModel
     private readonly long _created;
     private readonly int _period;
 
-    /// <summary>When the last write in the group was sent. Whatever was acknowledged before must be in the group too.</summary>
+    /// <summary>
+    /// When the last write in the group was sent. Whatever was acknowledged before must be in the group too.
+    /// </summary>
     private long _instant;
 
     /// <param name="group">The snapshots that are the same instant as this one. It adds itself.</param>
     public SnapshotModel(VolumeHistory volume, ulong id, long now, List<SnapshotModel> group)
     {
-        (Volume, Id, Size, _period, _created, _instant, _group) = (volume, id, volume.Size, volume.Period, now, now, group);
+        (Volume, Id, Size, _period, _created, _instant, _group) = (
+            volume,
+            id,
+            volume.Size,
+            volume.Period,
+            now,
+            now,
+            group
+        );
         group.Add(this);
         volume.Snapshots.Add(this);
     }
@@ -41,14 +52,17 @@ internal sealed class SnapshotModel
     /// <summary>No write that was sent after this time is in it.</summary>
     public long Until { get; set; } = BlockVersion.Never;
 
-    public bool Permits(int block, long value) => _values[block] is { } known ? known == value : Explain(block, value).Count > 0;
+    public bool Permits(int block, long value) =>
+        _values[block] is { } known ? known == value : Explain(block, value).Count > 0;
 
     /// <returns>The violation, or null.</returns>
     public (string Property, string Text)? Observe(int block, long value)
     {
         if (_values[block] is { } known)
         {
-            return known == value ? null : ("snapshots never change", $"block {block} of {this} was {known}, and is now {value}");
+            return known == value
+                ? null
+                : ("snapshots never change", $"block {block} of {this} was {known}, and is now {value}");
         }
 
         List<BlockVersion> candidates = Explain(block, value);
@@ -59,7 +73,11 @@ internal sealed class SnapshotModel
 
         _values[block] = value;
         return (candidates is [{ Origin: { } origin }] ? origin.Observe(block, value) : null)
-            ?? (IsScheduled && candidates.Exists(static v => v.IsShared) ? null : AdvanceInstant(candidates.Min(static v => v.Started)));
+            ?? (
+                IsScheduled && candidates.Exists(static v => v.IsShared)
+                    ? null
+                    : AdvanceInstant(candidates.Min(static v => v.Started))
+            );
     }
 
     public override string ToString() => $"snapshot {Id} of {Volume}";
@@ -73,12 +91,17 @@ internal sealed class SnapshotModel
 
         _group.ForEach(s => s._instant = sent);
         return _group
-            .SelectMany(static s => Enumerable.Range(0, s.Size).Where(b => s._values[b] is { } v && s.Explain(b, v).Count == 0)
-                .Select(b => ((string, string)?)("a snapshot is one instant", s.Format(b, s._values[b]!.Value))))
+            .SelectMany(static s =>
+                Enumerable
+                    .Range(0, s.Size)
+                    .Where(b => s._values[b] is { } v && s.Explain(b, v).Count == 0)
+                    .Select(b => ((string, string)?)("a snapshot is one instant", s.Format(b, s._values[b]!.Value)))
+            )
             .FirstOrDefault();
     }
 
-    private List<BlockVersion> Explain(int block, long value) => Volume.Explain(block, value, _created, _instant, Until, _period);
+    private List<BlockVersion> Explain(int block, long value) =>
+        Volume.Explain(block, value, _created, _instant, Until, _period);
 
     private string Format(int block, long value) =>
         $"block {block} of {this} (period {_period}, created {_created}, not before {_instant}) is {value}; {Volume.FormatBlock(block)}";

@@ -7,7 +7,9 @@ using Cairn.Volumes;
 
 namespace Cairn.Simulation.Volumes;
 
-/// <summary>After the faults have ended, completes every job, reads everything, and purges the trash. None of that may fail.</summary>
+/// <summary>
+/// After the faults have ended, completes every job, reads everything, and purges the trash. None of that may fail.
+/// </summary>
 internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, ClientProcess process)
 {
     private const long TimeoutUs = 60_000_000;
@@ -27,10 +29,18 @@ internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, Clie
                 }
             }
 
-            await WaitAsync("the handles of dead processes expire", () => world.Cluster.Monitor.State.Volumes.Sessions.IsEmpty);
+            await WaitAsync("the handles of dead processes expire", () =>
+                world.Cluster.Monitor.State.Volumes.Sessions.IsEmpty
+            );
             foreach (VolumeHistory volume in Live)
             {
-                await VolumeAdministrator.ResumeAsync(world, process, volume, undoes: volume.Import is not null, force: false);
+                await VolumeAdministrator.ResumeAsync(
+                    world,
+                    process,
+                    volume,
+                    undoes: volume.Import is not null,
+                    force: false
+                );
             }
 
             await Task.WhenAll(Live.Select(VerifyAsync));
@@ -65,16 +75,29 @@ internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, Clie
 
         ulong[] listed = [.. (await pool.Snapshots.ListAsync(info)).Select(static s => (ulong)s.Id)];
         ulong[] stored =
-            [.. world.Cluster.Monitor.Map.GetSnapshots(volume.Pool, VolumeNamespace.GetName(volume.Id)).All.Select(static s => s.Id)];
-        if (!listed.SequenceEqual(stored)
-            || volume.Snapshots.Exists(s => listed.Contains(s.Id) ? s.IsRemoved : s is { IsPermanent: true, IsRemoved: false }))
+        [
+            .. world
+                .Cluster.Monitor.Map.GetSnapshots(volume.Pool, VolumeNamespace.GetName(volume.Id))
+                .All.Select(static s => s.Id),
+        ];
+        if (
+            !listed.SequenceEqual(stored)
+            || volume.Snapshots.Exists(s =>
+                listed.Contains(s.Id) ? s.IsRemoved : s is { IsPermanent: true, IsRemoved: false }
+            )
+        )
         {
             world.Model.Report(
-                "snapshots exist until they are removed", $"{volume} lists [{string.Join(' ', listed)}] of [{string.Join(' ', stored)}]");
+                "snapshots exist until they are removed",
+                $"{volume} lists [{string.Join(' ', listed)}] of [{string.Join(' ', stored)}]"
+            );
         }
 
-        await Task.WhenAll(listed.Select(id => ReadAsync(pool.Snapshots.OpenAsync(info, id.ToString(CultureInfo.InvariantCulture))))
-            .Append(ReadAsync(pool.OpenAsync(info, readOnly: true))));
+        await Task.WhenAll(
+            listed
+                .Select(id => ReadAsync(pool.Snapshots.OpenAsync(info, id.ToString(CultureInfo.InvariantCulture))))
+                .Append(ReadAsync(pool.OpenAsync(info, readOnly: true)))
+        );
 
         // Growing a volume exposes whatever a shrink, a restore or an import has left beyond its end.
         await pool.ResizeAsync(info, Blocks.Max * Blocks.Bytes);
@@ -90,7 +113,10 @@ internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, Clie
 
     private async Task PurgeAsync()
     {
-        if (Live.LastOrDefault(v => !world.Model.Volumes.Exists(c => c.Parent?.Volume == v)) is { } newest && random.NextBool(0.5))
+        if (
+            Live.LastOrDefault(v => !world.Model.Volumes.Exists(c => c.Parent?.Volume == v)) is { } newest
+            && random.NextBool(0.5)
+        )
         {
             await (await world.OpenPoolAsync(process, newest.Pool)).RemoveAsync(newest.Name);
         }
@@ -98,14 +124,20 @@ internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, Clie
         foreach (long id in world.Cluster.Monitor.Map.Pools.Keys)
         {
             VolumeTrash trash = (await world.OpenPoolAsync(process, id)).Trash;
-            await Task.WhenAll((await trash.ListAsync()).Where(static t => !t.IsBeingDeleted).Select(t => PurgeAsync(trash, t.Volume)));
+            await Task.WhenAll(
+                (await trash.ListAsync()).Where(static t => !t.IsBeingDeleted).Select(t => PurgeAsync(trash, t.Volume))
+            );
         }
 
-        string[] removed = [.. world.Model.Volumes.Where(static v => v.IsRemoved).Select(static v => VolumeNamespace.GetName(v.Id))];
+        string[] removed =
+        [
+            .. world.Model.Volumes.Where(static v => v.IsRemoved).Select(static v => VolumeNamespace.GetName(v.Id)),
+        ];
         world.Cluster.Takeovers.Removed.AddRange(removed);
         await WaitAsync("removed volumes are deleted", () =>
             world.Cluster.Monitor.State.Volumes.Pools.Values.All(static p => p.Trash.IsEmpty)
-            && !world.Cluster.Monitor.Map.Namespaces.Keys.Any(n => removed.Contains(n.Name)));
+            && !world.Cluster.Monitor.Map.Namespaces.Keys.Any(n => removed.Contains(n.Name))
+        );
     }
 
     private static async Task PurgeAsync(VolumeTrash trash, VolumeInfo volume)

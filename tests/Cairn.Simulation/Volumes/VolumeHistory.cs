@@ -1,9 +1,14 @@
 namespace Cairn.Simulation.Volumes;
 
-/// <summary>What the model knows about one volume: its state in the catalog, and every value that each block may have had.</summary>
+/// <summary>
+/// What the model knows about one volume: its state in the catalog, and every value that each block may have had.
+/// </summary>
 internal sealed class VolumeHistory(long pool, string id, string name)
 {
-    private readonly List<BlockVersion>[] _versions = [.. Enumerable.Range(0, Blocks.Max).Select(static _ => new List<BlockVersion>())];
+    private readonly List<BlockVersion>[] _versions =
+    [
+        .. Enumerable.Range(0, Blocks.Max).Select(static _ => new List<BlockVersion>()),
+    ];
     private readonly List<(long At, int Period)> _takeovers = [];
 
     public long Pool => pool;
@@ -39,7 +44,9 @@ internal sealed class VolumeHistory(long pool, string id, string name)
     /// <summary>The last consistent content, while it is half done.</summary>
     public SnapshotModel? Undo { get; set; }
 
-    /// <summary>The import that is in progress, with the snapshot that it is applied to and the one that it creates.</summary>
+    /// <summary>
+    /// The import that is in progress, with the snapshot that it is applied to and the one that it creates.
+    /// </summary>
     public (ImageFile Image, SnapshotModel? Base, string NewSnapshot)? Import { get; set; }
 
     /// <summary>All snapshots that it has ever had.</summary>
@@ -51,21 +58,30 @@ internal sealed class VolumeHistory(long pool, string id, string name)
     public void Add(int block, BlockVersion version) => _versions[block].Add(version);
 
     /// <summary>Records that a command has replaced the blocks from <paramref name="first"/> on.</summary>
-    /// <param name="origin">The content of the blocks that <paramref name="image"/> does not have, or null for zeros.</param>
+    /// <param name="origin">
+    /// The content of the blocks that <paramref name="image"/> does not have, or null for zeros.
+    /// </param>
     public void Replace(long now, int size, SnapshotModel? origin = null, ImageFile? image = null, int first = 0)
     {
         (Size, Period) = (size, Period + 1);
         for (int block = first; block < Blocks.Max; block++)
         {
             long? tag = block < size ? image?.Tags[block] : 0;
-            Add(block, new BlockVersion(now, tag ?? 0, tag is null && block < origin?.Size ? origin : null, period: Period));
+            Add(
+                block,
+                new BlockVersion(now, tag ?? 0, tag is null && block < origin?.Size ? origin : null, period: Period)
+            );
         }
     }
 
-    /// <summary>Records that a takeover has completed, so that no write of an earlier period can take effect any more.</summary>
+    /// <summary>
+    /// Records that a takeover has completed, so that no write of an earlier period can take effect any more.
+    /// </summary>
     public void CompleteTakeover(long now, int period) => _takeovers.Add((now, period));
 
-    /// <summary>Returns the versions that explain a value, in order. There are none if the value is not permitted.</summary>
+    /// <summary>
+    /// Returns the versions that explain a value, in order. There are none if the value is not permitted.
+    /// </summary>
     /// <param name="from">Whatever was acknowledged or observed before this time is included.</param>
     /// <param name="acknowledgedBefore">Whatever was acknowledged before this time is included too.</param>
     /// <param name="until">Nothing that was sent after this time is included.</param>
@@ -73,7 +89,8 @@ internal sealed class VolumeHistory(long pool, string id, string name)
     public List<BlockVersion> Explain(int block, long value, long from, long acknowledgedBefore, long until, int period)
     {
         (int, long) floor = _versions[block]
-            .Where(v => v.Period <= period && (v.Observed < from || v.Acknowledged < acknowledgedBefore)).Max(static v => v.Order);
+            .Where(v => v.Period <= period && (v.Observed < from || v.Acknowledged < acknowledgedBefore))
+            .Max(static v => v.Order);
         return
         [
             .. _versions[block]
@@ -88,7 +105,10 @@ internal sealed class VolumeHistory(long pool, string id, string name)
     {
         candidates[0].Observed = Math.Min(candidates[0].Observed, now);
         int settled = _takeovers.FindLast(t => t.At < from).Period;
-        foreach (BlockVersion later in _versions[block].Where(v => v.Period < settled && v.Order.CompareTo(candidates[^1].Order) > 0))
+        foreach (
+            BlockVersion later in _versions[block]
+                .Where(v => v.Period < settled && v.Order.CompareTo(candidates[^1].Order) > 0)
+        )
         {
             later.IsLost = true;
         }

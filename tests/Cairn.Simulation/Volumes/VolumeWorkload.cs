@@ -11,13 +11,16 @@ using Cairn.Volumes;
 namespace Cairn.Simulation.Volumes;
 
 /// <summary>
-/// Runs the product's volume library. Guests on several hosts use a few small volumes while administrators change them. Commands race in
-/// pairs, and are killed or frozen at a random step.
+/// Runs the product's volume library. Guests on several hosts use a few small volumes while administrators change them.
+/// Commands race in pairs, and are killed or frozen at a random step.
 /// </summary>
 /// <param name="meanGapUs">The mean time between two commands.</param>
-public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool, bool hasFullDisks, bool hasServers) : IWorkload
+public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool, bool hasFullDisks, bool hasServers)
+    : IWorkload
 {
-    /// <summary>The processes that will be interrupted, with the number of commands that each completes before.</summary>
+    /// <summary>
+    /// The processes that will be interrupted, with the number of commands that each completes before.
+    /// </summary>
     private readonly Dictionary<ClientProcess, int> _stepsLeft = [];
 
     private VolumeWorld? _world;
@@ -49,19 +52,23 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
         ScheduleCommand();
     }
 
-    public void Finish(SimCluster simCluster, long pool) => StartProcess(process => new VolumeAuditor(World, _random, process).RunAsync());
+    public void Finish(SimCluster simCluster, long pool) =>
+        StartProcess(process => new VolumeAuditor(World, _random, process).RunAsync());
 
     /// <summary>Counts the paths of clones that only an OSD sees.</summary>
     internal static void CountReply(SimCluster simCluster, OsdOp op, OsdOpReply reply)
     {
-        string? path = op.Object is null || !VolumeNamespace.IsVolume(op.Object.Namespace) ? null : (op.Steps, reply.Status) switch
-        {
-            ([CreateOp, ..], OpStatus.Ok) => "clone copies up an object",
-            ([CreateOp, ..], OpStatus.Exists) => "copy-up loses a race",
-            ([WriteFullOp], OpStatus.Ok) => "clone masks an object of its parent",
-            (_, OpStatus.Fenced) => op.IsWrite ? "write to a volume fenced" : "read of a volume fenced",
-            _ => null,
-        };
+        string? path =
+            op.Object is null || !VolumeNamespace.IsVolume(op.Object.Namespace)
+                ? null
+                : (op.Steps, reply.Status) switch
+                {
+                    ([CreateOp, ..], OpStatus.Ok) => "clone copies up an object",
+                    ([CreateOp, ..], OpStatus.Exists) => "copy-up loses a race",
+                    ([WriteFullOp], OpStatus.Ok) => "clone masks an object of its parent",
+                    (_, OpStatus.Fenced) => op.IsWrite ? "write to a volume fenced" : "read of a volume fenced",
+                    _ => null,
+                };
         if (path is not null)
         {
             simCluster.Coverage.Count("path", path);
@@ -79,44 +86,47 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
         return process;
     }
 
-    private void StartCreate(string name) => StartProcess(async process =>
-    {
-        try
+    private void StartCreate(string name) =>
+        StartProcess(async process =>
         {
-            VolumePool pool = await World.OpenPoolAsync(process, Simulation.PoolId);
-            await pool.CreateAsync(name, VolumeAdministrator.PickSize(_random), Blocks.ObjectBytes);
-        }
-        catch (CairnException)
-        {
-            // It is repeated for as long as there is no volume.
-        }
-    });
+            try
+            {
+                VolumePool pool = await World.OpenPoolAsync(process, Simulation.PoolId);
+                await pool.CreateAsync(name, VolumeAdministrator.PickSize(_random), Blocks.ObjectBytes);
+            }
+            catch (CairnException)
+            {
+                // It is repeated for as long as there is no volume.
+            }
+        });
 
     private void ScheduleCommand() => World.Cluster.Events.Schedule(_random.NextInRange(0, 2 * meanGapUs), () =>
-    {
-        if (World.IsOver)
         {
-            return;
-        }
+            if (World.IsOver)
+            {
+                return;
+            }
 
-        ScheduleCommand();
-        if (World.PickVolume(_random) is not { } target)
-        {
-            StartCreate("v0");
-            return;
-        }
+            ScheduleCommand();
+            if (World.PickVolume(_random) is not { } target)
+            {
+                StartCreate("v0");
+                return;
+            }
 
-        StartCommand(target);
-        if (_random.NextBool(0.35))
-        {
-            World.Cluster.Events.Schedule(PickDelayUs(), () => StartCommand(target));
-        }
-    });
+            StartCommand(target);
+            if (_random.NextBool(0.35))
+            {
+                World.Cluster.Events.Schedule(PickDelayUs(), () => StartCommand(target));
+            }
+        });
 
     private void StartCommand(VolumeHistory target)
     {
         World.Model.Operations++;
-        ClientProcess started = StartProcess(process => new VolumeAdministrator(World, _random.Fork(), process, target).RunAsync());
+        ClientProcess started = StartProcess(process =>
+            new VolumeAdministrator(World, _random.Fork(), process, target).RunAsync()
+        );
         if (_random.NextBool(0.4))
         {
             _stepsLeft[started] = _random.NextBelow(_random.NextBool(0.8) ? 2 : 16);

@@ -5,7 +5,9 @@ using Cairn.Simulation.Clients;
 
 namespace Cairn.Simulation.Workloads;
 
-/// <summary>What the applications of a <see cref="LeaseWorkload"/> have seen, and the guarantees that it must satisfy.</summary>
+/// <summary>
+/// What the applications of a <see cref="LeaseWorkload"/> have seen, and the guarantees that it must satisfy.
+/// </summary>
 internal sealed class LeaseHistory
 {
     private const string OneWriter = "conflicting holders never both write";
@@ -30,10 +32,15 @@ internal sealed class LeaseHistory
     public Holder AddHolder(Holder holder)
     {
         bool Believes(Holder h) =>
-            h.Process is { IsRunning: true, IsFrozen: false } && !h.Lock.Lost.IsCancellationRequested && !Broken.Contains(h.Lock.Id);
+            h.Process is { IsRunning: true, IsFrozen: false }
+            && !h.Lock.Lost.IsCancellationRequested
+            && !Broken.Contains(h.Lock.Id);
         if (Believes(holder) && _holders.Find(other => other.ConflictsWith(holder) && Believes(other)) is { } other)
         {
-            Fail("a holder gives up before its lease expires", $"{other.Lock.Id:x16} and {holder.Lock.Id:x16} both hold {holder.Name}");
+            Fail(
+                "a holder gives up before its lease expires",
+                $"{other.Lock.Id:x16} and {holder.Lock.Id:x16} both hold {holder.Name}"
+            );
         }
 
         return Add(_holders, holder);
@@ -41,7 +48,8 @@ internal sealed class LeaseHistory
 
     public Write AddWrite(Holder holder) => Add(_writes, new(_writes.Count, holder));
 
-    public Watch AddWatch(ClientProcess process, string name, long nowUs) => Add(_watches, new(_watches.Count, process, name, nowUs));
+    public Watch AddWatch(ClientProcess process, string name, long nowUs) =>
+        Add(_watches, new(_watches.Count, process, name, nowUs));
 
     public Notification AddNotification(string name, long nowUs, bool isFinal) =>
         Add(_notifications, new(_notifications.Count, name, nowUs, isFinal));
@@ -60,7 +68,10 @@ internal sealed class LeaseHistory
         watch.LastMissedUs = id is null ? nowUs : watch.LastMissedUs;
         if (id is { } found && (!watch.Received.Add(found) || _notifications[found].Name != watch.Name))
         {
-            Fail("a notification is delivered once, to its object's watchers", $"watch {watch.Id} got notification {id}");
+            Fail(
+                "a notification is delivered once, to its object's watchers",
+                $"watch {watch.Id} got notification {id}"
+            );
         }
     }
 
@@ -70,22 +81,38 @@ internal sealed class LeaseHistory
         List<Write> applied = [.. MemoryMarshal.Cast<byte, int>(data).ToArray().Select(id => _writes[id])];
         foreach (Write write in _writes.Where(w => w.Holder.Name == name))
         {
-            int count = applied.Count(w => w == write), at = applied.IndexOf(write);
-            bool IsLater(Holder other) => other.ConflictsWith(write.Holder) && other.Lock.FencingToken > write.Holder.Lock.FencingToken;
+            int count = applied.Count(w => w == write),
+                at = applied.IndexOf(write);
+            bool IsLater(Holder other) =>
+                other.ConflictsWith(write.Holder) && other.Lock.FencingToken > write.Holder.Lock.FencingToken;
             if (count > (write.IsRefused ? 0 : 1) || (count == 0 && write.Version is not null))
             {
-                Fail("a guarded write is applied as reported", $"write {write.Id} ({write.Version}) was applied {count} times");
+                Fail(
+                    "a guarded write is applied as reported",
+                    $"write {write.Id} ({write.Version}) was applied {count} times"
+                );
             }
-            else if ((_holders.Find(h => IsLater(h) && h.Lock.FencingToken < write.Version)
-                ?? applied.Take(at).Select(static w => w.Holder).FirstOrDefault(IsLater)) is { } later)
+            else if (
+                (
+                    _holders.Find(h => IsLater(h) && h.Lock.FencingToken < write.Version)
+                    ?? applied.Take(at).Select(static w => w.Holder).FirstOrDefault(IsLater)
+                ) is
+                { } later
+            )
             {
-                Fail(OneWriter, $"{write.Holder.Lock.Id:x16} wrote to {name} after {later.Lock.Id:x16} had acquired the lock");
+                Fail(
+                    OneWriter,
+                    $"{write.Holder.Lock.Id:x16} wrote to {name} after {later.Lock.Id:x16} had acquired the lock"
+                );
             }
         }
 
         if (counter > Increments.GetValueOrDefault(name) || _sums.Any(s => s.Name == name && s.Sum > counter))
         {
-            Fail("an addition is applied once", $"the counter of {name} is {counter} after {Increments.GetValueOrDefault(name)} attempts");
+            Fail(
+                "an addition is applied once",
+                $"the counter of {name} is {counter} after {Increments.GetValueOrDefault(name)} attempts"
+            );
         }
     }
 
@@ -99,7 +126,10 @@ internal sealed class LeaseHistory
                 bool isExpected = watch.SinceUs < sent.SentUs && !watch.IsEnded && watch.Process.IsRunning;
                 if (isExpected && !watch.Received.Contains(sent.Id) && watch.LastMissedUs < sent.SentUs)
                 {
-                    Fail("a notification is delivered or reported as missed", $"watch {watch.Id} never learned of notification {sent.Id}");
+                    Fail(
+                        "a notification is delivered or reported as missed",
+                        $"watch {watch.Id} never learned of notification {sent.Id}"
+                    );
                 }
                 else if (replied.Contains(watch.Id) ? !watch.Received.Contains(sent.Id) : isExpected && sent.IsFinal)
                 {
@@ -120,7 +150,8 @@ internal sealed class LeaseHistory
     /// <param name="SharedTag">Null for an exclusive lock.</param>
     internal sealed record Holder(ClientProcess Process, string Name, IObjectLock Lock, string? SharedTag)
     {
-        public bool ConflictsWith(Holder other) => Name == other.Name && (SharedTag is null || SharedTag != other.SharedTag);
+        public bool ConflictsWith(Holder other) =>
+            Name == other.Name && (SharedTag is null || SharedTag != other.SharedTag);
     }
 
     internal sealed record Write(int Id, Holder Holder)

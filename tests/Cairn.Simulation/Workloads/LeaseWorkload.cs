@@ -8,8 +8,9 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Workloads;
 
 /// <summary>
-/// Runs the client library's locks, watches and counters in processes that are frozen and killed. Holders keep writing after they have lost
-/// a lock, and watchers are sometimes slower than a notification's timeout. <see cref="LeaseHistory"/> judges the outcome.
+/// Runs the client library's locks, watches and counters in processes that are frozen and killed. Holders keep writing
+/// after they have lost a lock, and watchers are sometimes slower than a notification's timeout.
+/// <see cref="LeaseHistory"/> judges the outcome.
 /// </summary>
 public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkload, IChecker
 {
@@ -46,7 +47,11 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
             {
                 await using IObjectLock last = await context.LockAsync(name); // Dead holders must have expired.
                 await NotifyAsync(context, name, TimeSpan.FromSeconds(60), isFinal: true);
-                _history.CheckObject(name, await context.ReadAsync(name), HasOmap ? await context.AddOmapAsync(name, "counter", 0) : 0);
+                _history.CheckObject(
+                    name,
+                    await context.ReadAsync(name),
+                    HasOmap ? await context.AddOmapAsync(name, "counter", 0) : 0
+                );
             }
 
             _watches.ForEach(static w => w.Process.Start(() => w.Watch.DisposeAsync().AsTask()));
@@ -63,59 +68,64 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
     {
         ClientProcess process = _cluster.AddClient();
         Repeat(process, 1_000_000, HoldLockAsync);
-        Repeat(process, 2_000_000, (_, pool, name) => NotifyAsync(pool, name, TimeSpan.FromMilliseconds(_random.NextInRange(100, 4_000))));
+        Repeat(process, 2_000_000, (_, pool, name) =>
+            NotifyAsync(pool, name, TimeSpan.FromMilliseconds(_random.NextInRange(100, 4_000)))
+        );
         Repeat(process, 1_500_000, (_, pool, name) => HasOmap ? CountAsync(pool, name) : Task.CompletedTask);
         Repeat(process, 500_000, WatchAsync);
         return process;
     }
 
-    private void Repeat(
-        ClientProcess process, long maxGapUs, Func<ClientProcess, PoolContext, string, Task> run) => process.Start(async () =>
-    {
-        while (NowUs < _untilUs)
+    private void Repeat(ClientProcess process, long maxGapUs, Func<ClientProcess, PoolContext, string, Task> run) =>
+        process.Start(async () =>
         {
-            await process.DelayAsync(_random.NextInRange(1_000, maxGapUs));
-            try
+            while (NowUs < _untilUs)
             {
-                await run(process, await OpenAsync(process), _random.Pick(Names));
+                await process.DelayAsync(_random.NextInRange(1_000, maxGapUs));
+                try
+                {
+                    await run(process, await OpenAsync(process), _random.Pick(Names));
+                }
+                catch (CairnException e) when (e.IsTransient || e is ObjectNotFoundException)
+                {
+                    _cluster.Trace($"client.{process.Number}: {e.Message}");
+                }
             }
-            catch (CairnException e) when (e.IsTransient || e is ObjectNotFoundException)
+        });
+
+    private void ScheduleInterruption() =>
+        _cluster.Events.Schedule(_random.NextInRange(0, 2 * meanInterruptionUs), () =>
+        {
+            int index = _random.NextBelow(clients);
+            ClientProcess process = _processes[index];
+            if (NowUs >= _untilUs)
             {
-                _cluster.Trace($"client.{process.Number}: {e.Message}");
+                return;
             }
-        }
-    });
 
-    private void ScheduleInterruption() => _cluster.Events.Schedule(_random.NextInRange(0, 2 * meanInterruptionUs), () =>
-    {
-        int index = _random.NextBelow(clients);
-        ClientProcess process = _processes[index];
-        if (NowUs >= _untilUs)
-        {
-            return;
-        }
-
-        ScheduleInterruption();
-        if (_random.NextBool(0.25))
-        {
-            _cluster.Trace($"client.{process.Number}: killed");
-            process.Kill();
-            _processes[index] = StartProcess();
-        }
-        else if (!process.IsFrozen)
-        {
-            _cluster.Trace($"client.{process.Number}: frozen");
-            process.Freeze();
-            _cluster.Events.Schedule(_random.NextInRange(100_000, 6_000_000), process.Thaw);
-        }
-    });
+            ScheduleInterruption();
+            if (_random.NextBool(0.25))
+            {
+                _cluster.Trace($"client.{process.Number}: killed");
+                process.Kill();
+                _processes[index] = StartProcess();
+            }
+            else if (!process.IsFrozen)
+            {
+                _cluster.Trace($"client.{process.Number}: frozen");
+                process.Freeze();
+                _cluster.Events.Schedule(_random.NextInRange(100_000, 6_000_000), process.Thaw);
+            }
+        });
 
     private async Task HoldLockAsync(ClientProcess process, PoolContext pool, string name)
     {
         bool isShared = _random.NextBool(0.3);
         LockOptions options = new()
         {
-            Shared = isShared, Tag = isShared ? _random.Pick(["x", "x", "y"]) : "", AutoRenew = _random.NextBool(0.9),
+            Shared = isShared,
+            Tag = isShared ? _random.Pick(["x", "x", "y"]) : "",
+            AutoRenew = _random.NextBool(0.9),
             Lease = TimeSpan.FromMilliseconds(_random.NextInRange(1_000, _random.NextBool(0.5) ? 2_000 : 12_000)),
         };
         await using IObjectLock? held = await pool.TryLockAsync(name, options);
@@ -138,7 +148,9 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
             LeaseHistory.Write write = _history.AddWrite(record);
             try
             {
-                write.Version = (await pool.OperateAsync(name, new ObjectOperation().AssertLock(held).Append(Encode(write.Id)))).Version;
+                write.Version = (
+                    await pool.OperateAsync(name, new ObjectOperation().AssertLock(held).Append(Encode(write.Id)))
+                ).Version;
             }
             catch (LockLostException)
             {
@@ -158,7 +170,9 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
     {
         LeaseHistory.Notification sent = _history.AddNotification(name, NowUs, isFinal);
         sent.Result = await pool.NotifyAsync(name, Encode(sent.Id), timeout);
-        _cluster.Trace($"notification {sent.Id} on {name}: {sent.Result.Replies.Count} replies, {sent.Result.TimedOut.Count} timed out");
+        _cluster.Trace(
+            $"notification {sent.Id} on {name}: {sent.Result.Replies.Count} replies, {sent.Result.TimedOut.Count} timed out"
+        );
     }
 
     private async Task WatchAsync(ClientProcess process, PoolContext pool, string name)
@@ -190,9 +204,14 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
             {
                 int? id = next.IsMissed ? null : BinaryPrimitives.ReadInt32LittleEndian(next.Payload.Span);
                 _cluster.Trace($"watch {record.Id}: {(object?)id ?? "missed"}");
-                _cluster.Coverage.Count("path", next.IsMissed ? "notifications reported as missed" : "notification delivered");
+                _cluster.Coverage.Count(
+                    "path",
+                    next.IsMissed ? "notifications reported as missed" : "notification delivered"
+                );
                 _history.Deliver(record, id, NowUs);
-                await record.Process.DelayAsync(_random.NextBool(0.05) && NowUs < _untilUs ? _random.NextInRange(0, 2_000_000) : 0);
+                await record.Process.DelayAsync(
+                    _random.NextBool(0.05) && NowUs < _untilUs ? _random.NextInRange(0, 2_000_000) : 0
+                );
                 next.Acknowledge(Encode(record.Id));
             }
         }

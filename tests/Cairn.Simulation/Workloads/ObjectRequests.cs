@@ -6,7 +6,9 @@ using Cairn.Simulation.Clients;
 
 namespace Cairn.Simulation.Workloads;
 
-/// <summary>Adapts the client library to the checkers, which identify pools by ID and compare statuses rather than exceptions.</summary>
+/// <summary>
+/// Adapts the client library to the checkers, which identify pools by ID and compare statuses rather than exceptions.
+/// </summary>
 internal static class ObjectRequests
 {
     /// <summary>Opens a namespace. If a fault has omitted the pool from the map, waits until it is back.</summary>
@@ -29,7 +31,11 @@ internal static class ObjectRequests
     }
 
     /// <returns>The OSD's reply, or a reply with the status of the library's exception.</returns>
-    public static async Task<OsdOpReply> ApplyAsync(this ClientProcess process, ObjectId target, params IReadOnlyList<ObjectOp> steps)
+    public static async Task<OsdOpReply> ApplyAsync(
+        this ClientProcess process,
+        ObjectId target,
+        params IReadOnlyList<ObjectOp> steps
+    )
     {
         try
         {
@@ -43,6 +49,9 @@ internal static class ObjectRequests
         }
     }
 
-    /// <summary>Whether the operation was interrupted. It may have been applied before that, or may still be applied.</summary>
-    public static bool IsInterrupted(this OsdOpReply reply) => reply.Status is OpStatus.NoSuchPool or OpStatus.Blocklisted;
+    /// <summary>
+    /// Whether the operation was interrupted. It may have been applied before that, or may still be applied.
+    /// </summary>
+    public static bool IsInterrupted(this OsdOpReply reply) =>
+        reply.Status is OpStatus.NoSuchPool or OpStatus.Blocklisted;
 }

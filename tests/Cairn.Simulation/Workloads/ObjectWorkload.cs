@@ -10,14 +10,18 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Workloads;
 
 /// <summary>
-/// Clients that write and read a small shared set of objects, so that they conflict. Every written value is unique, so a lost, repeated or
-/// stale value is detected.
+/// Clients that write and read a small shared set of objects, so that they conflict. Every written value is unique, so
+/// a lost, repeated or stale value is detected.
 /// </summary>
-/// <param name="LargeBytes">The size of the large objects, which span several recovery chunks. Every eighth object is large.</param>
-public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, long ThinkMaxUs, int LargeBytes) : IWorkload
+/// <param name="LargeBytes">
+/// The size of the large objects, which span several recovery chunks. Every eighth object is large.
+/// </param>
+public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, long ThinkMaxUs, int LargeBytes)
+    : IWorkload
 {
     /// <summary>
-    /// The number of clients that only read, and do so frequently. One that is cut off together with an old primary would see stale data.
+    /// The number of clients that only read, and do so frequently. One that is cut off together with an old primary
+    /// would see stale data.
     /// </summary>
     public int Readers { get; init; }
 
@@ -50,14 +54,20 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
 
     /// <summary>Chooses changes to the omap of an object that exists, if its pool has omaps.</summary>
     internal static ObjectOp[] ChooseOmapSteps(SimCluster simCluster, SeededRandom random, byte[] value) =>
-        simCluster.Options.DataShards > 0 ? [] :
-    [
-        new OmapSetOp([new($"k{random.NextBelow(24)}", value), new($"k{random.NextBelow(24)}", value)]),
-        new OmapRemoveKeysOp([$"k{random.NextBelow(24)}"]),
-    ];
+        simCluster.Options.DataShards > 0
+            ? []
+            :
+            [
+                new OmapSetOp([new($"k{random.NextBelow(24)}", value), new($"k{random.NextBelow(24)}", value)]),
+                new OmapRemoveKeysOp([$"k{random.NextBelow(24)}"]),
+            ];
 
     private static async Task<OsdOpReply> ApplyAndRecordAsync(
-        SimCluster simCluster, ClientProcess client, ObjectId target, IReadOnlyList<ObjectOp> steps)
+        SimCluster simCluster,
+        ClientProcess client,
+        ObjectId target,
+        IReadOnlyList<ObjectOp> steps
+    )
     {
         Operation operation = simCluster.Operations.RecordInvocation(client.Number, target, steps);
         OsdOpReply reply = await client.ApplyAsync(target, steps);
@@ -78,7 +88,13 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
         new(pool, index % 5 == 0 ? "ns" : "", string.Create(CultureInfo.InvariantCulture, $"object-{index}"));
 
     private sealed class ClientDriver(
-        ObjectWorkload workload, SimCluster simCluster, ClientProcess client, SeededRandom random, long pool, bool isReader)
+        ObjectWorkload workload,
+        SimCluster simCluster,
+        ClientProcess client,
+        SeededRandom random,
+        long pool,
+        bool isReader
+    )
     {
         private readonly Dictionary<int, ReadOnlyMemory<byte>> _lastRead = [];
         private int _values;
@@ -96,7 +112,11 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
                     return;
                 }
 
-                if (reply.Status == OpStatus.Ok && steps is [ReadOp { Offset: 0, Length: 0 }] && reply.Results.Count == 1)
+                if (
+                    reply.Status == OpStatus.Ok
+                    && steps is [ReadOp { Offset: 0, Length: 0 }]
+                    && reply.Results.Count == 1
+                )
                 {
                     _lastRead[index] = reply.Results[0].Data;
                 }
@@ -120,15 +140,25 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
                 case < 9:
                     return [new WriteFullOp(CreateValue(isLarge))];
                 case < 12:
-                    return [new AppendOp(CreateValue(false)), .. ChooseOmapSteps(simCluster, random, CreateValue(false))];
+                    return
+                    [
+                        new AppendOp(CreateValue(false)),
+                        .. ChooseOmapSteps(simCluster, random, CreateValue(false)),
+                    ];
                 case < 13:
-                    return [new WriteOp((ulong)random.NextBelow(isLarge ? workload.LargeBytes : 24), CreateValue(false))];
+                    return
+                    [
+                        new WriteOp((ulong)random.NextBelow(isLarge ? workload.LargeBytes : 24), CreateValue(false)),
+                    ];
                 case 13:
                     // Append first, because zeroing beyond the end would change nothing.
                     return
                     [
                         new AppendOp(CreateValue(false)),
-                        new ZeroOp((ulong)random.NextBelow(isLarge ? workload.LargeBytes : 24), (ulong)random.NextInRange(1, 24)),
+                        new ZeroOp(
+                            (ulong)random.NextBelow(isLarge ? workload.LargeBytes : 24),
+                            (ulong)random.NextInRange(1, 24)
+                        ),
                     ];
                 case 14:
                     return [new TruncateOp((ulong)random.NextBelow(isLarge ? workload.LargeBytes : 24))];
@@ -141,26 +171,35 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
                 case 18:
                     return [new CreateOp(Exclusive: true), new WriteFullOp(CreateValue(isLarge))];
                 default:
-                    return [new CompareExtentOp(0, _lastRead.GetValueOrDefault(index)), new WriteFullOp(CreateValue(isLarge))];
+                    return
+                    [
+                        new CompareExtentOp(0, _lastRead.GetValueOrDefault(index)),
+                        new WriteFullOp(CreateValue(isLarge)),
+                    ];
             }
         }
 
         /// <summary>
-        /// Chooses disk-like I/O, in which several clients access different, occasionally overlapping parts of one object.
+        /// Chooses disk-like I/O, in which several clients access different, occasionally overlapping parts of one
+        /// object.
         /// </summary>
         private IReadOnlyList<ObjectOp> ChoosePartialSteps()
         {
             ulong offset = (ulong)random.NextBelow(Parts) * PartBytes;
             return random.NextBool(0.5)
                 ? [new ReadOp(offset, (ulong)random.NextInRange(1, 2 * PartBytes))]
-                : [new WriteOp(offset, CreateValue(false)), .. random.NextBool(0.1)
-                    ? ChooseOmapSteps(simCluster, random, CreateValue(false)) : []];
+                :
+                [
+                    new WriteOp(offset, CreateValue(false)),
+                    .. random.NextBool(0.1) ? ChooseOmapSteps(simCluster, random, CreateValue(false)) : [],
+                ];
         }
 
         private byte[] CreateValue(bool large)
         {
             byte[] value = Encoding.ASCII.GetBytes(
-                string.Create(CultureInfo.InvariantCulture, $"{(char)('a' + (client.Number % 26))}{_values++};"));
+                string.Create(CultureInfo.InvariantCulture, $"{(char)('a' + (client.Number % 26))}{_values++};")
+            );
             if (!large)
             {
                 return value;

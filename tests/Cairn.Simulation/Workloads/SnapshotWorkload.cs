@@ -11,9 +11,10 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Workloads;
 
 /// <summary>
-/// Writers that each write sequentially to their own objects while snapshots of all objects are created, read, restored and removed. Each
-/// writer's history is therefore a sequence of states, and a snapshot must match one of them for all objects together. It must include
-/// everything acknowledged before it was requested, and everything that an included write had seen of other writers.
+/// Writers that each write sequentially to their own objects while snapshots of all objects are created, read, restored
+/// and removed. Each writer's history is therefore a sequence of states, and a snapshot must match one of them for all
+/// objects together. It must include everything acknowledged before it was requested, and everything that an included
+/// write had seen of other writers.
 /// </summary>
 public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) : IWorkload, IChecker
 {
@@ -53,13 +54,17 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
             ClientProcess reader = simCluster.AddClient();
             reader.Start(async () =>
             {
-                if (await writer.ReadAllAsync(reader, ObjectId.Head) is { } values
-                    && !writer.CanMatch(writer.States.Count - 1, values) && !writer.CanMatch(writer.States.Count, values))
+                if (
+                    await writer.ReadAllAsync(reader, ObjectId.Head) is { } values
+                    && !writer.CanMatch(writer.States.Count - 1, values)
+                    && !writer.CanMatch(writer.States.Count, values)
+                )
                 {
                     ReportViolation(
                         "no write is lost during snapshots",
                         $"writer {writer.Number} last wrote {writer.Describe(writer.States.Count - 1)}, "
-                        + $"but the objects contain {SnapshotWriter.Describe(values)}");
+                            + $"but the objects contain {SnapshotWriter.Describe(values)}"
+                    );
                 }
             });
         }
@@ -101,9 +106,16 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
         {
             if (random.NextBool(0.4))
             {
-                // Some learn of the snapshot late: the writers, and an OSD that they contact after one that already knows of it.
-                _writers.ForEach(w => BlockMapUpdates(simCluster, w.Process.Address, random.NextInRange(50_000, 1_500_000)));
-                BlockMapUpdates(simCluster, random.Pick(simCluster.Osds).Address, random.NextInRange(50_000, 1_500_000));
+                // Some learn of the snapshot late: the writers, and an OSD that they contact after one that already
+                // knows of it.
+                _writers.ForEach(w =>
+                    BlockMapUpdates(simCluster, w.Process.Address, random.NextInRange(50_000, 1_500_000))
+                );
+                BlockMapUpdates(
+                    simCluster,
+                    random.Pick(simCluster.Osds).Address,
+                    random.NextInRange(50_000, 1_500_000)
+                );
             }
 
             SnapshotWriter creator = random.Pick(_writers);
@@ -118,7 +130,8 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
     }
 
     /// <param name="pauses">
-    /// Whether to use the library's coordinator, which pauses the PGs. Otherwise only the monitors are involved, as for a single writer.
+    /// Whether to use the library's coordinator, which pauses the PGs. Otherwise only the monitors are involved, as for
+    /// a single writer.
     /// </param>
     private async Task CreateAsync(SimCluster simCluster, SnapshotWriter creator, long pool, bool pauses)
     {
@@ -153,11 +166,14 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
 
         try
         {
-            await (await client.OpenAsync(pool, Namespace)).RemoveSnapshotsAsync(snapshots.Select(static c => (long)c.Id));
+            await (await client.OpenAsync(pool, Namespace)).RemoveSnapshotsAsync(
+                snapshots.Select(static c => (long)c.Id)
+            );
         }
         catch (CairnException e) when (e is OperationTimeoutException or CommandRefusedException)
         {
-            // The monitors have no quorum, or the pool is missing from their map. The snapshots remain, but are no longer read.
+            // The monitors have no quorum, or the pool is missing from their map. The snapshots remain, but are no
+            // longer read.
         }
     }
 
@@ -191,9 +207,12 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
         {
             int[] possible =
             [
-                .. Enumerable.Range(0, writer.States.Count + 1)
-                    .Where(k => k >= snapshotModel.NotBefore[writer.Number]
-                        && k <= snapshotModel.NotAfter.GetValueOrDefault(writer.Number, int.MaxValue))
+                .. Enumerable
+                    .Range(0, writer.States.Count + 1)
+                    .Where(k =>
+                        k >= snapshotModel.NotBefore[writer.Number]
+                        && k <= snapshotModel.NotAfter.GetValueOrDefault(writer.Number, int.MaxValue)
+                    )
                     .Where(k => writer.CanMatch(k, all[writer.Number])),
             ];
             if (possible.Length == 0)
@@ -201,9 +220,10 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
                 ReportViolation(
                     "a snapshot is a point in time",
                     $"snapshot {snapshotModel.Id} matches no state of writer {writer.Number} from {snapshotModel.NotBefore[writer.Number]} "
-                    + $"to {snapshotModel.NotAfter.GetValueOrDefault(writer.Number, -1)} (of {writer.States.Count}): it contains "
-                    + $"{SnapshotWriter.Describe(all[writer.Number])}, "
-                    + $"and the states are:\n    {writer.DescribeFrom(snapshotModel.NotBefore[writer.Number])}");
+                        + $"to {snapshotModel.NotAfter.GetValueOrDefault(writer.Number, -1)} (of {writer.States.Count}): it contains "
+                        + $"{SnapshotWriter.Describe(all[writer.Number])}, "
+                        + $"and the states are:\n    {writer.DescribeFrom(snapshotModel.NotBefore[writer.Number])}"
+                );
                 return false;
             }
 
@@ -212,21 +232,30 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
 
         foreach (SnapshotWriter writer in _writers)
         {
-            foreach (var (other, seen) in writer.GetDependencies(at[writer.Number].First, includeOutOfBand: snapshotModel.WasPaused))
+            foreach (
+                var (other, seen) in writer.GetDependencies(
+                    at[writer.Number].First,
+                    includeOutOfBand: snapshotModel.WasPaused
+                )
+            )
             {
                 if (seen > at[other].Last)
                 {
                     ReportViolation(
                         "a snapshot is causally consistent",
                         $"snapshot {snapshotModel.Id} has writer {writer.Number} in state {at[writer.Number].First}, "
-                        + $"which had seen state {seen} of writer {other}, but has that writer in state {at[other].Last}");
+                            + $"which had seen state {seen} of writer {other}, but has that writer in state {at[other].Last}"
+                    );
                 }
             }
         }
 
         if (snapshotModel.Values is { } before && before.Zip(all).Any(static v => !v.First.SequenceEqual(v.Second)))
         {
-            ReportViolation("a snapshot is immutable", $"snapshot {snapshotModel.Id} returned different data on two reads");
+            ReportViolation(
+                "a snapshot is immutable",
+                $"snapshot {snapshotModel.Id} returned different data on two reads"
+            );
         }
 
         snapshotModel.Values = all;
@@ -236,25 +265,40 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
     /// <summary>Checks the diff that the cluster reports between two snapshots against their contents.</summary>
     private Task VerifyDiffsAsync(ClientProcess reader, SnapshotModel snapshotModel)
     {
-        SnapshotModel? since = _snapshots.FindLast(c => c.Id < snapshotModel.Id && c is { IsRemoved: false, Values: not null });
-        return Task.WhenAll(_writers.SelectMany(writer => writer.Objects.Select(async (id, i) =>
-        {
-            ObjectValue then = since?.Values![writer.Number][i] ?? ObjectValue.Absent, now = snapshotModel.Values![writer.Number][i];
-            if (!now.Exists)
-            {
-                return;
-            }
+        SnapshotModel? since = _snapshots.FindLast(c =>
+            c.Id < snapshotModel.Id && c is { IsRemoved: false, Values: not null }
+        );
+        return Task.WhenAll(
+            _writers.SelectMany(writer =>
+                writer.Objects.Select(
+                    async (id, i) =>
+                    {
+                        ObjectValue then = since?.Values![writer.Number][i] ?? ObjectValue.Absent,
+                            now = snapshotModel.Values![writer.Number][i];
+                        if (!now.Exists)
+                        {
+                            return;
+                        }
 
-            OsdOpReply reply =
-                await reader.ApplyAsync(id.AtSnapshot(snapshotModel.Id), new ListChangedExtentsOp(since?.Id ?? 0, 0, ulong.MaxValue));
-            if (reply is { Status: OpStatus.Ok, Results: [{ } result] } && FindUnreportedChange(then.Data, now.Data, result) is { } at)
-            {
-                ReportViolation(
-                    "a diff includes every change",
-                    $"{id} differs at offset {at} between snapshots {since?.Id ?? 0} and {snapshotModel.Id}, "
-                    + "but the diff does not report it");
-            }
-        })));
+                        OsdOpReply reply = await reader.ApplyAsync(
+                            id.AtSnapshot(snapshotModel.Id),
+                            new ListChangedExtentsOp(since?.Id ?? 0, 0, ulong.MaxValue)
+                        );
+                        if (
+                            reply is { Status: OpStatus.Ok, Results: [{ } result] }
+                            && FindUnreportedChange(then.Data, now.Data, result) is { } at
+                        )
+                        {
+                            ReportViolation(
+                                "a diff includes every change",
+                                $"{id} differs at offset {at} between snapshots {since?.Id ?? 0} and {snapshotModel.Id}, "
+                                    + "but the diff does not report it"
+                            );
+                        }
+                    }
+                )
+            )
+        );
     }
 
     private async Task VerifyListingAsync(ClientProcess reader, long pool, SnapshotModel snapshotModel)
@@ -267,12 +311,17 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
         }
 
         string[] expected =
-            [.. _writers.SelectMany(w => w.Objects.Where((_, i) => snapshotModel.Values![w.Number][i].Exists)).Select(static o => o.Name)];
+        [
+            .. _writers
+                .SelectMany(w => w.Objects.Where((_, i) => snapshotModel.Values![w.Number][i].Exists))
+                .Select(static o => o.Name),
+        ];
         if (!listed.SetEquals(expected))
         {
             ReportViolation(
                 "a snapshot lists its objects",
-                $"snapshot {snapshotModel.Id} lists {string.Join(' ', listed)}, but contains {string.Join(' ', expected)}");
+                $"snapshot {snapshotModel.Id} lists {string.Join(' ', listed)}, but contains {string.Join(' ', expected)}"
+            );
         }
     }
 
@@ -290,16 +339,20 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
         return null;
     }
 
-    /// <param name="NotBefore">For each writer, the newest state that had been acknowledged when the snapshot was requested.</param>
+    /// <param name="NotBefore">
+    /// For each writer, the newest state that had been acknowledged when the snapshot was requested.
+    /// </param>
     internal sealed record SnapshotModel(ulong Id, int[] NotBefore)
     {
         /// <summary>
-        /// For the writer that requested the snapshot, the newest state that it had started when it learned of the snapshot.
+        /// For the writer that requested the snapshot, the newest state that it had started when it learned of the
+        /// snapshot.
         /// </summary>
         public Dictionary<int, int> NotAfter { get; } = [];
 
         /// <summary>
-        /// Whether every PG was paused while it was created, in which case it must also respect out-of-band dependencies between writers.
+        /// Whether every PG was paused while it was created, in which case it must also respect out-of-band
+        /// dependencies between writers.
         /// </summary>
         public bool WasPaused { get; init; }
 

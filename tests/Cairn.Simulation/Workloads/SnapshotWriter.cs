@@ -10,7 +10,9 @@ using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Workloads;
 
-/// <summary>Writes sequentially to objects that no other client writes to, so it knows every combined state that they have had.</summary>
+/// <summary>
+/// Writes sequentially to objects that no other client writes to, so it knows every combined state that they have had.
+/// </summary>
 internal sealed class SnapshotWriter
 {
     private const int DataMax = 48;
@@ -27,14 +29,26 @@ internal sealed class SnapshotWriter
     private State? _next;
 
     public SnapshotWriter(
-        SimCluster simCluster, SeededRandom random, SnapshotWorkload workload, int number, long pool, int objects, long untilUs)
+        SimCluster simCluster,
+        SeededRandom random,
+        SnapshotWorkload workload,
+        int number,
+        long pool,
+        int objects,
+        long untilUs
+    )
     {
         (_simCluster, _random, _workload, Number, _untilUs) = (simCluster, random, workload, number, untilUs);
         Process = simCluster.AddClient();
         Objects =
         [
-            .. Enumerable.Range(0, objects).Select(i => new ObjectId(
-                pool, SnapshotWorkload.Namespace, string.Create(CultureInfo.InvariantCulture, $"w{number}-{i}"))),
+            .. Enumerable
+                .Range(0, objects)
+                .Select(i => new ObjectId(
+                    pool,
+                    SnapshotWorkload.Namespace,
+                    string.Create(CultureInfo.InvariantCulture, $"w{number}-{i}")
+                )),
         ];
         _states = [new State([.. Objects.Select(static _ => ObjectValue.Absent)], new SortedDictionary<int, int>())];
     }
@@ -50,7 +64,8 @@ internal sealed class SnapshotWriter
     public bool IsIdle => _next is null;
 
     /// <summary>
-    /// Whether the objects can have these values in a state. The state after the last one is that of the in-flight operation.
+    /// Whether the objects can have these values in a state. The state after the last one is that of the in-flight
+    /// operation.
     /// </summary>
     public bool CanMatch(int state, ObjectValue[] values) =>
         (state < _states.Count ? _states[state] : _next) is { } found && found.Values.SequenceEqual(values);
@@ -65,19 +80,31 @@ internal sealed class SnapshotWriter
 
     public string Describe(int state) => Describe(_states[state].Values);
 
-    public string DescribeFrom(int first) => string.Join(
-        "\n    ", _states.Skip(first).Append(_next).OfType<State>().Select((s, i) => $"{first + i}: {Describe(s.Values)}"));
+    public string DescribeFrom(int first) =>
+        string.Join(
+            "\n    ",
+            _states.Skip(first).Append(_next).OfType<State>().Select((s, i) => $"{first + i}: {Describe(s.Values)}")
+        );
 
     public static string Describe(ObjectValue[] values) =>
-        string.Join(" | ", values.Select(static v => v.Exists
-            ? $"{Encoding.ASCII.GetString(v.Data).Replace('\0', '.')}{(v.Mark is null ? "" : $" ({v.Mark})")}"
-            : "-"));
+        string.Join(
+            " | ",
+            values.Select(static v =>
+                v.Exists
+                    ? $"{Encoding.ASCII.GetString(v.Data).Replace('\0', '.')}{(v.Mark is null ? "" : $" ({v.Mark})")}"
+                    : "-"
+            )
+        );
 
-    /// <returns>All objects as of the snapshot, or null if they cannot be read, for example because it was removed.</returns>
+    /// <returns>
+    /// All objects as of the snapshot, or null if they cannot be read, for example because it was removed.
+    /// </returns>
     public async Task<ObjectValue[]?> ReadAllAsync(ClientProcess reader, ulong snapshot)
     {
         OsdOpReply[] replies = await Task.WhenAll(Objects.Select(id => ReadAsync(reader, id.AtSnapshot(snapshot))));
-        return replies.All(static r => r.Status is OpStatus.Ok or OpStatus.NotFound) ? [.. replies.Select(ToObjectValue)] : null;
+        return replies.All(static r => r.Status is OpStatus.Ok or OpStatus.NotFound)
+            ? [.. replies.Select(ToObjectValue)]
+            : null;
     }
 
     /// <summary>Writes until the time is up, or until a write is interrupted, which then remains in flight.</summary>
@@ -88,7 +115,9 @@ internal sealed class SnapshotWriter
             IReadOnlyList<SnapshotWriter> writers = _workload.Writers;
             if (_random.NextBool(0.15) && writers.Count > 1)
             {
-                await ReadFromOtherWriterAsync(writers[(Number + 1 + _random.NextBelow(writers.Count - 1)) % writers.Count]);
+                await ReadFromOtherWriterAsync(
+                    writers[(Number + 1 + _random.NextBelow(writers.Count - 1)) % writers.Count]
+                );
             }
             else if (!await TryWriteAsync())
             {
@@ -112,7 +141,8 @@ internal sealed class SnapshotWriter
         (IReadOnlyList<ObjectOp> steps, ObjectValue after) = ChooseSteps(index, last.Values[index]);
         _next = last with
         {
-            Values = [.. last.Values.Select((v, i) => i == index ? after : v)], OutOfBand = new SortedDictionary<int, int>(_outOfBand),
+            Values = [.. last.Values.Select((v, i) => i == index ? after : v)],
+            OutOfBand = new SortedDictionary<int, int>(_outOfBand),
         };
         OsdOpReply reply = await Process.ApplyAsync(Objects[index], steps);
         bool isApplied = reply.Status == OpStatus.Ok;
@@ -128,11 +158,15 @@ internal sealed class SnapshotWriter
             return false;
         }
 
-        if (reply.Status is not (OpStatus.Ok or OpStatus.NotFound or OpStatus.NoSpace or OpStatus.IoError or OpStatus.NoSuchSnapshot))
+        if (
+            reply.Status
+            is not (OpStatus.Ok or OpStatus.NotFound or OpStatus.NoSpace or OpStatus.IoError or OpStatus.NoSuchSnapshot)
+        )
         {
             _workload.ReportViolation(
                 "operations succeed during snapshots",
-                $"{Objects[index]}: {string.Join(' ', steps)} failed with {reply.Status} {reply.Message}");
+                $"{Objects[index]}: {string.Join(' ', steps)} failed with {reply.Status} {reply.Message}"
+            );
         }
 
         if (isApplied)
@@ -146,7 +180,9 @@ internal sealed class SnapshotWriter
     /// <summary>Learns another writer's progress through a channel that the cluster does not know about.</summary>
     private void LearnOutOfBand(SnapshotWriter other) => _outOfBand[other.Number] = other._states.Count - 1;
 
-    /// <summary>Reads another writer's object, which makes this writer's later operations causally depend on what it saw.</summary>
+    /// <summary>
+    /// Reads another writer's object, which makes this writer's later operations causally depend on what it saw.
+    /// </summary>
     private async Task ReadFromOtherWriterAsync(SnapshotWriter other)
     {
         int index = _random.NextBelow(other.Objects.Count);
@@ -174,8 +210,10 @@ internal sealed class SnapshotWriter
         IReadOnlyList<ObjectOp> steps = _random.NextBelow(13) switch
         {
             < 4 =>
-                [new WriteOp((ulong)_random.NextBelow(DataMax), CreateValue()), 
-                    .. ObjectWorkload.ChooseOmapSteps(_simCluster, _random, CreateValue())],
+            [
+                new WriteOp((ulong)_random.NextBelow(DataMax), CreateValue()),
+                .. ObjectWorkload.ChooseOmapSteps(_simCluster, _random, CreateValue()),
+            ],
             < 6 => [new WriteFullOp(CreateValue())],
             < 8 => before.Data.Length < DataMax ? [new AppendOp(CreateValue())] : [new WriteFullOp(CreateValue())],
             8 => [new TruncateOp((ulong)_random.NextBelow(DataMax))],
@@ -184,20 +222,33 @@ internal sealed class SnapshotWriter
             11 => [new ZeroOp((ulong)_random.NextBelow(DataMax), (ulong)_random.NextInRange(1, DataMax))],
             _ => [new WriteFullOp(CreateValue()), new SetXattrOp("mark", CreateValue())],
         };
-        var operation = new Operation { Client = Number, Object = Objects[index], Steps = steps, InvokedUs = 0 };
+        var operation = new Operation
+        {
+            Client = Number,
+            Object = Objects[index],
+            Steps = steps,
+            InvokedUs = 0,
+        };
         return (steps, SequentialObject.Apply(before, operation)!);
     }
 
     private byte[] CreateValue() =>
-        Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{(char)('a' + (Number % 26))}{_values++};"));
+        Encoding.ASCII.GetBytes(
+            string.Create(CultureInfo.InvariantCulture, $"{(char)('a' + (Number % 26))}{_values++};")
+        );
 
-    private static ObjectValue ToObjectValue(OsdOpReply reply) => reply.Status == OpStatus.Ok
-        ? new ObjectValue(
-            true,
-            reply.Results[0].Data.ToArray(),
-            reply.Results[1].Values.Where(static v => v.Key == "mark")
-                .Select(static v => Encoding.UTF8.GetString(v.Value.Span)).FirstOrDefault())
-        : ObjectValue.Absent;
+    private static ObjectValue ToObjectValue(OsdOpReply reply) =>
+        reply.Status == OpStatus.Ok
+            ? new ObjectValue(
+                true,
+                reply.Results[0].Data.ToArray(),
+                reply
+                    .Results[1]
+                    .Values.Where(static v => v.Key == "mark")
+                    .Select(static v => Encoding.UTF8.GetString(v.Value.Span))
+                    .FirstOrDefault()
+            )
+            : ObjectValue.Absent;
 
     /// <param name="Values">The values of the writer's objects.</param>
     /// <param name="Seen">The newest states of other writers that had been seen before.</param>

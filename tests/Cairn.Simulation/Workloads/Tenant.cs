@@ -10,8 +10,8 @@ using Cairn.Simulation.Randomness;
 namespace Cairn.Simulation.Workloads;
 
 /// <summary>
-/// A separate entity whose capabilities change over time. Its process keeps reading and writing regardless of the replies, and
-/// <see cref="AuthorizationChecker"/> checks which operations succeed.
+/// A separate entity whose capabilities change over time. Its process keeps reading and writing regardless of the
+/// replies, and <see cref="AuthorizationChecker"/> checks which operations succeed.
 /// </summary>
 internal sealed class Tenant
 {
@@ -32,8 +32,12 @@ internal sealed class Tenant
 
     public ClientProcess Process { get; private set; }
 
-    /// <summary>Starts another process with a certificate of this generation. The previous process keeps waiting for its replies.</summary>
-    public void Restart(uint generation) => StartProcess(Process.Entity, Math.Max(generation, Process.Credential.Generation));
+    /// <summary>
+    /// Starts another process with a certificate of this generation. The previous process keeps waiting for its
+    /// replies.
+    /// </summary>
+    public void Restart(uint generation) =>
+        StartProcess(Process.Entity, Math.Max(generation, Process.Credential.Generation));
 
     [MemberNotNull(nameof(Process))]
     private void StartProcess(string entity, uint generation)
@@ -57,7 +61,9 @@ internal sealed class Tenant
             }
 
             string name = _random.NextBelow(Objects).ToString(CultureInfo.InvariantCulture);
-            ObjectOp step = _random.NextBool(0.5) ? new ReadOp(0, 0) : new WriteFullOp(BitConverter.GetBytes(_simCluster.Events.NowUs));
+            ObjectOp step = _random.NextBool(0.5)
+                ? new ReadOp(0, 0)
+                : new WriteFullOp(BitConverter.GetBytes(_simCluster.Events.NowUs));
             await process.ApplyAsync(new ObjectId(Simulation.PoolId, process.Entity, name), step);
         }
     }

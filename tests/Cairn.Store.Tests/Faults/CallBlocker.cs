@@ -3,7 +3,8 @@ using Cairn.Store.Wal;
 namespace Cairn.Store.Tests.Faults;
 
 /// <summary>
-/// Blocks matching storage calls until they are released, and then passes them to the previous <see cref="FaultStorage.Fault"/> hook.
+/// Blocks matching storage calls until they are released, and then passes them to the previous
+/// <see cref="FaultStorage.Fault"/> hook.
 /// </summary>
 internal sealed class CallBlocker : IDisposable
 {
@@ -29,7 +30,7 @@ internal sealed class CallBlocker : IDisposable
     /// <summary>Whether the file is an active WAL file rather than a spare.</summary>
     public static bool IsWal(string name) =>
         name.StartsWith(WalFormat.DirectoryName, StringComparison.Ordinal)
-            && !name.Contains(WalFormat.SparePrefix, StringComparison.Ordinal);
+        && !name.Contains(WalFormat.SparePrefix, StringComparison.Ordinal);
 
     /// <summary>Completes once for each blocked call.</summary>
     /// <exception cref="TimeoutException">No matching call was made in time.</exception>

@@ -12,7 +12,8 @@ internal sealed record WriteEvent(FaultInode Inode, int Offset, byte[] Data) : D
 /// <summary>A sync that makes the writes in a byte range durable, usually the entire file.</summary>
 internal sealed record SyncEvent(FaultInode Inode, long From = 0, long To = long.MaxValue) : DiskEvent
 {
-    public bool Covers(WriteEvent write) => write.Data.Length == 0 || (write.Offset < To && write.Offset + write.Data.Length > From);
+    public bool Covers(WriteEvent write) =>
+        write.Data.Length == 0 || (write.Offset < To && write.Offset + write.Data.Length > From);
 }
 
 /// <param name="Inode">The file, or null if the name was removed.</param>

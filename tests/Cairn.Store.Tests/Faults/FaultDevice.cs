@@ -11,10 +11,17 @@ internal static class FaultDevice
 
     /// <summary>Creates the two devices of a split store. Syncing one does not sync the other.</summary>
     public static SplitStorage CreatePair(FaultStorage disk) =>
-        SplitStorage.Create(new DeviceStorage(Create(disk)), new DeviceStorage(Create(disk, FastName)), TemporaryStore.Identity);
+        SplitStorage.Create(
+            new DeviceStorage(Create(disk)),
+            new DeviceStorage(Create(disk, FastName)),
+            TemporaryStore.Identity
+        );
 
     public static SplitStorage OpenPair(FaultStorage disk) =>
-        SplitStorage.Assemble(new DeviceStorage(disk.Open(Name, create: false)), new DeviceStorage(disk.Open(FastName, create: false)));
+        SplitStorage.Assemble(
+            new DeviceStorage(disk.Open(Name, create: false)),
+            new DeviceStorage(disk.Open(FastName, create: false))
+        );
 
     public static IBlockFile Create(FaultStorage disk, string name = Name)
     {

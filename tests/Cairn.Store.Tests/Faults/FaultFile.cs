@@ -79,9 +79,7 @@ internal sealed class FaultFile(FaultStorage storage, string name, FaultInode in
         }
     }
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 
     private void CorruptIfEnabled(Span<byte> cached)
     {
@@ -91,7 +89,8 @@ internal sealed class FaultFile(FaultStorage storage, string name, FaultInode in
         }
     }
 
-    private void Put(long offset, ReadOnlySpan<byte> data) => storage.Record(new WriteEvent(inode, (int)offset, data.ToArray()));
+    private void Put(long offset, ReadOnlySpan<byte> data) =>
+        storage.Record(new WriteEvent(inode, (int)offset, data.ToArray()));
 
     /// <summary>Rejects any I/O that O_DIRECT would reject.</summary>
     private static void RequireAligned(long offset, ReadOnlySpan<byte> memory)
@@ -100,7 +99,10 @@ internal sealed class FaultFile(FaultStorage storage, string name, FaultInode in
         Assert.Equal(0, memory.Length % IBlockFile.BlockSize);
         unsafe
         {
-            Assert.Equal(0, (long)(nint)Unsafe.AsPointer(ref MemoryMarshal.GetReference(memory)) % IBlockFile.BlockSize);
+            Assert.Equal(
+                0,
+                (long)(nint)Unsafe.AsPointer(ref MemoryMarshal.GetReference(memory)) % IBlockFile.BlockSize
+            );
         }
     }
 }

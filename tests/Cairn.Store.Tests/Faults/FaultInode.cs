@@ -3,8 +3,8 @@ using System.IO.Hashing;
 namespace Cairn.Store.Tests.Faults;
 
 /// <summary>
-/// The content of a file, without its name. Pages are immutable and the page list is copied on write, so an unmodified disk image costs
-/// nothing. Thread-safe, because FASTER writes two pages of a spilling index concurrently.
+/// The content of a file, without its name. Pages are immutable and the page list is copied on write, so an unmodified
+/// disk image costs nothing. Thread-safe, because FASTER writes two pages of a spilling index concurrently.
 /// </summary>
 internal sealed class FaultInode
 {
@@ -31,7 +31,13 @@ internal sealed class FaultInode
         lock (_lock)
         {
             _isShared = true;
-            return new FaultInode { _pages = _pages, _isShared = true, Length = Length, ContentHash = ContentHash };
+            return new FaultInode
+            {
+                _pages = _pages,
+                _isShared = true,
+                Length = Length,
+                ContentHash = ContentHash,
+            };
         }
     }
 
@@ -152,7 +158,9 @@ internal sealed class FaultInode
             data.CopyTo(bytes.AsSpan(at));
         }
 
-        return bytes.AsSpan().ContainsAnyExcept((byte)0) ? new Page(bytes, XxHash128.HashToUInt128(bytes, number)) : null;
+        return bytes.AsSpan().ContainsAnyExcept((byte)0)
+            ? new Page(bytes, XxHash128.HashToUInt128(bytes, number))
+            : null;
     }
 
     private static (int Page, int At, int Count) MapToPage(long offset, int length)

@@ -6,9 +6,12 @@ using Cairn.Store.Rings;
 
 namespace Cairn.Store.Tests.Faults;
 
-/// <summary>A ring over the simulated disk. As with io_uring, a durable write makes only its own data durable.</summary>
+/// <summary>
+/// A ring over the simulated disk. As with io_uring, a durable write makes only its own data durable.
+/// </summary>
 /// <param name="isPolled">
-/// Whether a thread pool thread acts as the ring's loop. Otherwise, operations run only when the ring is polled explicitly.
+/// Whether a thread pool thread acts as the ring's loop. Otherwise, operations run only when the ring is polled
+/// explicitly.
 /// </param>
 internal sealed class FaultRing(bool isPolled = true) : DiskRing
 {
@@ -40,11 +43,12 @@ internal sealed class FaultRing(bool isPolled = true) : DiskRing
         }
     }
 
-    public void RunOnLoop(Action work) => RunOnLoop(() =>
-    {
-        work();
-        return 0;
-    });
+    public void RunOnLoop(Action work) =>
+        RunOnLoop(() =>
+        {
+            work();
+            return 0;
+        });
 
     /// <summary>Commits a transaction the way an OSD's loop does.</summary>
     public async Task CommitAsync(ObjectStore store, PgId pg, StoreTransaction transaction)
@@ -58,15 +62,20 @@ internal sealed class FaultRing(bool isPolled = true) : DiskRing
         }
     }
 
-    /// <summary>Completes the pending operations as the ring's loop and the commit thread can: at the same moment.</summary>
+    /// <summary>
+    /// Completes the pending operations as the ring's loop and the commit thread can: at the same moment.
+    /// </summary>
     public void CompleteOnTwoThreads()
     {
-        (IRingWaiter Waiter, int Result)[] done = [.. _pending.Select(static operation => (operation.Waiter, GetResult(operation.Run)))];
+        (IRingWaiter Waiter, int Result)[] done =
+        [
+            .. _pending.Select(static operation => (operation.Waiter, GetResult(operation.Run))),
+        ];
         _pending.Clear();
         int arrived = 0;
         void Complete(int first)
         {
-            for (Interlocked.Increment(ref arrived); Volatile.Read(ref arrived) < 2;)
+            for (Interlocked.Increment(ref arrived); Volatile.Read(ref arrived) < 2; )
             {
                 Thread.SpinWait(1);
             }
@@ -151,7 +160,9 @@ internal sealed class FaultRing(bool isPolled = true) : DiskRing
         }
     }
 
-    private sealed class CommitCompletion() : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously), ICommitSink
+    private sealed class CommitCompletion()
+        : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously),
+            ICommitSink
     {
         public void OnCommitted(PgId pg, ulong token) => SetResult();
     }

@@ -6,8 +6,8 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Tests.Faults;
 
 /// <summary>
-/// An in-memory disk that records every operation, so that a power loss can later be simulated at any point. It can also fail, fill up or
-/// slow down on demand.
+/// An in-memory disk that records every operation, so that a power loss can later be simulated at any point. It can
+/// also fail, fill up or slow down on demand.
 /// </summary>
 internal sealed class FaultStorage : IBlockStorage
 {
@@ -32,7 +32,6 @@ internal sealed class FaultStorage : IBlockStorage
             Interlocked.Increment(ref _freeBytesQueries);
             return field;
         }
-
         set;
     } = long.MaxValue;
 
@@ -40,8 +39,8 @@ internal sealed class FaultStorage : IBlockStorage
     public int FreeBytesQueries => Volatile.Read(ref _freeBytesQueries);
 
     /// <summary>
-    /// Creates the disk as it is after the process was killed at a point in a history: all writes are present, but unsynced ones can still
-    /// be lost in a power loss. The new disk's history starts with that of the old one.
+    /// Creates the disk as it is after the process was killed at a point in a history: all writes are present, but
+    /// unsynced ones can still be lost in a power loss. The new disk's history starts with that of the old one.
     /// </summary>
     public static FaultStorage CreateAfterKill(IReadOnlyList<DiskEvent> events, int at)
     {
@@ -65,7 +64,10 @@ internal sealed class FaultStorage : IBlockStorage
         return storage;
     }
 
-    /// <summary>Creates an independent point-in-time copy of the disk without its history. This is safe while a store is writing.</summary>
+    /// <summary>
+    /// Creates an independent point-in-time copy of the disk without its history. This is safe while a store is
+    /// writing.
+    /// </summary>
     public FaultStorage Copy()
     {
         var copy = new FaultStorage { HasSharedSync = HasSharedSync };
@@ -92,13 +94,17 @@ internal sealed class FaultStorage : IBlockStorage
         return digest;
     }
 
-    /// <summary>A hook called before each operation with its kind and file name. It throws to make the operation fail.</summary>
+    /// <summary>
+    /// A hook called before each operation with its kind and file name. It throws to make the operation fail.
+    /// </summary>
     public Action<DiskCall, string>? Fault { get; set; }
 
     /// <summary>Whether data read from the page cache differs from the data on disk.</summary>
     public bool IsPageCacheCorrupt { get; set; }
 
-    /// <summary>Whether syncs are recorded. If false, they succeed without effect, as on a disk that ignores flushes.</summary>
+    /// <summary>
+    /// Whether syncs are recorded. If false, they succeed without effect, as on a disk that ignores flushes.
+    /// </summary>
     public bool HonorsSyncs { get; set; } = true;
 
     /// <summary>The current files.</summary>
@@ -139,7 +145,9 @@ internal sealed class FaultStorage : IBlockStorage
 
     public void Put(string name, FaultInode inode) => _names[name] = inode;
 
-    /// <summary>Applies an event and records it atomically, so the history has the order in which changes were made.</summary>
+    /// <summary>
+    /// Applies an event and records it atomically, so the history has the order in which changes were made.
+    /// </summary>
     public void Record(DiskEvent diskEvent)
     {
         lock (_lock)
@@ -218,8 +226,14 @@ internal sealed class FaultStorage : IBlockStorage
         lock (_lock)
         {
             string prefix = directory.Length == 0 ? "" : directory + "/";
-            return [.. _names.Keys.Where(n => n.StartsWith(prefix, StringComparison.Ordinal)).Select(n => n[prefix.Length..])
-                .Where(static n => !n.Contains('/', StringComparison.Ordinal)).Order(StringComparer.Ordinal)];
+            return
+            [
+                .. _names
+                    .Keys.Where(n => n.StartsWith(prefix, StringComparison.Ordinal))
+                    .Select(n => n[prefix.Length..])
+                    .Where(static n => !n.Contains('/', StringComparison.Ordinal))
+                    .Order(StringComparer.Ordinal),
+            ];
         }
     }
 
@@ -232,9 +246,7 @@ internal sealed class FaultStorage : IBlockStorage
         }
     }
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 }
 
 internal enum DiskCall

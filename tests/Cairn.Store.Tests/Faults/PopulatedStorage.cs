@@ -7,7 +7,9 @@ namespace Cairn.Store.Tests.Faults;
 /// <summary>Creates a disk with a populated store, partly in a checkpoint and partly in the WAL.</summary>
 internal static class PopulatedStorage
 {
-    /// <param name="clean">Whether to stop the store cleanly, with everything in a checkpoint, instead of as if it were killed.</param>
+    /// <param name="clean">
+    /// Whether to stop the store cleanly, with everything in a checkpoint, instead of as if it were killed.
+    /// </param>
     public static async Task<(FaultStorage Storage, string Content)> Create(StoreOptions options, bool clean)
     {
         var storage = new FaultStorage();

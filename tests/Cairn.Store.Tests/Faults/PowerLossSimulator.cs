@@ -1,8 +1,9 @@
 namespace Cairn.Store.Tests.Faults;
 
 /// <summary>
-/// Produces the disk as it might be found after a power loss at a point in a recorded history. Synced data is present, along with any
-/// subset of the unsynced writes, in any order, torn at 512 or 4,096 bytes. Cut points must be ascending.
+/// Produces the disk as it might be found after a power loss at a point in a recorded history. Synced data is present,
+/// along with any subset of the unsynced writes, in any order, torn at 512 or 4,096 bytes. Cut points must be
+/// ascending.
 /// </summary>
 internal sealed class PowerLossSimulator(IReadOnlyList<DiskEvent> events)
 {
@@ -46,7 +47,9 @@ internal sealed class PowerLossSimulator(IReadOnlyList<DiskEvent> events)
         {
             if (!copies.TryGetValue(inode, out FaultInode? copy))
             {
-                copies[inode] = copy = _durable.TryGetValue(inode, out FaultInode? durable) ? durable.Copy() : new FaultInode();
+                copies[inode] = copy = _durable.TryGetValue(inode, out FaultInode? durable)
+                    ? durable.Copy()
+                    : new FaultInode();
                 ApplyTornWrites(copy, _pending.GetValueOrDefault(inode, []), random);
             }
 
@@ -94,12 +97,17 @@ internal sealed class PowerLossSimulator(IReadOnlyList<DiskEvent> events)
         switch (diskEvent)
         {
             case WriteEvent write:
-                (_pending.TryGetValue(write.Inode, out List<WriteEvent>? writes) ? writes : _pending[write.Inode] = []).Add(write);
+                (
+                    _pending.TryGetValue(write.Inode, out List<WriteEvent>? writes)
+                        ? writes
+                        : _pending[write.Inode] = []
+                ).Add(write);
                 break;
             case SyncEvent sync:
                 if (_pending.TryGetValue(sync.Inode, out List<WriteEvent>? unsynced))
                 {
-                    FaultInode durable = _durable.TryGetValue(sync.Inode, out FaultInode? known) ? known
+                    FaultInode durable = _durable.TryGetValue(sync.Inode, out FaultInode? known)
+                        ? known
                         : _durable[sync.Inode] = new FaultInode();
                     unsynced.FindAll(sync.Covers).ForEach(w => durable.Write(w.Offset, w.Data));
                     unsynced.RemoveAll(sync.Covers);

@@ -2,7 +2,9 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Tests.Faults;
 
-/// <summary>A sparse file that consumes space as it is allocated or written, on a file system that can fill up.</summary>
+/// <summary>
+/// A sparse file that consumes space as it is allocated or written, on a file system that can fill up.
+/// </summary>
 internal sealed class SparseDevice(IBlockFile device) : IBlockFile
 {
     private readonly HashSet<long> _blocks = [];
@@ -37,9 +39,7 @@ internal sealed class SparseDevice(IBlockFile device) : IBlockFile
 
     public void Sync() => device.Sync();
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 
     private void AllocateBlock(long offset)
     {

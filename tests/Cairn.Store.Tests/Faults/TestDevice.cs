@@ -2,7 +2,9 @@ using System.Diagnostics;
 
 namespace Cairn.Store.Tests.Faults;
 
-/// <summary>A data directory and a file that serves as a device, optionally through a loop device if one is available.</summary>
+/// <summary>
+/// A data directory and a file that serves as a device, optionally through a loop device if one is available.
+/// </summary>
 internal sealed class TestDevice : IDisposable
 {
     private readonly string _root = System.IO.Directory.CreateTempSubdirectory("cairn-device-").FullName;
@@ -61,7 +63,12 @@ internal sealed class TestDevice : IDisposable
         try
         {
             using var process = Process.Start(
-                new ProcessStartInfo("losetup", arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
+                new ProcessStartInfo("losetup", arguments)
+                {
+                    RedirectStandardOutput = true,
+                    RedirectStandardError = true,
+                }
+            )!;
             string output = process.StandardOutput.ReadToEnd();
             process.WaitForExit();
             return process.ExitCode == 0 ? output.Trim() : null;

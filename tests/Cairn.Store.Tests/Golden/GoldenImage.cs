@@ -9,18 +9,23 @@ using Cairn.Store.Tests.Faults;
 namespace Cairn.Store.Tests.Golden;
 
 /// <summary>
-/// A small store that uses every feature of the format, as written when the format version was finalized. It is a tar of the store's files
-/// or of its device.
+/// A small store that uses every feature of the format, as written when the format version was finalized. It is a tar
+/// of the store's files or of its device.
 /// </summary>
 internal static class GoldenImage
 {
-    public static readonly StoreOptions Options = TemporaryStore.Small with { WalFileBytes = 256 << 10, IndexMemoryBytes = 8 << 20 };
+    public static readonly StoreOptions Options = TemporaryStore.Small with
+    {
+        WalFileBytes = 256 << 10,
+        IndexMemoryBytes = 8 << 20,
+    };
 
     private static readonly PgId Pg = new(3, 0x1f);
     private static readonly PgId Child = new(3, 0x3f);
 
     /// <summary>
-    /// The object that the last WAL batch of <see cref="CreateOnDevice"/> refers to, but whose data is missing from the device.
+    /// The object that the last WAL batch of <see cref="CreateOnDevice"/> refers to, but whose data is missing from the
+    /// device.
     /// </summary>
     private static readonly ObjectId Lost = GetObjectId("lost");
 
@@ -55,7 +60,9 @@ internal static class GoldenImage
         }
     }
 
-    /// <summary>Creates the store with a checkpoint, a second run, and later transactions that are only in the WAL.</summary>
+    /// <summary>
+    /// Creates the store with a checkpoint, a second run, and later transactions that are only in the WAL.
+    /// </summary>
     public static async Task<FaultStorage> Create()
     {
         var storage = new FaultStorage();
@@ -67,8 +74,8 @@ internal static class GoldenImage
     }
 
     /// <summary>
-    /// Creates the same store on one device, as left by a power loss: the last WAL batch is present, but one block of its bulk data is
-    /// missing.
+    /// Creates the same store on one device, as left by a power loss: the last WAL batch is present, but one block of
+    /// its bulk data is missing.
     /// </summary>
     public static async Task<FaultStorage> CreateOnDevice()
     {
@@ -92,7 +99,12 @@ internal static class GoldenImage
     private static async Task Populate(ObjectStore store)
     {
         await Submit(
-            store, Pg, new CreateCollection(), new SetMeta("info", CreatePattern(40, 1)), new SetMeta("log.0001", CreatePattern(90, 2)));
+            store,
+            Pg,
+            new CreateCollection(),
+            new SetMeta("info", CreatePattern(40, 1)),
+            new SetMeta("log.0001", CreatePattern(90, 2))
+        );
         for (int i = 1; i <= 100; i++)
         {
             await Submit(store, Pg, new SetLog(new Eversion(new Epoch(7), (ulong)i), CreatePattern(90, i)));
@@ -102,27 +114,50 @@ internal static class GoldenImage
         {
             ObjectId id = GetObjectId($"object-{i}");
             await Submit(
-                store, Pg, new WriteData(id, 0, CreatePattern(5000 + (i * 1111), i)), new SetXattr(id, "owner", CreatePattern(20, i)),
-                new SetOmap(id, "first", CreatePattern(9, i)), new SetOmap(id, "zweiter Schlüssel", CreatePattern(100, i)),
-                new SetVersion(id, new Eversion(new Epoch(7), (ulong)i), 1_700_000_000_000 + i));
+                store,
+                Pg,
+                new WriteData(id, 0, CreatePattern(5000 + (i * 1111), i)),
+                new SetXattr(id, "owner", CreatePattern(20, i)),
+                new SetOmap(id, "first", CreatePattern(9, i)),
+                new SetOmap(id, "zweiter Schlüssel", CreatePattern(100, i)),
+                new SetVersion(id, new Eversion(new Epoch(7), (ulong)i), 1_700_000_000_000 + i)
+            );
         }
 
-        await Submit(store, Pg, new WriteData(GetObjectId("bulk"), 100_000, CreatePattern(200_000, 9)),
-            new ZeroData(GetObjectId("bulk"), 150_000, 9000));
+        await Submit(
+            store,
+            Pg,
+            new WriteData(GetObjectId("bulk"), 100_000, CreatePattern(200_000, 9)),
+            new ZeroData(GetObjectId("bulk"), 150_000, 9000)
+        );
         await store.CheckpointAsync();
         await Submit(
-            store, Pg, new CloneObject(GetObjectId("bulk"), new ObjectId(3, "", "bulk", 4)), new WriteData(
-                GetObjectId("bulk"), 120_000, CreatePattern(4096, 10)),
-            new TruncateData(GetObjectId("object-1"), 1234), new RemoveObject(GetObjectId("object-2")),
+            store,
+            Pg,
+            new CloneObject(GetObjectId("bulk"), new ObjectId(3, "", "bulk", 4)),
+            new WriteData(GetObjectId("bulk"), 120_000, CreatePattern(4096, 10)),
+            new TruncateData(GetObjectId("object-1"), 1234),
+            new RemoveObject(GetObjectId("object-2")),
             new RemoveOmap(GetObjectId("object-3"), "first"),
-            new TrimLog(new Eversion(new Epoch(7), 10)), new SetLog(new Eversion(new Epoch(8), 101), CreatePattern(95, 15)));
+            new TrimLog(new Eversion(new Epoch(7), 10)),
+            new SetLog(new Eversion(new Epoch(8), 101), CreatePattern(95, 15))
+        );
         await store.CheckpointAsync();
-        await Submit(store, Pg, new SplitCollection(Child, 64), new WriteData(GetObjectId("late"), 3, CreatePattern(777, 11)), new SetMeta(
-            "log.0002", CreatePattern(90, 12)),
-                new RemoveLog(new Eversion(new Epoch(8), 101)), new SetLog(new Eversion(new Epoch(9), 101), CreatePattern(80, 16)));
         await Submit(
-            store, Child, new WriteData(new ObjectId(3, "space", "named"), 0, CreatePattern(70_000, 13)),
-            new SetMeta("info", CreatePattern(41, 14)));
+            store,
+            Pg,
+            new SplitCollection(Child, 64),
+            new WriteData(GetObjectId("late"), 3, CreatePattern(777, 11)),
+            new SetMeta("log.0002", CreatePattern(90, 12)),
+            new RemoveLog(new Eversion(new Epoch(8), 101)),
+            new SetLog(new Eversion(new Epoch(9), 101), CreatePattern(80, 16))
+        );
+        await Submit(
+            store,
+            Child,
+            new WriteData(new ObjectId(3, "space", "named"), 0, CreatePattern(70_000, 13)),
+            new SetMeta("info", CreatePattern(41, 14))
+        );
     }
 
     private static async Task Submit(ObjectStore store, PgId pg, params StoreOp[] ops)

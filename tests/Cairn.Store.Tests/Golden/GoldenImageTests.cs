@@ -10,8 +10,9 @@ using Cairn.Store.Tools;
 namespace Cairn.Store.Tests.Golden;
 
 /// <summary>
-/// Reads stores of every released format version with the current code. After a format change, increment the version, keep support for
-/// reading the previous one, and add an image (CAIRN_STORE_GOLDEN=DIRECTORY writes one). Never replace an old image.
+/// Reads stores of every released format version with the current code. After a format change, increment the version,
+/// keep support for reading the previous one, and add an image (CAIRN_STORE_GOLDEN=DIRECTORY writes one). Never replace
+/// an old image.
 /// </summary>
 public sealed class GoldenImageTests
 {
@@ -36,11 +37,21 @@ public sealed class GoldenImageTests
             Assert.EndsWith(StoreFormatter.FormatDigest(data!.Memory.Span), CloneDescription, StringComparison.Ordinal);
         }
 
-        long headBytes = store.ListCollections().Sum(p => store.ListObjects(p, null, int.MaxValue)
-            .SelectMany(o => store.ListAllocatedRanges(p, o.Id, 0, ulong.MaxValue)).Sum(static r => (long)r.Length));
+        long headBytes = store
+            .ListCollections()
+            .Sum(p =>
+                store
+                    .ListObjects(p, null, int.MaxValue)
+                    .SelectMany(o => store.ListAllocatedRanges(p, o.Id, 0, ulong.MaxValue))
+                    .Sum(static r => (long)r.Length)
+            );
         Assert.Equal(store.Usage.DataBytes - headBytes, store.GetCloneBytes(pg));
         Assert.Equal(TemporaryStore.Identity, store.Identity);
-        await store.SubmitAsync(new PgId(9, 0), new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
+        await store.SubmitAsync(
+            new PgId(9, 0),
+            new StoreTransaction().Add(new CreateCollection()),
+            CancellationToken.None
+        );
         await store.DisposeAsync();
 
         ObjectStore again = ObjectStore.Open(GoldenImage.OpenStorage(storage), GoldenImage.Options);
@@ -75,7 +86,9 @@ public sealed class GoldenImageTests
         FaultStorage storage = await GoldenImage.Create();
         const uint Newer = Superblock.FormatVersion + 1;
         SetVersion(storage, file, Newer);
-        StoreFormatException refused = Assert.Throws<StoreFormatException>(() => ObjectStore.Open(storage, GoldenImage.Options));
+        StoreFormatException refused = Assert.Throws<StoreFormatException>(() =>
+            ObjectStore.Open(storage, GoldenImage.Options)
+        );
         ErrorAssert.Is(ErrorCode.UpgradeRequired, refused, file, $"{Newer}");
     }
 
@@ -91,7 +104,8 @@ public sealed class GoldenImageTests
             "one device" => await GoldenImage.CreateOnDevice(),
             _ => CreateOnTwoDevices(),
         };
-        IBlockStorage OpenStorage() => layout == "two devices" ? FaultDevice.OpenPair(disk) : GoldenImage.OpenStorage(disk);
+        IBlockStorage OpenStorage() =>
+            layout == "two devices" ? FaultDevice.OpenPair(disk) : GoldenImage.OpenStorage(disk);
         SetVersion(OpenStorage(), Superblock.Name, 5);
         SetVersion(OpenStorage(), Manifest.Name, 5);
         UInt128 before = disk.ComputeDigest();
@@ -124,7 +138,9 @@ public sealed class GoldenImageTests
         return disks;
     }
 
-    /// <summary>Changes the version in both copies of a <see cref="MirroredFile"/>. The checksum does not cover this field.</summary>
+    /// <summary>
+    /// Changes the version in both copies of a <see cref="MirroredFile"/>. The checksum does not cover this field.
+    /// </summary>
     private static void SetVersion(IBlockStorage storage, string name, uint version)
     {
         const int VersionOffset = 8;
@@ -140,5 +156,5 @@ public sealed class GoldenImageTests
 
     private static Stream OpenResource(string name) =>
         typeof(GoldenImageTests).Assembly.GetManifestResourceStream($"Golden.{name}")
-            ?? throw new InvalidOperationException($"resource Golden/{name} not found");
+        ?? throw new InvalidOperationException($"resource Golden/{name} not found");
 }

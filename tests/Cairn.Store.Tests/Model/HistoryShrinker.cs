@@ -3,8 +3,8 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Tests.Model;
 
 /// <summary>
-/// Minimizes a failing history. As long as it still fails, it removes runs of steps, halving their length down to one, then single
-/// operations, and then the actions between steps (delta debugging, Zeller and Hildebrandt 2002).
+/// Minimizes a failing history. As long as it still fails, it removes runs of steps, halving their length down to one,
+/// then single operations, and then the actions between steps (delta debugging, Zeller and Hildebrandt 2002).
 /// </summary>
 internal sealed class HistoryShrinker(Func<IReadOnlyList<ModelStep>, Task<bool>> fails, int attemptsMax)
 {
@@ -15,7 +15,7 @@ internal sealed class HistoryShrinker(Func<IReadOnlyList<ModelStep>, Task<bool>>
         List<ModelStep> steps = [.. failing];
         for (int length = Math.Max(1, steps.Count / 2); length > 0; length = length == 1 ? 0 : (length + 1) / 2)
         {
-            for (int from = 0; from < steps.Count;)
+            for (int from = 0; from < steps.Count; )
             {
                 List<ModelStep> fewer = [.. steps.Take(from), .. steps.Skip(from + length)];
                 if (await StillFails(fewer))
@@ -64,5 +64,6 @@ internal sealed class HistoryShrinker(Func<IReadOnlyList<ModelStep>, Task<bool>>
         }
     }
 
-    private async Task<bool> StillFails(List<ModelStep> steps) => steps.Count > 0 && ++_attempts <= attemptsMax && await fails(steps);
+    private async Task<bool> StillFails(List<ModelStep> steps) =>
+        steps.Count > 0 && ++_attempts <= attemptsMax && await fails(steps);
 }

@@ -5,7 +5,9 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Store.Tests.Model;
 
-/// <summary>One step of a history: a transaction, whether to wait for it, and what happens to the store afterwards.</summary>
+/// <summary>
+/// One step of a history: a transaction, whether to wait for it, and what happens to the store afterwards.
+/// </summary>
 internal sealed record ModelStep(PgId Pg, StoreTransaction Transaction, bool Wait, AfterStep After)
 {
     public static List<ModelStep> Generate(int seed, int count)
@@ -17,8 +19,14 @@ internal sealed record ModelStep(PgId Pg, StoreTransaction Transaction, bool Wai
         {
             (PgId pg, StoreTransaction transaction) = transactionGenerator.Next();
             int after = random.Next(60);
-            steps.Add(new ModelStep(
-                pg, transaction, random.Next(3) == 0, after <= (int)AfterStep.Compare ? (AfterStep)after : AfterStep.Nothing));
+            steps.Add(
+                new ModelStep(
+                    pg,
+                    transaction,
+                    random.Next(3) == 0,
+                    after <= (int)AfterStep.Compare ? (AfterStep)after : AfterStep.Nothing
+                )
+            );
         }
 
         return steps;
@@ -30,20 +38,26 @@ internal sealed record ModelStep(PgId Pg, StoreTransaction Transaction, bool Wai
         text.Append(CultureInfo.InvariantCulture, $"{Pg}{(Wait ? ", awaited" : "")}:");
         foreach (StoreOp op in Transaction.Ops)
         {
-            text.Append(' ').Append(op switch
-            {
-                WriteData write => $"WriteData {write.Object} {write.Offset}+{write.Data.Length}",
-                ZeroData zero => $"ZeroData {zero.Object} {zero.Offset}+{zero.Length}",
-                TruncateData truncate => $"TruncateData {truncate.Object} {truncate.Size}",
-                CloneObject clone => $"CloneObject {clone.Object} {clone.Target}",
-                SetMeta set => $"SetMeta {set.Key} ({set.Value.Length} bytes)",
-                SetLog set => $"SetLog {set.Version} ({set.Value.Length} bytes)",
-                PerObjectStoreOp other => $"{other.GetType().Name} {other.Object}",
-                _ => op.ToString(),
-            }).Append(';');
+            text.Append(' ')
+                .Append(
+                    op switch
+                    {
+                        WriteData write => $"WriteData {write.Object} {write.Offset}+{write.Data.Length}",
+                        ZeroData zero => $"ZeroData {zero.Object} {zero.Offset}+{zero.Length}",
+                        TruncateData truncate => $"TruncateData {truncate.Object} {truncate.Size}",
+                        CloneObject clone => $"CloneObject {clone.Object} {clone.Target}",
+                        SetMeta set => $"SetMeta {set.Key} ({set.Value.Length} bytes)",
+                        SetLog set => $"SetLog {set.Version} ({set.Value.Length} bytes)",
+                        PerObjectStoreOp other => $"{other.GetType().Name} {other.Object}",
+                        _ => op.ToString(),
+                    }
+                )
+                .Append(';');
         }
 
-        return After == AfterStep.Nothing ? text.ToString() : text.Append(CultureInfo.InvariantCulture, $" then {After}").ToString();
+        return After == AfterStep.Nothing
+            ? text.ToString()
+            : text.Append(CultureInfo.InvariantCulture, $" then {After}").ToString();
     }
 }
 

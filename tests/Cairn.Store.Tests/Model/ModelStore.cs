@@ -44,8 +44,14 @@ internal sealed class ModelStore
                     break;
                 case SplitCollection split:
                     _collections.TryAdd(split.Child, new ModelCollection());
-                    ObjectId[] moving = [.. _collections[pg].Objects.Keys.Where(
-                        o => ObjectHash.StableMod(o.Hash, split.PgNum, ObjectHash.GetPgNumMask(split.PgNum)) == split.Child.Seed)];
+                    ObjectId[] moving =
+                    [
+                        .. _collections[pg]
+                            .Objects.Keys.Where(o =>
+                                ObjectHash.StableMod(o.Hash, split.PgNum, ObjectHash.GetPgNumMask(split.PgNum))
+                                == split.Child.Seed
+                            ),
+                    ];
                     Array.ForEach(moving, id => _collections[split.Child].Remove(id.IsPending ? id : id.HeadId));
                     foreach (ObjectId id in moving)
                     {
@@ -81,7 +87,11 @@ internal sealed class ModelStore
             // Pending data becomes visible when it is moved.
             foreach ((ObjectId id, ModelObject o) in collection.Objects.Where(static o => !o.Key.IsPending))
             {
-                var stat = new ObjectStat((ulong)o.Data.Length, o.Version, o.ModifiedUnixMs) { Since = o.Since, IsWhiteout = o.IsWhiteout };
+                var stat = new ObjectStat((ulong)o.Data.Length, o.Version, o.ModifiedUnixMs)
+                {
+                    Since = o.Since,
+                    IsWhiteout = o.IsWhiteout,
+                };
                 StoreFormatter.AppendObject(text, id, stat, o.Data, o.Xattrs, o.Omap);
             }
         }
@@ -102,7 +112,11 @@ internal sealed class ModelCollection
     public void Remove(ObjectId id)
     {
         Objects.Remove(id);
-        foreach (ObjectId clone in Objects.Keys.Where(o => id.Snapshot == ObjectId.Head && o.HeadId.Equals(id) && !o.IsPending).ToList())
+        foreach (
+            ObjectId clone in Objects
+                .Keys.Where(o => id.Snapshot == ObjectId.Head && o.HeadId.Equals(id) && !o.IsPending)
+                .ToList()
+        )
         {
             Objects.Remove(clone);
         }
@@ -119,8 +133,13 @@ internal sealed class ModelCollection
                 Meta.Remove(remove.Key);
                 break;
             case RemoveMetaRange range:
-                foreach (string key in Meta.Keys
-                    .Where(k => string.CompareOrdinal(k, range.From) >= 0 && string.CompareOrdinal(k, range.To) < 0).ToList())
+                foreach (
+                    string key in Meta
+                        .Keys.Where(k =>
+                            string.CompareOrdinal(k, range.From) >= 0 && string.CompareOrdinal(k, range.To) < 0
+                        )
+                        .ToList()
+                )
                 {
                     Meta.Remove(key);
                 }
@@ -149,7 +168,10 @@ internal sealed class ModelCollection
                 byte[] moved = new byte[move.Length];
                 if (Objects.TryGetValue(move.Source, out ModelObject? holder) && (int)move.Offset < holder.Data.Length)
                 {
-                    Span<byte> held = holder.Data.AsSpan((int)move.Offset, Math.Min(moved.Length, holder.Data.Length - (int)move.Offset));
+                    Span<byte> held = holder.Data.AsSpan(
+                        (int)move.Offset,
+                        Math.Min(moved.Length, holder.Data.Length - (int)move.Offset)
+                    );
                     held.CopyTo(moved);
                     held.Clear();
                 }
@@ -195,16 +217,17 @@ internal sealed class ModelObject
 
     public SortedDictionary<string, byte[]> Omap { get; private init; } = new(Utf8Order.Instance);
 
-    public ModelObject Copy() => new()
-    {
-        Data = [.. Data],
-        Version = Version,
-        ModifiedUnixMs = ModifiedUnixMs,
-        Since = Since,
-        IsWhiteout = IsWhiteout,
-        Xattrs = new(Xattrs, Utf8Order.Instance),
-        Omap = new(Omap, Utf8Order.Instance),
-    };
+    public ModelObject Copy() =>
+        new()
+        {
+            Data = [.. Data],
+            Version = Version,
+            ModifiedUnixMs = ModifiedUnixMs,
+            Since = Since,
+            IsWhiteout = IsWhiteout,
+            Xattrs = new(Xattrs, Utf8Order.Instance),
+            Omap = new(Omap, Utf8Order.Instance),
+        };
 
     public void Apply(PerObjectStoreOp op)
     {

@@ -7,7 +7,9 @@ using Cairn.Store.Reading;
 
 namespace Cairn.Store.Tests.Model;
 
-/// <summary>Formats a store's entire content as text, using its public interface. Equal text means equal stores.</summary>
+/// <summary>
+/// Formats a store's entire content as text, using its public interface. Equal text means equal stores.
+/// </summary>
 internal static class StoreFormatter
 {
     public static Task<string> Describe(ObjectStore store) => Describe(store.View);
@@ -33,10 +35,20 @@ internal static class StoreFormatter
             List<ObjectId> ids = [];
             while (store.ListObjects(pg, after, 3) is { Count: > 0 } page)
             {
-                foreach ((ObjectId id, ObjectStat stat) in page.SelectMany(o => ListWithClones(store, pg, o).OrderBy(static s => s.Id)))
+                foreach (
+                    (ObjectId id, ObjectStat stat) in page.SelectMany(o =>
+                        ListWithClones(store, pg, o).OrderBy(static s => s.Id)
+                    )
+                )
                 {
                     using StoreBuffer? data = await store.ReadAsync(
-                        pg, id, 0, (int)stat.Size + 10, CacheMode.Random, CancellationToken.None);
+                        pg,
+                        id,
+                        0,
+                        (int)stat.Size + 10,
+                        CacheMode.Random,
+                        CancellationToken.None
+                    );
                     AppendObject(text, id, stat, data!.Memory.Span, store.GetXattrs(pg, id), ListOmap(store, pg, id));
                     ids.Add(id);
                 }
@@ -45,8 +57,10 @@ internal static class StoreFormatter
             }
 
             Assert.Equal(
-                ids.Where(static id => id.Snapshot != 2 && (id.Snapshot != ObjectId.Head || id.Namespace.Length > 0)).Order(),
-                ListByNamespace(store, pg, skipped: 2).Order());
+                ids.Where(static id => id.Snapshot != 2 && (id.Snapshot != ObjectId.Head || id.Namespace.Length > 0))
+                    .Order(),
+                ListByNamespace(store, pg, skipped: 2).Order()
+            );
         }
 
         return text.ToString();
@@ -54,7 +68,11 @@ internal static class StoreFormatter
 
     private static IEnumerable<KeyValuePair<string, byte[]>> ListOmap(StoreView store, PgId pg, ObjectId id)
     {
-        for (OmapRange rest = new("", null); store.ListOmap(pg, id, rest, 2) is [.., var last] page; rest = rest.After(last.Key))
+        for (
+            OmapRange rest = new("", null);
+            store.ListOmap(pg, id, rest, 2) is [.., var last] page;
+            rest = rest.After(last.Key)
+        )
         {
             Assert.Equal(last.Value, store.GetOmap(pg, id, last.Key));
             foreach (KeyValuePair<string, byte[]> entry in page)
@@ -76,7 +94,10 @@ internal static class StoreFormatter
     }
 
     private static IEnumerable<(ObjectId Id, ObjectStat Stat)> ListWithClones(
-        StoreView store, PgId pg, (ObjectId Id, ObjectStat Stat) listed)
+        StoreView store,
+        PgId pg,
+        (ObjectId Id, ObjectStat Stat) listed
+    )
     {
         Assert.True(store.TryStat(pg, listed.Id, out ObjectStat stat));
         Assert.Equal(listed.Stat, stat);
@@ -89,13 +110,21 @@ internal static class StoreFormatter
     }
 
     public static void AppendObject(
-        StringBuilder text, ObjectId id, ObjectStat stat, ReadOnlySpan<byte> data,
-        IEnumerable<KeyValuePair<string, byte[]>> xattrs, IEnumerable<KeyValuePair<string, byte[]>> omap)
+        StringBuilder text,
+        ObjectId id,
+        ObjectStat stat,
+        ReadOnlySpan<byte> data,
+        IEnumerable<KeyValuePair<string, byte[]>> xattrs,
+        IEnumerable<KeyValuePair<string, byte[]>> omap
+    )
     {
         text.Append(
             CultureInfo.InvariantCulture,
-            $" {id} size={stat.Size} version={stat.Version} at={stat.ModifiedUnixMs} data={FormatDigest(data)}");
-        text.Append(stat.Since != 0 || stat.IsWhiteout ? $" since={stat.Since}{(stat.IsWhiteout ? " gone" : "")}\n" : "\n");
+            $" {id} size={stat.Size} version={stat.Version} at={stat.ModifiedUnixMs} data={FormatDigest(data)}"
+        );
+        text.Append(
+            stat.Since != 0 || stat.IsWhiteout ? $" since={stat.Since}{(stat.IsWhiteout ? " gone" : "")}\n" : "\n"
+        );
         foreach ((string name, byte[] value) in xattrs)
         {
             text.Append(CultureInfo.InvariantCulture, $"  xattr {name}={FormatDigest(value)}\n");

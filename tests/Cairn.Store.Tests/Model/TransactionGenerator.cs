@@ -6,7 +6,8 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Tests.Model;
 
 /// <summary>
-/// Generates random transactions from a seed, covering every store operation. Each sets the metadata key <c>n</c> to its number.
+/// Generates random transactions from a seed, covering every store operation. Each sets the metadata key <c>n</c> to
+/// its number.
 /// </summary>
 internal sealed class TransactionGenerator(int seed, int largeBytesMax = 300_000)
 {
@@ -51,8 +52,17 @@ internal sealed class TransactionGenerator(int seed, int largeBytesMax = 300_000
         return _random.Next(33) switch
         {
             28 => new WriteData(id.PendingId, (ulong)_random.Next(0, 200_000), NextBytes(_random.Next(1, 10_000))),
-            29 => new WriteData(id.PendingId, (ulong)_random.Next(0, 100_000), NextBytes(_random.Next(60_000, largeBytesMax))),
-            30 or 31 => new MoveData(id, id.PendingId, (ulong)_random.Next(0, 150_000), (ulong)_random.Next(0, 150_000)),
+            29 => new WriteData(
+                id.PendingId,
+                (ulong)_random.Next(0, 100_000),
+                NextBytes(_random.Next(60_000, largeBytesMax))
+            ),
+            30 or 31 => new MoveData(
+                id,
+                id.PendingId,
+                (ulong)_random.Next(0, 150_000),
+                (ulong)_random.Next(0, 150_000)
+            ),
             32 => new RemoveObject(id.PendingId),
             0 => new TouchObject(id),
             1 or 2 or 3 => new WriteData(id, (ulong)_random.Next(0, 40) * 4096, NextBytes(4096)),
@@ -63,27 +73,37 @@ internal sealed class TransactionGenerator(int seed, int largeBytesMax = 300_000
             9 => new RemoveObject(_random.Next(2) == 0 ? id : PickClone(id)),
             10 or 26 => new CloneObject(id, PickClone(id)),
             27 => new SetSnapshotInfo(id, (ulong)_random.Next(3), _random.Next(4) == 0),
-            11 => new SetVersion(id, new Eversion(new Epoch((uint)_random.Next(1, 9)), (ulong)_random.Next()), _random.Next()),
+            11 => new SetVersion(
+                id,
+                new Eversion(new Epoch((uint)_random.Next(1, 9)), (ulong)_random.Next()),
+                _random.Next()
+            ),
             12 => new SetXattr(id, PickKey(), NextBytes(_random.Next(0, 300))),
             13 => _random.Next(4) == 0 ? new ClearXattrs(id) : new RemoveXattr(id, PickKey()),
             14 or 15 => new SetOmap(id, PickKey(), NextBytes(_random.Next(0, 300))),
             16 => _random.Next(4) == 0 ? new ClearOmap(id) : new RemoveOmap(id, PickKey()),
-            17 => new SetMeta("log." + _random.Next(100).ToString("d3", CultureInfo.InvariantCulture), NextBytes(_random.Next(0, 200))),
+            17 => new SetMeta(
+                "log." + _random.Next(100).ToString("d3", CultureInfo.InvariantCulture),
+                NextBytes(_random.Next(0, 200))
+            ),
             18 => new RemoveMeta("log." + _random.Next(100).ToString("d3", CultureInfo.InvariantCulture)),
             19 => new RemoveMetaRange("log.", "log." + _random.Next(100).ToString("d3", CultureInfo.InvariantCulture)),
             _ => NextLogOp(),
         };
     }
 
-    /// <summary>Generates a log operation. Like a PG, it mostly appends and trims, and occasionally removes or inserts an entry.</summary>
-    private StoreOp NextLogOp() => _random.Next(40) switch
-    {
-        < 30 => new SetLog(GetVersion(++_logged), NextBytes(_random.Next(0, 1200))),
-        < 33 => new SetLog(PickLoggedVersion(), NextBytes(_random.Next(20) == 0 ? 20_000 : _random.Next(0, 400))),
-        < 36 => new RemoveLog(PickLoggedVersion()),
-        < 39 => new TrimLog(PickLoggedVersion()),
-        _ => new ClearLog(),
-    };
+    /// <summary>
+    /// Generates a log operation. Like a PG, it mostly appends and trims, and occasionally removes or inserts an entry.
+    /// </summary>
+    private StoreOp NextLogOp() =>
+        _random.Next(40) switch
+        {
+            < 30 => new SetLog(GetVersion(++_logged), NextBytes(_random.Next(0, 1200))),
+            < 33 => new SetLog(PickLoggedVersion(), NextBytes(_random.Next(20) == 0 ? 20_000 : _random.Next(0, 400))),
+            < 36 => new RemoveLog(PickLoggedVersion()),
+            < 39 => new TrimLog(PickLoggedVersion()),
+            _ => new ClearLog(),
+        };
 
     private Eversion PickLoggedVersion() => GetVersion(_logged - Math.Min((ulong)_random.Next(60), _logged));
 

@@ -12,7 +12,8 @@ using Cairn.Store.Tools;
 namespace Cairn.Store.Tests.PowerLoss;
 
 /// <summary>
-/// A random history on a simulated disk. A crash always leaves a prefix of it, so the history can continue from there and crash again.
+/// A random history on a simulated disk. A crash always leaves a prefix of it, so the history can continue from there
+/// and crash again.
 /// </summary>
 internal sealed class CrashHistory
 {
@@ -23,7 +24,9 @@ internal sealed class CrashHistory
     private static readonly TimeSpan MaxDelay = TimeSpan.FromMilliseconds(10);
     private static readonly IndexCache.Pool Indexes = new();
 
-    /// <summary>Small limits, so that files roll over, segments fill up and maintenance runs within a few transactions.</summary>
+    /// <summary>
+    /// Small limits, so that files roll over, segments fill up and maintenance runs within a few transactions.
+    /// </summary>
     private readonly StoreOptions _options = TemporaryStore.Small with
     {
         MaxWalBytes = 1 << 20,
@@ -48,8 +51,8 @@ internal sealed class CrashHistory
 
     /// <param name="onDevice">Whether the store is on a raw device, which is the simulated disk's only file.</param>
     /// <param name="churn">
-    /// Whether to overwrite a little live data in a store so small that segments are constantly cleaned and reused, instead of using a mix
-    /// of all operations.
+    /// Whether to overwrite a little live data in a store so small that segments are constantly cleaned and reused,
+    /// instead of using a mix of all operations.
     /// </param>
     /// <param name="split">Whether the store also has a fast device for its WAL and index.</param>
     public CrashHistory(int seed, bool onDevice, bool churn, bool split = false)
@@ -59,7 +62,9 @@ internal sealed class CrashHistory
         _onDevice = onDevice;
         _churn = churn;
         _count = churn ? 110 : 60;
-        _options = _options with { IndexTableBytes = seed % 10 is 3 or 4 ? 16 << 10 : 0 }; // Each merge then takes several steps.
+
+        // Each merge then takes several steps.
+        _options = _options with { IndexTableBytes = seed % 10 is 3 or 4 ? 16 << 10 : 0 };
         if (seed % 2 == 1)
         {
             _options = _options with { InPlaceDestageDelay = seed % 3 };
@@ -129,7 +134,8 @@ internal sealed class CrashHistory
     }
 
     /// <summary>
-    /// Opens the store and continues after the first <paramref name="done"/> transactions, with checkpoints and restarts in between.
+    /// Opens the store and continues after the first <paramref name="done"/> transactions, with checkpoints and
+    /// restarts in between.
     /// </summary>
     public async Task Run(FaultStorage storage, int done, int count, Random random)
     {
@@ -170,13 +176,14 @@ internal sealed class CrashHistory
     }
 
     /// <summary>
-    /// Loads the store left by a crash, and asserts that it contains all acknowledged transactions and no partial ones, and passes fsck.
+    /// Loads the store left by a crash, and asserts that it contains all acknowledged transactions and no partial ones,
+    /// and passes fsck.
     /// </summary>
     /// <returns>The number of transactions in the store.</returns>
     public async Task<int> Check(FaultStorage storage, int acknowledged, string context)
     {
-        // The disk does not change between two writes, so reuse the content found earlier and compare it with what has been acknowledged
-        // since.
+        // The disk does not change between two writes, so reuse the content found earlier and compare it with what has
+        // been acknowledged since.
         UInt128 digest = storage.ComputeDigest();
         if (!_found.TryGetValue(digest, out string? found))
         {
@@ -188,7 +195,8 @@ internal sealed class CrashHistory
         Assert.True(
             state >= 0,
             $"seed {_seed}, {context}: {acknowledged} acknowledged, "
-            + $"found {_states.IndexOf(found)}:\n{found}\nexpected:\n{_states[acknowledged]}");
+                + $"found {_states.IndexOf(found)}:\n{found}\nexpected:\n{_states[acknowledged]}"
+        );
         return state;
     }
 
@@ -208,8 +216,9 @@ internal sealed class CrashHistory
     }
 
     /// <summary>
-    /// Creates an overwrite such that an eighth of each segment stays live for longer than it takes to write all segments, so none is free
-    /// without cleaning. Half of the data is bulk; the other half is just below that size and is destaged in place.
+    /// Creates an overwrite such that an eighth of each segment stays live for longer than it takes to write all
+    /// segments, so none is free without cleaning. Half of the data is bulk; the other half is just below that size and
+    /// is destaged in place.
     /// </summary>
     private static (PgId Pg, StoreTransaction Transaction) CreateOverwrite(int number, Random random)
     {
@@ -217,12 +226,15 @@ internal sealed class CrashHistory
         random.NextBytes(data);
         int eighth = number % 8;
         string name = eighth == 0 ? $"cold{number / 8 % 14}" : $"hot{eighth}";
-        StoreTransaction transaction = new StoreTransaction().Add(new CreateCollection()).Add(
-            new WriteData(new ObjectId(1, "", name), 0, data));
+        StoreTransaction transaction = new StoreTransaction()
+            .Add(new CreateCollection())
+            .Add(new WriteData(new ObjectId(1, "", name), 0, data));
         return (new PgId(1, 0), transaction.Add(new SetMeta("n", BitConverter.GetBytes(number))));
     }
 
-    /// <summary>Adds more data than fits in a WAL file or a segment, like the log that a PG merges after its OSD was down.</summary>
+    /// <summary>
+    /// Adds more data than fits in a WAL file or a segment, like the log that a PG merges after its OSD was down.
+    /// </summary>
     private static void AddLargeLog(StoreTransaction transaction, Random random)
     {
         for (int i = 0; i < 150; i++)
@@ -234,7 +246,9 @@ internal sealed class CrashHistory
     }
 
     private IBlockStorage OpenStorage(FaultStorage disk) =>
-        _split ? FaultDevice.OpenPair(disk) : _onDevice ? new DeviceStorage(disk.Open(FaultDevice.Name, create: false)) : disk;
+        _split ? FaultDevice.OpenPair(disk)
+        : _onDevice ? new DeviceStorage(disk.Open(FaultDevice.Name, create: false))
+        : disk;
 
     private sealed class RecordingSink(FaultStorage storage, int count) : ICommitSink
     {
@@ -252,15 +266,16 @@ internal sealed class CrashHistory
             }
         }
 
-        public Task WaitFor(int count) => Task.Run(() =>
-        {
-            lock (_lock)
+        public Task WaitFor(int count) =>
+            Task.Run(() =>
             {
-                while (_count < count)
+                lock (_lock)
                 {
-                    Assert.True(Monitor.Wait(_lock, Hang.Limit), "no acknowledgement within the time limit");
+                    while (_count < count)
+                    {
+                        Assert.True(Monitor.Wait(_lock, Hang.Limit), "no acknowledgement within the time limit");
+                    }
                 }
-            }
-        });
+            });
     }
 }

@@ -2,7 +2,9 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests.PowerLoss;
 
-/// <summary>Simulates a power loss at the points of one history, and a second one for some of the resulting stores.</summary>
+/// <summary>
+/// Simulates a power loss at the points of one history, and a second one for some of the resulting stores.
+/// </summary>
 internal sealed class PowerLossCampaign(int seed, bool onDevice = false, bool churn = false, bool split = false)
 {
     /// <summary>The distance between the cut points that are tested. The seed determines the first one.</summary>
@@ -71,10 +73,22 @@ internal sealed class PowerLossCampaign(int seed, bool onDevice = false, bool ch
         int acknowledged = events.Take(at).OfType<AcknowledgedEvent>().Last().Count;
         int found = await _history.Check(storage.Copy(), acknowledged, $"killed at {at}");
         await _history.Run(storage, found, CrashHistory.TransactionsAfterCrash, new Random(cutSeed));
-        return await CutAtEvents(storage.Events, new PowerLossSimulator(storage.Events), at, $"killed at {at}, then", cutSeed);
+        return await CutAtEvents(
+            storage.Events,
+            new PowerLossSimulator(storage.Events),
+            at,
+            $"killed at {at}, then",
+            cutSeed
+        );
     }
 
-    private async Task<int> CutAtEvents(IReadOnlyList<DiskEvent> events, PowerLossSimulator cut, int from, string context, int cutSeed)
+    private async Task<int> CutAtEvents(
+        IReadOnlyList<DiskEvent> events,
+        PowerLossSimulator cut,
+        int from,
+        string context,
+        int cutSeed
+    )
     {
         int cuts = 0;
         for (int at = from + (int)((uint)cutSeed % Stride); at <= events.Count; at += Stride)

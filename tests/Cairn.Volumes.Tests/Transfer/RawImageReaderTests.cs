@@ -56,11 +56,16 @@ public sealed class RawImageReaderTests
     public Task An_empty_input_is_rejected(bool isPipe) => AssertFailsAsync(ErrorCode.FileTruncated, [], 4096, isPipe);
 
     private static async Task AssertFailsAsync(ErrorCode code, byte[] image, long? size, bool isPipe) =>
-        Assert.Equal(code, (await Assert.ThrowsAsync<VolumeException>(() => ReadAsync(image, new() { Size = size }, isPipe))).Reason);
+        Assert.Equal(
+            code,
+            (await Assert.ThrowsAsync<VolumeException>(() => ReadAsync(image, new() { Size = size }, isPipe))).Reason
+        );
 
     private static async Task<byte[]> ReadAsync(byte[] image, VolumeImportOptions options, bool isPipe = false)
     {
-        await using Stream input = isPipe ? PipeReader.Create(new MemoryStream(image)).AsStream() : new MemoryStream(image);
+        await using Stream input = isPipe
+            ? PipeReader.Create(new MemoryStream(image)).AsStream()
+            : new MemoryStream(image);
         RawImageReader reader = await RawImageReader.OpenAsync(input, options, CancellationToken.None);
         byte[] volume = new byte[reader.Size];
         await foreach (DiffRecord record in reader.ReadRecordsAsync(progress: null, CancellationToken.None))

@@ -10,11 +10,65 @@ public sealed class RbdDiffTests
     private static readonly byte[] Sample =
     [
         .. "rbd diff v1\n"u8,
-        (byte)'f', 1, 0, 0, 0, (byte)'a',
-        (byte)'t', 2, 0, 0, 0, (byte)'b', (byte)'c',
-        (byte)'s', 0, 0x10, 0, 0, 0, 0, 0, 0,
-        (byte)'w', 4, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 7, 8, 9,
-        (byte)'z', 0, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0,
+        (byte)'f',
+        1,
+        0,
+        0,
+        0,
+        (byte)'a',
+        (byte)'t',
+        2,
+        0,
+        0,
+        0,
+        (byte)'b',
+        (byte)'c',
+        (byte)'s',
+        0,
+        0x10,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0,
+        (byte)'w',
+        4,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0,
+        3,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0,
+        7,
+        8,
+        9,
+        (byte)'z',
+        0,
+        1,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0,
+        2,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0,
         (byte)'e',
     ];
 
@@ -25,13 +79,20 @@ public sealed class RbdDiffTests
             Sample,
             [
                 .. RbdDiff.Encode(new DiffHeader("a", "bc", 4096)),
-                .. RbdDiff.Encode(new DiffRecord(4, 3, new byte[] { 7, 8, 9 })), 7, 8, 9,
+                .. RbdDiff.Encode(new DiffRecord(4, 3, new byte[] { 7, 8, 9 })),
+                7,
+                8,
+                9,
                 .. RbdDiff.Encode(new DiffRecord(256, 512, null)),
                 RbdDiff.Tag.End,
-            ]);
+            ]
+        );
         (DiffHeader header, List<DiffRecord> records) = await ReadAsync(Sample);
         Assert.Equal(new DiffHeader("a", "bc", 4096), header);
-        Assert.Equal([(4L, 3L, true), (256L, 512L, false)], records.Select(static r => (r.Offset, r.Length, r.Data is not null)));
+        Assert.Equal(
+            [(4L, 3L, true), (256L, 512L, false)],
+            records.Select(static r => (r.Offset, r.Length, r.Data is not null))
+        );
         Assert.Equal([7, 8, 9], records[0].Data!.Value.ToArray());
     }
 
@@ -44,19 +105,22 @@ public sealed class RbdDiffTests
             Assert.Equal(ErrorCode.FileTruncated, error.Reason);
         }
 
-        await Gen.Select(Gen.Int[RbdDiff.Magic.Length, Sample.Length - 1], Gen.Byte).SampleAsync(async (at, value) =>
-        {
-            byte[] damaged = [.. Sample];
-            damaged[at] = value;
-            try
-            {
-                await ReadAsync(damaged);
-            }
-            catch (VolumeException e)
-            {
-                Assert.Contains(e.Reason, (ErrorCode[])[ErrorCode.FileCorrupt, ErrorCode.FileTruncated]);
-            }
-        });
+        await Gen.Select(Gen.Int[RbdDiff.Magic.Length, Sample.Length - 1], Gen.Byte)
+            .SampleAsync(
+                async (at, value) =>
+                {
+                    byte[] damaged = [.. Sample];
+                    damaged[at] = value;
+                    try
+                    {
+                        await ReadAsync(damaged);
+                    }
+                    catch (VolumeException e)
+                    {
+                        Assert.Contains(e.Reason, (ErrorCode[])[ErrorCode.FileCorrupt, ErrorCode.FileTruncated]);
+                    }
+                }
+            );
     }
 
     [Fact]
@@ -71,10 +135,16 @@ public sealed class RbdDiffTests
         ];
         foreach (byte[] bytes in invalid)
         {
-            Assert.Equal(ErrorCode.FileCorrupt, (await Assert.ThrowsAsync<VolumeException>(() => ReadAsync(bytes))).Reason);
+            Assert.Equal(
+                ErrorCode.FileCorrupt,
+                (await Assert.ThrowsAsync<VolumeException>(() => ReadAsync(bytes))).Reason
+            );
         }
 
-        Assert.Equal(ErrorCode.WrongFileType, (await Assert.ThrowsAsync<VolumeException>(() => ReadAsync(new byte[4096]))).Reason);
+        Assert.Equal(
+            ErrorCode.WrongFileType,
+            (await Assert.ThrowsAsync<VolumeException>(() => ReadAsync(new byte[4096]))).Reason
+        );
     }
 
     [Fact]

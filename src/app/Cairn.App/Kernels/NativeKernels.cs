@@ -5,7 +5,9 @@ using Cairn.Linux;
 
 namespace Cairn.App.Kernels;
 
-/// <summary>Passes the loops in kernels.c to the core. Under the JIT compiler, the core selects its own vector code instead.</summary>
+/// <summary>
+/// Passes the loops in kernels.c to the core. Under the JIT compiler, the core selects its own vector code instead.
+/// </summary>
 internal static unsafe class NativeKernels
 {
     public static void InstallIfLinked()

@@ -13,8 +13,8 @@ using Token = Cairn.Messaging.Wire.Token;
 namespace Cairn.Admin.Auth;
 
 /// <summary>
-/// Manages the cluster's CA and certificates, which are files, and client capabilities, which the monitors store. An entity is named
-/// "mon.a", "osd.3" or "client.backup".
+/// Manages the cluster's CA and certificates, which are files, and client capabilities, which the monitors store. An
+/// entity is named "mon.a", "osd.3" or "client.backup".
 /// </summary>
 public sealed class AuthAdmin
 {
@@ -32,7 +32,9 @@ public sealed class AuthAdmin
         return new CertificateFiles("ca", tlsDirectory);
     }
 
-    /// <summary>Extends the validity period of the CA certificate in a directory. Issued certificates remain valid.</summary>
+    /// <summary>
+    /// Extends the validity period of the CA certificate in a directory. Issued certificates remain valid.
+    /// </summary>
     public static CertificateFiles RenewCa(string tlsDirectory)
     {
         using ClusterCa ca = ClusterCa.Open(tlsDirectory);
@@ -42,17 +44,29 @@ public sealed class AuthAdmin
 
     /// <summary>Generates a key on this host, and obtains its certificate with a join token.</summary>
     /// <param name="configFile">The configuration file, which is created if it does not exist.</param>
-    /// <exception cref="AdminException">The token is invalid or used, or the file belongs to another cluster.</exception>
+    /// <exception cref="AdminException">
+    /// The token is invalid or used, or the file belongs to another cluster.
+    /// </exception>
     /// <param name="expected">If not null, a token for any other entity is refused and remains unused.</param>
-    /// <param name="outputDirectory">The directory for the key and the certificates, or null for the configured one.</param>
+    /// <param name="outputDirectory">
+    /// The directory for the key and the certificates, or null for the configured one.
+    /// </param>
     public static Task<JoinResult> JoinAsync(
-        string token, string configFile, string? expected = null, string? outputDirectory = null,
-        CancellationToken cancellationToken = default) =>
-        JoinTokens.JoinAsync(token, configFile, expected, outputDirectory, cancellationToken);
+        string token,
+        string configFile,
+        string? expected = null,
+        string? outputDirectory = null,
+        CancellationToken cancellationToken = default
+    ) => JoinTokens.JoinAsync(token, configFile, expected, outputDirectory, cancellationToken);
 
-    /// <summary>Creates a single-use token that <see cref="JoinAsync"/> exchanges for a certificate on another host.</summary>
-    public async Task<JoinToken> CreateTokenAsync(CertificateRequest request, TimeSpan lifetime, CancellationToken cancellationToken =
-        default)
+    /// <summary>
+    /// Creates a single-use token that <see cref="JoinAsync"/> exchanges for a certificate on another host.
+    /// </summary>
+    public async Task<JoinToken> CreateTokenAsync(
+        CertificateRequest request,
+        TimeSpan lifetime,
+        CancellationToken cancellationToken = default
+    )
     {
         await WarnIfUnknownAsync(request.Entity, cancellationToken);
         string text = JoinTokens.Format(await JoinTokens.CreateAsync(_monitors, request, lifetime, cancellationToken));
@@ -60,26 +74,42 @@ public sealed class AuthAdmin
         {
             _monitors.Notify(
                 $"redeeming this token will revoke all other certificates for {request.Entity}; "
-                + "to keep them valid, create a token with --keep-old instead");
+                    + "to keep them valid, create a token with --keep-old instead"
+            );
         }
 
         return new JoinToken($"{request.Entity}", text);
     }
 
     /// <summary>
-    /// Issues a key and a certificate. A host that has the CA key signs it, and needs no certificate of its own. Otherwise the monitors do.
+    /// Issues a key and a certificate. A host that has the CA key signs it, and needs no certificate of its own.
+    /// Otherwise the monitors do.
     /// </summary>
-    public Task<IssuedCertificate> IssueAsync(CertificateRequest request, IssueOptions options, CancellationToken cancellationToken =
-        default) =>
-        new CertificateIssuance(_monitors, request, options).RunAsync(cancellationToken);
+    public Task<IssuedCertificate> IssueAsync(
+        CertificateRequest request,
+        IssueOptions options,
+        CancellationToken cancellationToken = default
+    ) => new CertificateIssuance(_monitors, request, options).RunAsync(cancellationToken);
 
-    /// <summary>Issues a further certificate to a client, in a directory from which QEMU can use it for NBD over TLS.</summary>
-    public async Task<IssuedCertificate> IssueForQemuAsync(string client, string directory, CancellationToken cancellationToken = default)
+    /// <summary>
+    /// Issues a further certificate to a client, in a directory from which QEMU can use it for NBD over TLS.
+    /// </summary>
+    public async Task<IssuedCertificate> IssueForQemuAsync(
+        string client,
+        string directory,
+        CancellationToken cancellationToken = default
+    )
     {
         await GetClientAsync(client, cancellationToken);
         IssuedCertificate issued = await IssueForServiceAsync(client, directory, cancellationToken, ifNeeded: false);
-        foreach ((string link, string file) in
-            new[] { ("ca-cert.pem", TrustedCas.FileName), ("client-cert.pem", $"{client}.crt"), ("client-key.pem", $"{client}.key") })
+        foreach (
+            (string link, string file) in new[]
+            {
+                ("ca-cert.pem", TrustedCas.FileName),
+                ("client-cert.pem", $"{client}.crt"),
+                ("client-key.pem", $"{client}.key"),
+            }
+        )
         {
             File.Delete(Path.Combine(directory, link));
             File.CreateSymbolicLink(Path.Combine(directory, link), file);
@@ -89,19 +119,39 @@ public sealed class AuthAdmin
     }
 
     /// <summary>
-    /// Adds a client that can use only the volumes that are published to it, unless it exists, and certifies its key. Its earlier
-    /// certificates are revoked. This needs no more than <c>profile volume-host-issuer</c>.
+    /// Adds a client that can use only the volumes that are published to it, unless it exists, and certifies its key.
+    /// Its earlier certificates are revoked. This needs no more than <c>profile volume-host-issuer</c>.
     /// </summary>
-    /// <returns>The certificate and the trusted CAs as PEM, for <see cref="SaveIdentity"/> on the host that has the private key.</returns>
-    public async Task<string> IssueVolumeHostAsync(string client, PublicKey key, CancellationToken cancellationToken = default)
+    /// <returns>
+    /// The certificate and the trusted CAs as PEM, for <see cref="SaveIdentity"/> on the host that has the private key.
+    /// </returns>
+    public async Task<string> IssueVolumeHostAsync(
+        string client,
+        PublicKey key,
+        CancellationToken cancellationToken = default
+    )
     {
-        await AddClientAsync(client, new ClientCapabilities(ClientCaps.VolumeHost.Mon, ClientCaps.VolumeHost.Osd), cancellationToken);
+        await AddClientAsync(
+            client,
+            new ClientCapabilities(ClientCaps.VolumeHost.Mon, ClientCaps.VolumeHost.Osd),
+            cancellationToken
+        );
         CertificateRequest request = new(EntityName.Parse(client), [], Confirm: true);
-        Token token = await JoinTokens.CreateAsync(_monitors, request, TimeSpan.FromMinutes(2), cancellationToken, isIssue: true);
+        Token token = await JoinTokens.CreateAsync(
+            _monitors,
+            request,
+            TimeSpan.FromMinutes(2),
+            cancellationToken,
+            isIssue: true
+        );
         try
         {
-            (X509Certificate2 certificate, TrustedCas trusted) =
-                await CertificateClient.RedeemJoinTokenAsync(token, key, _monitors.Time, cancellationToken);
+            (X509Certificate2 certificate, TrustedCas trusted) = await CertificateClient.RedeemJoinTokenAsync(
+                token,
+                key,
+                _monitors.Time,
+                cancellationToken
+            );
             return $"{certificate.ExportCertificatePem()}\n{trusted.ToPem()}";
         }
         catch (MonitorException e)
@@ -120,7 +170,9 @@ public sealed class AuthAdmin
         PemFile.WriteIdentity(tlsDirectory, EntityName.Parse(client), key, certificate);
     }
 
-    /// <summary>Renews this client's certificate and updates its trusted CAs. Running daemons and clients do this automatically.</summary>
+    /// <summary>
+    /// Renews this client's certificate and updates its trusted CAs. Running daemons and clients do this automatically.
+    /// </summary>
     public async Task<CertificateFiles> RenewAsync(CancellationToken cancellationToken = default)
     {
         await _monitors.RenewCertificateAsync(cancellationToken);
@@ -131,66 +183,146 @@ public sealed class AuthAdmin
 
     /// <summary>Revokes all certificates and join tokens of an entity. Capabilities are not removed.</summary>
     /// <param name="confirm">See <see cref="CertificateRequest.Confirm"/>.</param>
-    public async Task<CommandOutcome> RevokeAsync(EntityName entity, bool confirm = false, CancellationToken cancellationToken = default)
+    public async Task<CommandOutcome> RevokeAsync(
+        EntityName entity,
+        bool confirm = false,
+        CancellationToken cancellationToken = default
+    )
     {
         if (entity == _monitors.Config.Entity && !confirm)
         {
             throw new AdminException(
                 ErrorCode.ConfirmationRequired,
                 $"cannot revoke {entity}: you would lock yourself out; pass --yes-i-really-mean-it to proceed, "
-                + $"or replace its certificates with 'cairn auth issue {entity} --yes-i-really-mean-it'");
+                    + $"or replace its certificates with 'cairn auth issue {entity} --yes-i-really-mean-it'"
+            );
         }
 
         await WarnIfUnknownAsync(entity, cancellationToken);
-        return await _monitors.ApplyAsync(new() { AuthRevoke = new() { Entity = $"{entity}", Confirm = confirm } }, cancellationToken);
+        return await _monitors.ApplyAsync(
+            new()
+            {
+                AuthRevoke = new() { Entity = $"{entity}", Confirm = confirm },
+            },
+            cancellationToken
+        );
     }
 
-    /// <summary>Performs the next of the three steps of a CA rotation, and sends a notice about what to do before the next.</summary>
-    /// <param name="confirm">Whether to proceed even if daemons or volume clients are not ready, and will be locked out.</param>
+    /// <summary>
+    /// Performs the next of the three steps of a CA rotation, and sends a notice about what to do before the next.
+    /// </summary>
+    /// <param name="confirm">
+    /// Whether to proceed even if daemons or volume clients are not ready, and will be locked out.
+    /// </param>
     public Task<CommandOutcome> RotateCaAsync(bool confirm = false, CancellationToken cancellationToken = default) =>
         CaRotation.RunStepAsync(_monitors, abort: false, confirm, cancellationToken);
 
     /// <summary>Undoes the latest step of a CA rotation. After step 2, call it twice.</summary>
     /// <inheritdoc cref="RotateCaAsync"/>
-    public Task<CommandOutcome> AbortCaRotationAsync(bool confirm = false, CancellationToken cancellationToken = default) =>
-        CaRotation.RunStepAsync(_monitors, abort: true, confirm, cancellationToken);
+    public Task<CommandOutcome> AbortCaRotationAsync(
+        bool confirm = false,
+        CancellationToken cancellationToken = default
+    ) => CaRotation.RunStepAsync(_monitors, abort: true, confirm, cancellationToken);
 
     /// <summary>Revokes one certificate with its renewals, and the unused tokens that its entity has created.</summary>
     /// <param name="id">See <see cref="CertificateInfo.Id"/>.</param>
     /// <param name="confirm">See <see cref="CertificateRequest.Confirm"/>.</param>
     public async Task<CommandOutcome> RevokeCertificateAsync(
-        EntityName entity, string id, bool confirm = false, CancellationToken cancellationToken = default) =>
+        EntityName entity,
+        string id,
+        bool confirm = false,
+        CancellationToken cancellationToken = default
+    ) =>
         !confirm && _monitors.Identity.Credential is var own && own.Name == entity && own.KeyId == ParseId(id)
             ? throw new AdminException(
                 ErrorCode.ConfirmationRequired,
-                $"cannot revoke certificate {id}: you would lock yourself out; pass --yes-i-really-mean-it to proceed")
+                $"cannot revoke certificate {id}: you would lock yourself out; pass --yes-i-really-mean-it to proceed"
+            )
             : await _monitors.ApplyAsync(
-                new() { AuthRevokeOne = new() { Entity = $"{entity}", KeyId = ParseId(id), Confirm = confirm } }, cancellationToken);
+                new()
+                {
+                    AuthRevokeOne = new()
+                    {
+                        Entity = $"{entity}",
+                        KeyId = ParseId(id),
+                        Confirm = confirm,
+                    },
+                },
+                cancellationToken
+            );
 
     /// <summary>Revokes one unused join token.</summary>
     /// <param name="id">See <see cref="JoinTokenInfo.Id"/>.</param>
-    public async Task<CommandOutcome> RevokeTokenAsync(EntityName entity, string id, CancellationToken cancellationToken = default) =>
-        await _monitors.ApplyAsync(new() { AuthRevokeOne = new() { Entity = $"{entity}", TokenId = ParseId(id) } }, cancellationToken);
+    public async Task<CommandOutcome> RevokeTokenAsync(
+        EntityName entity,
+        string id,
+        CancellationToken cancellationToken = default
+    ) =>
+        await _monitors.ApplyAsync(
+            new()
+            {
+                AuthRevokeOne = new() { Entity = $"{entity}", TokenId = ParseId(id) },
+            },
+            cancellationToken
+        );
 
     /// <summary>Adds a client. It also needs a certificate.</summary>
-    public Task<CommandOutcome> AddClientAsync(string client, ClientCapabilities caps, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { AuthAdd = new() { Entity = client, Caps = new() { Mon = caps.Mon, Osd = caps.Osd } } },
-            cancellationToken);
+    public Task<CommandOutcome> AddClientAsync(
+        string client,
+        ClientCapabilities caps,
+        CancellationToken cancellationToken = default
+    ) =>
+        _monitors.ApplyAsync(
+            new()
+            {
+                AuthAdd = new()
+                {
+                    Entity = client,
+                    Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
+                },
+            },
+            cancellationToken
+        );
 
     /// <summary>Replaces all capabilities of a client.</summary>
     /// <param name="confirm">Whether to proceed even if the client loses access to volumes that it has open.</param>
     public Task<CommandOutcome> SetCapabilitiesAsync(
-        string client, ClientCapabilities caps, bool confirm = false, CancellationToken cancellationToken = default) =>
+        string client,
+        ClientCapabilities caps,
+        bool confirm = false,
+        CancellationToken cancellationToken = default
+    ) =>
         _monitors.ApplyAsync(
-            new() { AuthCaps = new() { Entity = client, Caps = new() { Mon = caps.Mon, Osd = caps.Osd }, Confirm = confirm } },
-            cancellationToken);
+            new()
+            {
+                AuthCaps = new()
+                {
+                    Entity = client,
+                    Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
+                    Confirm = confirm,
+                },
+            },
+            cancellationToken
+        );
 
     /// <summary>Removes a client's capabilities, unpublishes its volumes and revokes its certificates.</summary>
     /// <param name="confirm">Whether to proceed even if the client has volumes open.</param>
-    public Task<CommandOutcome> RemoveClientAsync(string client, bool confirm = false, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { AuthRemove = new() { Entity = client, Confirm = confirm } }, cancellationToken);
+    public Task<CommandOutcome> RemoveClientAsync(
+        string client,
+        bool confirm = false,
+        CancellationToken cancellationToken = default
+    ) =>
+        _monitors.ApplyAsync(
+            new()
+            {
+                AuthRemove = new() { Entity = client, Confirm = confirm },
+            },
+            cancellationToken
+        );
 
-    /// <summary>Lists the clients by name. Daemons and unknown names are included if they have a certificate or a token.</summary>
+    /// <summary>
+    /// Lists the clients by name. Daemons and unknown names are included if they have a certificate or a token.
+    /// </summary>
     public Task<IReadOnlyList<ClientInfo>> ListClientsAsync(CancellationToken cancellationToken = default) =>
         ListAsync("", cancellationToken);
 
@@ -201,11 +333,15 @@ public sealed class AuthAdmin
         ?? throw new AdminException(ErrorCode.ClientNotFound, $"{client} does not exist");
 
     /// <summary>
-    /// Changes the grants of a service's client, and creates it if necessary. Capabilities can only be replaced as a whole, so this starts
-    /// again if another command has changed them since they were read.
+    /// Changes the grants of a service's client, and creates it if necessary. Capabilities can only be replaced as a
+    /// whole, so this starts again if another command has changed them since they were read.
     /// </summary>
     internal async Task EditGrantsAsync(
-        string client, Func<string[], IEnumerable<string>> editMon, Func<string[], IEnumerable<string>> editOsd, CancellationToken token)
+        string client,
+        Func<string[], IEnumerable<string>> editMon,
+        Func<string[], IEnumerable<string>> editOsd,
+        CancellationToken token
+    )
     {
         static string[] Split(string? caps) =>
             (caps ?? "").Split([',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
@@ -213,7 +349,11 @@ public sealed class AuthAdmin
         {
             ClientCaps? old = (await _monitors.GetMapAsync(token)).Auth.GetValueOrDefault(client);
             (string[] mon, string[] osd) = ([.. editMon(Split(old?.Mon))], [.. editOsd(Split(old?.Osd))]);
-            if (old is not null && mon.SequenceEqual(Split(old.Mon).Distinct()) && osd.SequenceEqual(Split(old.Osd).Distinct()))
+            if (
+                old is not null
+                && mon.SequenceEqual(Split(old.Mon).Distinct())
+                && osd.SequenceEqual(Split(old.Osd).Distinct())
+            )
             {
                 return;
             }
@@ -221,27 +361,38 @@ public sealed class AuthAdmin
             try
             {
                 ClientCapabilities caps = new(string.Join(", ", mon), string.Join(", ", osd));
-                await (old is null ? AddClientAsync(client, caps, token) : _monitors.ApplyAsync(
-                    new()
-                    {
-                        AuthCaps = new()
-                        {
-                            Entity = client, Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
-                            Expected = new() { Mon = old.Mon, Osd = old.Osd },
-                        },
-                    },
-                    token));
+                await (
+                    old is null
+                        ? AddClientAsync(client, caps, token)
+                        : _monitors.ApplyAsync(
+                            new()
+                            {
+                                AuthCaps = new()
+                                {
+                                    Entity = client,
+                                    Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
+                                    Expected = new() { Mon = old.Mon, Osd = old.Osd },
+                                },
+                            },
+                            token
+                        )
+                );
             }
-            catch (AdminException e) when (e.Reason == (old is null ? ErrorCode.AlreadyExists : ErrorCode.ConcurrentChange))
+            catch (AdminException e)
+                when (e.Reason == (old is null ? ErrorCode.AlreadyExists : ErrorCode.ConcurrentChange))
             {
                 // A concurrent command has created or changed it.
             }
         }
     }
 
-    private static ulong ParseId(string text) => CredentialIds.TryParse(text, out ulong id)
-        ? id
-        : throw new AdminException(ErrorCode.InvalidArgument, $"invalid ID '{text}': expected 16 hexadecimal digits from 'cairn auth ls'");
+    private static ulong ParseId(string text) =>
+        CredentialIds.TryParse(text, out ulong id)
+            ? id
+            : throw new AdminException(
+                ErrorCode.InvalidArgument,
+                $"invalid ID '{text}': expected 16 hexadecimal digits from 'cairn auth ls'"
+            );
 
     /// <param name="entity">The entity whose certificates are needed, or empty for all.</param>
     private async Task<IReadOnlyList<ClientInfo>> ListAsync(string entity, CancellationToken cancellationToken)
@@ -250,57 +401,94 @@ public sealed class AuthAdmin
         ListCertificatesReply known = new();
         try
         {
-            known = await _monitors.CallAsync((m, call) => m.ListCertificatesAsync(new() { Entity = entity }, call), cancellationToken);
+            known = await _monitors.CallAsync(
+                (m, call) => m.ListCertificatesAsync(new() { Entity = entity }, call),
+                cancellationToken
+            );
         }
         catch (AdminException e) when (e.Reason == ErrorCode.PermissionDenied)
         {
             _monitors.Notify($"certificates are not listed: {e.Message}");
         }
 
-        // Tokens expire by the cluster clock, which lags behind the wall clock by the time in which no monitor was running.
+        // Tokens expire by the cluster clock, which lags behind the wall clock by the time in which no monitor was
+        // running.
         long clockLagMs = map.Revocations.JoinTokens.IsEmpty
             ? 0
-            : _monitors.Time.GetUtcNow().ToUnixTimeMilliseconds() - (await _monitors.GetMonStatAsync(cancellationToken)).ClockMs;
+            : _monitors.Time.GetUtcNow().ToUnixTimeMilliseconds()
+                - (await _monitors.GetMonStatAsync(cancellationToken)).ClockMs;
         ILookup<string, JoinTokenInfo> tokens = map.Revocations.JoinTokens.ToLookup(
-            static t => t.Entity, t => new JoinTokenInfo(CredentialIds.Format(t.GetId()), t.CreatedBy, t.UntilMs + clockLagMs));
+            static t => t.Entity,
+            t => new JoinTokenInfo(CredentialIds.Format(t.GetId()), t.CreatedBy, t.UntilMs + clockLagMs)
+        );
         ulong[] issuers = map.Revocations.TrustedCas is { } cas
             ? [.. TrustedCas.From(cas).All.Select(static ca => Credential.GetKeyId(ca.PublicKey))]
             : [];
-        ILookup<string, CertificateInfo> certificates = known.Certificates.ToLookup(static c => c.Entity, c => new CertificateInfo(
-            CredentialIds.Format(c.KeyId), c.IssuedUnixMs, c.ExpiresUnixMs, c.Address,
-            map.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId),
-            c.IssuerKeyId == 0 || issuers.Length == 0 || c.IssuerKeyId == issuers[0] ? CertificateTrust.Current
-                : issuers.Contains(c.IssuerKeyId) ? CertificateTrust.NeedsRenewal : CertificateTrust.Untrusted));
+        ILookup<string, CertificateInfo> certificates = known.Certificates.ToLookup(
+            static c => c.Entity,
+            c => new CertificateInfo(
+                CredentialIds.Format(c.KeyId),
+                c.IssuedUnixMs,
+                c.ExpiresUnixMs,
+                c.Address,
+                map.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId),
+                c.IssuerKeyId == 0 || issuers.Length == 0 || c.IssuerKeyId == issuers[0] ? CertificateTrust.Current
+                    : issuers.Contains(c.IssuerKeyId) ? CertificateTrust.NeedsRenewal
+                    : CertificateTrust.Untrusted
+            )
+        );
         string[] names =
-            [ClientCaps.Administrator, .. map.Auth.Keys, .. tokens.Select(static g => g.Key), .. certificates.Select(static g => g.Key)];
+        [
+            ClientCaps.Administrator,
+            .. map.Auth.Keys,
+            .. tokens.Select(static g => g.Key),
+            .. certificates.Select(static g => g.Key),
+        ];
         return
         [
             .. from name in names.Distinct().Order(StringComparer.Ordinal)
-               let caps = ClientCaps.Get(map, name)
-               select new ClientInfo(name, caps.Mon, caps.Osd, [.. certificates[name]], [.. tokens[name]]),
+            let caps = ClientCaps.Get(map, name)
+            select new ClientInfo(name, caps.Mon, caps.Osd, [.. certificates[name]], [.. tokens[name]]),
         ];
     }
 
-    /// <summary>An unknown name is usually a typo. It is not an error, because the monitors have not seen every certificate.</summary>
+    /// <summary>
+    /// An unknown name is usually a typo. It is not an error, because the monitors have not seen every certificate.
+    /// </summary>
     private async Task WarnIfUnknownAsync(EntityName entity, CancellationToken cancellationToken)
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
         IEnumerable<string> known =
-            [ClientCaps.Administrator, .. map.Auth.Keys, .. map.Monitors.Members.Select(m => $"mon.{m.Name}"),
-                .. map.GetOsdIds().Select(o => $"{o}")];
+        [
+            ClientCaps.Administrator,
+            .. map.Auth.Keys,
+            .. map.Monitors.Members.Select(m => $"mon.{m.Name}"),
+            .. map.GetOsdIds().Select(o => $"{o}"),
+        ];
         if (!known.Contains($"{entity}"))
         {
-            _monitors.Notify($"{entity} is not a client or a daemon of this cluster at present; check the name with 'cairn auth ls'");
+            _monitors.Notify(
+                $"{entity} is not a client or a daemon of this cluster at present; check the name with 'cairn auth ls'"
+            );
         }
     }
 
-    /// <summary>Gives this host a certificate of a client that runs on several hosts, unless it has a valid one.</summary>
+    /// <summary>
+    /// Gives this host a certificate of a client that runs on several hosts, unless it has a valid one.
+    /// </summary>
     internal async Task<IssuedCertificate> IssueForServiceAsync(
-        string client, string? tlsDirectory, CancellationToken token, bool ifNeeded = true, IReadOnlyList<string>? hosts = null)
+        string client,
+        string? tlsDirectory,
+        CancellationToken token,
+        bool ifNeeded = true,
+        IReadOnlyList<string>? hosts = null
+    )
     {
         IssuedCertificate issued = await IssueAsync(
             new CertificateRequest(EntityName.Parse(client), hosts ?? [], KeepOld: true),
-            new(TlsDirectory, tlsDirectory, IfNeeded: ifNeeded), token);
+            new(TlsDirectory, tlsDirectory, IfNeeded: ifNeeded),
+            token
+        );
         PemFile.WriteTrustedCas(issued.TlsDirectory, TrustedCas.Read(TlsDirectory));
         return issued;
     }

@@ -14,9 +14,9 @@ using Grpc.Core;
 namespace Cairn.Admin.Auth;
 
 /// <summary>
-/// Issues a new key and certificate, and revokes the entity's earlier ones. On a host that has the CA key, this
-/// signs the certificate itself and needs no certificate of its own. On other hosts it creates a join token and redeems it immediately, so
-/// that the monitors sign.
+/// Issues a new key and certificate, and revokes the entity's earlier ones. On a host that has the CA key, this signs
+/// the certificate itself and needs no certificate of its own. On other hosts it creates a join token and redeems it
+/// immediately, so that the monitors sign.
 /// </summary>
 internal sealed class CertificateIssuance(MonitorConnection monitors, CertificateRequest request, IssueOptions options)
 {
@@ -26,8 +26,14 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
     public async Task<IssuedCertificate> RunAsync(CancellationToken cancellationToken)
     {
         string target = options.OutputDirectory ?? options.TlsDirectory;
-        if (options.IfNeeded
-            && HasValidCertificate(target, request.Entity, options.Offline ? null : await monitors.GetMapAsync(cancellationToken)))
+        if (
+            options.IfNeeded
+            && HasValidCertificate(
+                target,
+                request.Entity,
+                options.Offline ? null : await monitors.GetMapAsync(cancellationToken)
+            )
+        )
         {
             return new IssuedCertificate($"{request.Entity}", target, RevokedPrevious: false, IsNew: false);
         }
@@ -41,17 +47,27 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         using FileStream exclusive = Lock(target);
 
         // Signing with the CA key would bypass the capabilities of a gateway's user.
-        bool? revokedLocally = monitors.User is null ? await TryIssueLocallyAsync(trustedCas, target, cancellationToken) : null;
+        bool? revokedLocally = monitors.User is null
+            ? await TryIssueLocallyAsync(trustedCas, target, cancellationToken)
+            : null;
         if (revokedLocally is null)
         {
-            Token token = await JoinTokens.CreateAsync(monitors, request, TokenLifetime, cancellationToken, isIssue: true);
+            Token token = await JoinTokens.CreateAsync(
+                monitors,
+                request,
+                TokenLifetime,
+                cancellationToken,
+                isIssue: true
+            );
             await JoinTokens.RedeemAsync(token, target, monitors.Time, cancellationToken);
         }
 
         return new IssuedCertificate($"{request.Entity}", target, revokedLocally ?? !request.KeepOld, IsNew: true);
     }
 
-    /// <summary>Proves that the directory is writable before anything is revoked, and keeps two issuers from mixing their files.</summary>
+    /// <summary>
+    /// Proves that the directory is writable before anything is revoked, and keeps two issuers from mixing their files.
+    /// </summary>
     private FileStream Lock(string directory)
     {
         try
@@ -60,20 +76,34 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
             string path = Path.Combine(directory, $"{request.Entity}.lock");
 
             // OpenOrCreate would create the target of a symbolic link that the directory's owner has put there.
-            var (mode, access) = File.Exists(path) ? (FileMode.Open, FileAccess.Read) : (FileMode.CreateNew, FileAccess.Write);
+            var (mode, access) = File.Exists(path)
+                ? (FileMode.Open, FileAccess.Read)
+                : (FileMode.CreateNew, FileAccess.Write);
             return new FileStream(path, mode, access, FileShare.None, bufferSize: 0, FileOptions.DeleteOnClose);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new AdminException(ErrorCode.IoError, $"no certificate was issued: cannot lock {directory}: {e.Message}", e);
+            throw new AdminException(
+                ErrorCode.IoError,
+                $"no certificate was issued: cannot lock {directory}: {e.Message}",
+                e
+            );
         }
     }
 
-    /// <returns>Whether the previous certificates were revoked, or null if the key of the current CA is not on this host.</returns>
-    private async Task<bool?> TryIssueLocallyAsync(TrustedCas trustedCas, string target, CancellationToken cancellationToken)
+    /// <returns>
+    /// Whether the previous certificates were revoked, or null if the key of the current CA is not on this host.
+    /// </returns>
+    private async Task<bool?> TryIssueLocallyAsync(
+        TrustedCas trustedCas,
+        string target,
+        CancellationToken cancellationToken
+    )
     {
         (EntityName entity, string tlsDirectory) = (request.Entity, options.TlsDirectory);
-        using ClusterCa? ca = options.Offline ? ClusterCa.Open(tlsDirectory) : TryOpenCa(tlsDirectory, trustedCas.Current);
+        using ClusterCa? ca = options.Offline
+            ? ClusterCa.Open(tlsDirectory)
+            : TryOpenCa(tlsDirectory, trustedCas.Current);
         if (ca is null)
         {
             return null;
@@ -81,16 +111,22 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
 
         using ECDsa key = ClusterCa.GenerateKey();
         Credential holder = new(entity, KeyId: Credential.GetKeyId(new PublicKey(key)));
-        (uint generation, bool hasRevoked) = (Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(target, entity)), false);
+        (uint generation, bool hasRevoked) = (
+            Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(target, entity)),
+            false
+        );
         if (!options.Offline)
         {
-            await using MonitorConnection asCa =
-                monitors.WithIdentity(ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, monitors.Time));
+            await using MonitorConnection asCa = monitors.WithIdentity(
+                ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, monitors.Time)
+            );
             ProbeReply[] replies = await ProbeMonitorsAsync(asCa, cancellationToken);
             if (request.KeepOld && !replies.Any(static r => r is { HasLeader: true, Epoch: > 0 }))
             {
                 generation = replies.Select(static r => r.Epoch).Append(generation).Max();
-                monitors.Notify("the monitors are unavailable; if they reject the new certificate as revoked, run this command again");
+                monitors.Notify(
+                    "the monitors are unavailable; if they reject the new certificate as revoked, run this command again"
+                );
             }
             else if (await TryRegisterAsync(asCa, ca, holder, cancellationToken) is { } registered)
             {
@@ -102,16 +138,29 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
             }
         }
 
-        using X509Certificate2 certificate =
-            ca.Sign(holder with { Generation = generation }, new PublicKey(key), request.Hosts, monitors.Time);
+        using X509Certificate2 certificate = ca.Sign(
+            holder with
+            {
+                Generation = generation,
+            },
+            new PublicKey(key),
+            request.Hosts,
+            monitors.Time
+        );
         PemFile.WriteIdentity(target, entity, key, certificate);
         return hasRevoked;
     }
 
-    /// <summary>Registers the new certificate with the monitors, which revoke the previous ones unless they are kept.</summary>
+    /// <summary>
+    /// Registers the new certificate with the monitors, which revoke the previous ones unless they are kept.
+    /// </summary>
     /// <returns>Null if the cluster now uses another CA.</returns>
     private async Task<(uint Generation, bool HasRevoked)?> TryRegisterAsync(
-        MonitorConnection asCa, ClusterCa ca, Credential holder, CancellationToken cancellationToken)
+        MonitorConnection asCa,
+        ClusterCa ca,
+        Credential holder,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
@@ -121,8 +170,12 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
                 return null;
             }
 
-            AuthIssue issue =
-                new() { Certificate = ca.Describe(holder, monitors.Time), KeepExisting = request.KeepOld, Confirm = request.Confirm };
+            AuthIssue issue = new()
+            {
+                Certificate = ca.Describe(holder, monitors.Time),
+                KeepExisting = request.KeepOld,
+                Confirm = request.Confirm,
+            };
             CommandResult result = await asCa.ExecuteCommandAsync(new() { AuthIssue = issue }, cancellationToken);
             return (result.Generation, !request.KeepOld);
         }
@@ -131,18 +184,28 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
             throw new AdminException(
                 e.Reason,
                 $"no certificate was issued, because the previous ones of {holder.Name} cannot be revoked: {e.Message}. "
-                + "To issue one without revoking them, use --keep-old or --offline",
-                e);
+                    + "To issue one without revoking them, use --keep-old or --offline",
+                e
+            );
         }
     }
 
     /// <summary>Probes all monitors concurrently, and returns as soon as one reports a leader.</summary>
-    private static async Task<ProbeReply[]> ProbeMonitorsAsync(MonitorConnection monitorConnection, CancellationToken cancellationToken)
+    private static async Task<ProbeReply[]> ProbeMonitorsAsync(
+        MonitorConnection monitorConnection,
+        CancellationToken cancellationToken
+    )
     {
         List<ProbeReply> replies = [];
         bool hasUntrustedMonitor = false;
-        CallOptions call = new(deadline: monitorConnection.Time.GetDeadline(ProbeTimeout), cancellationToken: cancellationToken);
-        Task<ProbeReply>[] probes = [.. monitorConnection.Clients.Select(m => m.ProbeAsync(new ProbeRequest(), call).ResponseAsync)];
+        CallOptions call = new(
+            deadline: monitorConnection.Time.GetDeadline(ProbeTimeout),
+            cancellationToken: cancellationToken
+        );
+        Task<ProbeReply>[] probes =
+        [
+            .. monitorConnection.Clients.Select(m => m.ProbeAsync(new ProbeRequest(), call).ResponseAsync),
+        ];
         await foreach (Task<ProbeReply> probe in Task.WhenEach(probes))
         {
             if (probe.IsCompletedSuccessfully)
@@ -153,8 +216,10 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
                     break;
                 }
             }
-            else if (probe.Exception?.InnerException is RpcException { Status.DebugException: { } cause }
-                && cause.GetBaseException() is AuthenticationException)
+            else if (
+                probe.Exception?.InnerException is RpcException { Status.DebugException: { } cause }
+                && cause.GetBaseException() is AuthenticationException
+            )
             {
                 hasUntrustedMonitor = true;
             }
@@ -165,7 +230,8 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
             ? throw new AdminException(
                 ErrorCode.CertificateUntrusted,
                 "the monitors' certificates were issued by a CA that this host does not trust; if the CA was rotated, "
-                + "rejoin with a token from 'cairn auth token'")
+                    + "rejoin with a token from 'cairn auth token'"
+            )
             : [.. replies];
     }
 
@@ -195,13 +261,16 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
     }
 
     /// <summary>
-    /// Reads the generation of the old certificate. If no monitor is available, the new certificate gets the same generation.
+    /// Reads the generation of the old certificate. If no monitor is available, the new certificate gets the same
+    /// generation.
     /// </summary>
     private static uint ReadGeneration(string tlsDirectory, EntityName entity)
     {
         try
         {
-            using X509Certificate2 old = X509CertificateLoader.LoadCertificateFromFile(Path.Combine(tlsDirectory, $"{entity}.crt"));
+            using X509Certificate2 old = X509CertificateLoader.LoadCertificateFromFile(
+                Path.Combine(tlsDirectory, $"{entity}.crt")
+            );
             return Credential.TryRead(old, out Credential holder) ? holder.Generation : 0;
         }
         catch (Exception e) when (e is IOException or CryptographicException)

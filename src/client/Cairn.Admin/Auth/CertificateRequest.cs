@@ -7,16 +7,27 @@ namespace Cairn.Admin.Auth;
 /// <param name="Hosts">Host names or addresses to include, for an NBD server that uses TLS.</param>
 /// <param name="KeepOld">Whether the entity's existing certificates stay valid.</param>
 /// <param name="Confirm">
-/// Whether to proceed even if revoking them locks out a monitor, a running OSD, a client that has volumes open, or this client.
+/// Whether to proceed even if revoking them locks out a monitor, a running OSD, a client that has volumes open, or this
+/// client.
 /// </param>
-public sealed record CertificateRequest(EntityName Entity, IReadOnlyList<string> Hosts, bool KeepOld = false, bool Confirm = false);
+public sealed record CertificateRequest(
+    EntityName Entity,
+    IReadOnlyList<string> Hosts,
+    bool KeepOld = false,
+    bool Confirm = false
+);
 
 /// <summary>Where and how a certificate is issued.</summary>
 /// <param name="TlsDirectory">The directory that contains ca.crt.</param>
 /// <param name="OutputDirectory">The directory for the new files, or null for the same one.</param>
 /// <param name="Offline">Whether to use the CA key without contacting the monitors or revoking anything.</param>
 /// <param name="IfNeeded">Whether to do nothing if the output directory already has a valid certificate.</param>
-public sealed record IssueOptions(string TlsDirectory, string? OutputDirectory = null, bool Offline = false, bool IfNeeded = false);
+public sealed record IssueOptions(
+    string TlsDirectory,
+    string? OutputDirectory = null,
+    bool Offline = false,
+    bool IfNeeded = false
+);
 
 /// <summary>The result of issuing a certificate, which is in ENTITY.crt and ENTITY.key in the directory.</summary>
 /// <param name="IsNew">False if a valid certificate already existed.</param>
@@ -25,8 +36,12 @@ public sealed record IssuedCertificate(string Entity, string TlsDirectory, bool 
 /// <summary>The location of a certificate and its key: ENTITY.crt and ENTITY.key in the directory.</summary>
 public sealed record CertificateFiles(string Entity, string TlsDirectory);
 
-/// <summary>The certificates that a join token has yielded. Each is in ENTITY.crt and ENTITY.key in the directory.</summary>
-/// <param name="Daemons">For the token of a host: its monitor and its existing OSDs, such as "mon.host2" and "osd.3".</param>
+/// <summary>
+/// The certificates that a join token has yielded. Each is in ENTITY.crt and ENTITY.key in the directory.
+/// </summary>
+/// <param name="Daemons">
+/// For the token of a host: its monitor and its existing OSDs, such as "mon.host2" and "osd.3".
+/// </param>
 public sealed record JoinResult(string Entity, string TlsDirectory, IReadOnlyList<string> Daemons);
 
 /// <summary>A join token. It is a secret until it has been redeemed.</summary>
@@ -35,9 +50,16 @@ public sealed record JoinToken(string Entity, string Token);
 /// <summary>A client's capabilities for each service, such as "allow rw pool=backup". Empty means none.</summary>
 public sealed record ClientCapabilities(string Mon = "", string Osd = "");
 
-/// <summary>A client with its capabilities, the certificates that the monitors know of, and its unused join tokens.</summary>
+/// <summary>
+/// A client with its capabilities, the certificates that the monitors know of, and its unused join tokens.
+/// </summary>
 public sealed record ClientInfo(
-    string Entity, string Mon, string Osd, IReadOnlyList<CertificateInfo> Certificates, IReadOnlyList<JoinTokenInfo> Tokens)
+    string Entity,
+    string Mon,
+    string Osd,
+    IReadOnlyList<CertificateInfo> Certificates,
+    IReadOnlyList<JoinTokenInfo> Tokens
+)
 {
     /// <summary>The number of unused join tokens.</summary>
     public int OpenTokens => Tokens.Count;
@@ -47,7 +69,13 @@ public sealed record ClientInfo(
 /// <param name="Id">Identifies its key, so it does not change when the certificate is renewed.</param>
 /// <param name="Address">The address from which it was requested.</param>
 public sealed record CertificateInfo(
-    string Id, long IssuedUnixMs, long ExpiresUnixMs, string Address, bool Revoked, CertificateTrust Trust);
+    string Id,
+    long IssuedUnixMs,
+    long ExpiresUnixMs,
+    string Address,
+    bool Revoked,
+    CertificateTrust Trust
+);
 
 /// <summary>Whether the cluster trusts the CA that signed the latest renewal of a certificate.</summary>
 public enum CertificateTrust

@@ -31,13 +31,23 @@ internal static class JoinTokens
     /// <summary>Generates a random join token and registers it with the monitors.</summary>
     /// <param name="parent">A token without which the new one is invalid.</param>
     public static async Task<Token> CreateAsync(
-        MonitorConnection monitors, CertificateRequest request, TimeSpan lifetime, CancellationToken cancellationToken,
-        bool isIssue = false, Token? parent = null)
+        MonitorConnection monitors,
+        CertificateRequest request,
+        TimeSpan lifetime,
+        CancellationToken cancellationToken,
+        bool isIssue = false,
+        Token? parent = null
+    )
     {
         CairnConfig config = monitors.Config;
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
         ByteString secret = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(SecretBytes));
-        ByteString claim = new Claim { Secret = secret, Entity = $"{request.Entity}", Hosts = { request.Hosts } }.ToByteString();
+        ByteString claim = new Claim
+        {
+            Secret = secret,
+            Entity = $"{request.Entity}",
+            Hosts = { request.Hosts },
+        }.ToByteString();
         AuthCreateToken create = new()
         {
             Token = new()
@@ -46,19 +56,29 @@ internal static class JoinTokens
                 Entity = $"{request.Entity}",
                 Hosts = { request.Hosts },
                 KeepExisting = request.KeepOld,
-                ParentHash = parent is null ? ByteString.Empty : ByteString.CopyFrom(SHA256.HashData(parent.Claim.Span)),
+                ParentHash = parent is null
+                    ? ByteString.Empty
+                    : ByteString.CopyFrom(SHA256.HashData(parent.Claim.Span)),
             },
             DurationMs = (ulong)lifetime.TotalMilliseconds,
             Confirm = request.Confirm,
             IsIssue = isIssue,
         };
-        CommandResult result = await monitors.ExecuteCommandAsync(new() { AuthCreateToken = create }, cancellationToken);
+        CommandResult result = await monitors.ExecuteCommandAsync(
+            new() { AuthCreateToken = create },
+            cancellationToken
+        );
         return new Token
         {
             Claim = claim,
             Epoch = result.Epoch,
             Fsid = ByteString.CopyFrom(config.Fsid.ToByteArray(bigEndian: true)),
-            Monitors = { map.Monitors.Version > 0 ? map.Monitors.Members.Select(m => m.Address) : config.MonitorHosts.Select(h => $"{h}") },
+            Monitors =
+            {
+                map.Monitors.Version > 0
+                    ? map.Monitors.Members.Select(m => m.Address)
+                    : config.MonitorHosts.Select(h => $"{h}"),
+            },
             TrustedCas = { monitors.Identity.TrustedCas.Encode() },
             MsMode = Encryption.EncryptionAdmin.GetMode(monitors, map),
         };
@@ -67,20 +87,30 @@ internal static class JoinTokens
     /// <summary>Withdraws a token, with those that depend on it. It is not an error if the token has expired.</summary>
     public static Task WithdrawAsync(MonitorConnection monitors, Token token, CancellationToken cancellationToken)
     {
-        AuthRevokeOne revoke =
-            new() { Entity = $"{GetEntity(token.Claim)}", TokenId = CredentialIds.FromHash(SHA256.HashData(token.Claim.Span)) };
+        AuthRevokeOne revoke = new()
+        {
+            Entity = $"{GetEntity(token.Claim)}",
+            TokenId = CredentialIds.FromHash(SHA256.HashData(token.Claim.Span)),
+        };
         return monitors.SubmitAsync(new() { AuthRevokeOne = revoke }, cancellationToken);
     }
 
     public static async Task<JoinResult> JoinAsync(
-        string text, string configFile, string? expected, string? directory, CancellationToken cancellationToken)
+        string text,
+        string configFile,
+        string? expected,
+        string? directory,
+        CancellationToken cancellationToken
+    )
     {
         Token token = ParseToken(text);
         EntityName entity = GetEntity(token.Claim);
         if (expected is not null && expected != $"{entity}")
         {
             throw new AdminException(
-                ErrorCode.TokenInvalid, $"this token is for {entity}, not for {expected}; this attempt has not used it");
+                ErrorCode.TokenInvalid,
+                $"this token is for {entity}, not for {expected}; this attempt has not used it"
+            );
         }
 
         Guid fsid = new(token.Fsid.Span, bigEndian: true);
@@ -96,17 +126,27 @@ internal static class JoinTokens
         {
             throw new AdminException(
                 ErrorCode.WrongCluster,
-                $"{path} belongs to cluster {config.Fsid}, but the token is for cluster {fsid}; use --conf to specify another file");
+                $"{path} belongs to cluster {config.Fsid}, but the token is for cluster {fsid}; use --conf to specify another file"
+            );
         }
 
-        List<EntityName> redeemed = await RedeemAsync(token, directory ??= config.TlsDirectory, TimeProvider.System, cancellationToken);
+        List<EntityName> redeemed = await RedeemAsync(
+            token,
+            directory ??= config.TlsDirectory,
+            TimeProvider.System,
+            cancellationToken
+        );
         return new JoinResult($"{config.Entity}", directory, [.. redeemed.SkipLast(1).Select(static e => $"{e}")]);
     }
 
     /// <summary>Redeems a token, and writes the keys, their certificates and ca.crt to the directory.</summary>
     /// <returns>The entities that have new keys. The token's own is the last.</returns>
     public static async Task<List<EntityName>> RedeemAsync(
-        Token token, string directory, TimeProvider time, CancellationToken cancellationToken)
+        Token token,
+        string directory,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
     {
         List<EntityName> redeemed = [];
         string GetPendingPath(ByteString claim) => Path.Combine(directory, $"{GetEntity(claim)}.pending");
@@ -115,8 +155,9 @@ internal static class JoinTokens
         // The claims of a host's daemons are valid only until its own is redeemed.
         foreach (ByteString claim in token.DaemonClaims.Append(token.Claim))
         {
-            // Write the key before redeeming the token. That way an unwritable directory does not use up the token, and the command can
-            // be repeated after an interruption: the monitors accept the same claim again for the same key.
+            // Write the key before redeeming the token. That way an unwritable directory does not use up the token, and
+            // the command can be repeated after an interruption: the monitors accept the same claim again for the same
+            // key.
             using ECDsa key = ClusterCa.GenerateKey();
             if (File.Exists(GetPendingPath(claim)))
             {
@@ -130,7 +171,11 @@ internal static class JoinTokens
             try
             {
                 (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(
-                    new Token(token) { Claim = claim }, new PublicKey(key), time, cancellationToken);
+                    new Token(token) { Claim = claim },
+                    new PublicKey(key),
+                    time,
+                    cancellationToken
+                );
                 PemFile.WriteTrustedCas(directory, trustedCas);
                 PemFile.WriteIdentity(directory, GetEntity(claim), key, certificate);
                 redeemed.Add(GetEntity(claim));
@@ -155,7 +200,8 @@ internal static class JoinTokens
                 : new Token();
             _ = TrustedCas.From(0, token.TrustedCas);
             Array.ForEach(GetClaims(token), static claim => GetEntity(claim));
-            return token is { Fsid.Length: FsidBytes, Monitors.Count: > 0, MsMode: "crc" or "secure" }
+            return
+                token is { Fsid.Length: FsidBytes, Monitors.Count: > 0, MsMode: "crc" or "secure" }
                 && token.Monitors.All(static m => HostPort.TryParse(m, out _))
                 ? token
                 : throw new FormatException();
@@ -163,7 +209,9 @@ internal static class JoinTokens
         catch (Exception e) when (e is FormatException or InvalidProtocolBufferException or CryptographicException)
         {
             throw new AdminException(
-                ErrorCode.Usage, $"invalid or incomplete token: expected a string without spaces that starts with '{Prefix}'");
+                ErrorCode.Usage,
+                $"invalid or incomplete token: expected a string without spaces that starts with '{Prefix}'"
+            );
         }
     }
 
@@ -171,17 +219,18 @@ internal static class JoinTokens
 
     private static EntityName GetEntity(ByteString claim) => EntityName.Parse(Claim.Parser.ParseFrom(claim).Entity);
 
-    private static string FormatConfigFile(Token token, Guid fsid) => $"""
-        [global]
-        fsid = {fsid}
-        mon_host = {string.Join(',', token.Monitors)}
-        ms_mode = {token.MsMode}
+    private static string FormatConfigFile(Token token, Guid fsid) =>
+        $"""
+            [global]
+            fsid = {fsid}
+            mon_host = {string.Join(',', token.Monitors)}
+            ms_mode = {token.MsMode}
 
-        [mon]
-        mon_data = /var/lib/cairn/mon/$name
+            [mon]
+            mon_data = /var/lib/cairn/mon/$name
 
-        [osd]
-        osd_data = /var/lib/cairn/osd/$name
+            [osd]
+            osd_data = /var/lib/cairn/osd/$name
 
-        """;
+            """;
 }

@@ -18,26 +18,43 @@ public sealed class BenchAdmin
 
     internal BenchAdmin(MonitorConnection monitors) => _monitors = monitors;
 
-    /// <summary>Runs a write benchmark. Concurrent runs must have different names, or they overwrite each other's objects.</summary>
+    /// <summary>
+    /// Runs a write benchmark. Concurrent runs must have different names, or they overwrite each other's objects.
+    /// </summary>
     /// <param name="verify">Whether to read back every acknowledged write.</param>
     /// <param name="keep">Whether to complete and keep the objects for <see cref="ReadAsync"/>.</param>
-    public async Task<BenchReport> WriteAsync(string pool, BenchOptions options, bool verify, bool keep,
-        CancellationToken cancellationToken = default)
+    public async Task<BenchReport> WriteAsync(
+        string pool,
+        BenchOptions options,
+        bool verify,
+        bool keep,
+        CancellationToken cancellationToken = default
+    )
     {
         options = Validate(options);
         if (options.Objects == 0 && (options.Pattern != BenchPattern.Sequential || options.Duration == TimeSpan.Zero))
         {
-            throw new AdminException(ErrorCode.InvalidArgument, "--objects is required if --pattern is not sequential or --duration is 0s");
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                "--objects is required if --pattern is not sequential or --duration is 0s"
+            );
         }
 
         return await RunInterruptibleAsync(pool, options, cancellationToken, async (work, meter, old) =>
         {
-            (BenchReport report, IReadOnlyList<long> written, long count) = await work.RunWritesAsync(meter, cancellationToken);
+            (BenchReport report, IReadOnlyList<long> written, long count) = await work.RunWritesAsync(
+                meter,
+                cancellationToken
+            );
             if (verify)
             {
                 BenchReport check = await work.VerifyAsync(written, cancellationToken);
-                report = report
-                    with { Verified = written.Count, Mismatches = check.Errors, FirstError = report.FirstError ?? check.FirstError };
+                report = report with
+                {
+                    Verified = written.Count,
+                    Mismatches = check.Errors,
+                    FirstError = report.FirstError ?? check.FirstError,
+                };
             }
 
             if (keep)
@@ -55,21 +72,47 @@ public sealed class BenchAdmin
         });
     }
 
-    /// <summary>Runs a read benchmark on the objects that a write benchmark has kept, which determine their size and number.</summary>
-    public async Task<BenchReport> ReadAsync(string pool, BenchOptions options, bool verify, CancellationToken cancellationToken = default)
+    /// <summary>
+    /// Runs a read benchmark on the objects that a write benchmark has kept, which determine their size and number.
+    /// </summary>
+    public async Task<BenchReport> ReadAsync(
+        string pool,
+        BenchOptions options,
+        bool verify,
+        CancellationToken cancellationToken = default
+    )
     {
-        await using BenchClientSet clients = await BenchClientSet.ConnectAsync(_monitors, options.Threads, pool, cancellationToken);
-        (long objects, int size, ulong seed, int namespaces) =
-            await BenchWorkload.LoadMetadataAsync(clients.Pools[0], options.Name, cancellationToken) ?? throw new AdminException(
-                ErrorCode.ObjectNotFound, $"no benchmark objects to read; run 'cairn bench write --keep --name {options.Name}' first");
+        await using BenchClientSet clients = await BenchClientSet.ConnectAsync(
+            _monitors,
+            options.Threads,
+            pool,
+            cancellationToken
+        );
+        (long objects, int size, ulong seed, int namespaces) = await BenchWorkload.LoadMetadataAsync(
+            clients.Pools[0],
+            options.Name,
+            cancellationToken
+        )
+            ?? throw new AdminException(
+                ErrorCode.ObjectNotFound,
+                $"no benchmark objects to read; run 'cairn bench write --keep --name {options.Name}' first"
+            );
         options = Validate(options with { Size = size, Objects = objects, Namespaces = namespaces });
-        return await new BenchWorkload(clients.Pools, options, seed).RunReadsAsync(verify, clients.CreateUsageMeter(), cancellationToken);
+        return await new BenchWorkload(clients.Pools, options, seed).RunReadsAsync(
+            verify,
+            clients.CreateUsageMeter(),
+            cancellationToken
+        );
     }
 
     /// <summary>Prefills objects, runs a benchmark of mixed reads and overwrites, and removes the objects.</summary>
-    public Task<BenchReport> MixAsync(string pool, BenchOptions options, int readPercent, bool verify,
-        CancellationToken cancellationToken = default) =>
-        RunInterruptibleAsync(pool, Validate(options), cancellationToken, async (work, meter, _) =>
+    public Task<BenchReport> MixAsync(
+        string pool,
+        BenchOptions options,
+        int readPercent,
+        bool verify,
+        CancellationToken cancellationToken = default
+    ) => RunInterruptibleAsync(pool, Validate(options), cancellationToken, async (work, meter, _) =>
         {
             BenchReport report = await work.RunMixedAsync(readPercent, verify, meter, cancellationToken);
             await work.RemoveObjectsAsync(0, options.Objects, cancellationToken);
@@ -79,12 +122,21 @@ public sealed class BenchAdmin
     /// <summary>Removes the objects that a benchmark has kept, or left behind when it was interrupted.</summary>
     /// <param name="isPrefix">Whether to include all runs whose name starts with this one and a dot.</param>
     /// <exception cref="AdminException">There are none.</exception>
-    public async Task CleanUpAsync(string pool, string name, bool isPrefix, int inFlight = 16, CancellationToken cancellationToken =
-        default)
+    public async Task CleanUpAsync(
+        string pool,
+        string name,
+        bool isPrefix,
+        int inFlight = 16,
+        CancellationToken cancellationToken = default
+    )
     {
         await using BenchClientSet clients = await BenchClientSet.ConnectAsync(_monitors, 1, pool, cancellationToken);
         bool found = false;
-        foreach (string run in isPrefix ? await BenchWorkload.FindRunsAsync(clients.Pools[0], name, cancellationToken) : [name])
+        foreach (
+            string run in isPrefix
+                ? await BenchWorkload.FindRunsAsync(clients.Pools[0], name, cancellationToken)
+                : [name]
+        )
         {
             if (await BenchWorkload.LoadMetadataAsync(clients.Pools[0], run, cancellationToken) is { } leftover)
             {
@@ -95,14 +147,23 @@ public sealed class BenchAdmin
 
         if (!found)
         {
-            throw new AdminException(ErrorCode.ObjectNotFound, $"no benchmark objects with the prefix '{name}' found in pool '{pool}'");
+            throw new AdminException(
+                ErrorCode.ObjectNotFound,
+                $"no benchmark objects with the prefix '{name}' found in pool '{pool}'"
+            );
         }
     }
 
     /// <summary>Benchmarks a volume through the client library. A write benchmark destroys its contents.</summary>
-    /// <param name="options">The operation size, which must divide the volume's object size, the concurrency, times and pattern.</param>
-    public async Task<BenchReport> RunOnVolumeAsync(VolumePath path, BenchOptions options, bool isWrite,
-        CancellationToken cancellationToken = default)
+    /// <param name="options">
+    /// The operation size, which must divide the volume's object size, the concurrency, times and pattern.
+    /// </param>
+    public async Task<BenchReport> RunOnVolumeAsync(
+        VolumePath path,
+        BenchOptions options,
+        bool isWrite,
+        CancellationToken cancellationToken = default
+    )
     {
         CairnClient client = await _monitors.GetClientAsync(cancellationToken);
         VolumePool volumes = await VolumePool.OpenAsync(client, path.Pool, cancellationToken);
@@ -112,7 +173,8 @@ public sealed class BenchAdmin
         {
             throw new AdminException(
                 ErrorCode.InvalidArgument,
-                $"--op-size must divide the volume's object size ({UnitFormatter.FormatBytes(volume.Info.ObjectSize)})");
+                $"--op-size must divide the volume's object size ({UnitFormatter.FormatBytes(volume.Info.ObjectSize)})"
+            );
         }
 
         options = options with { Size = opSize, Objects = volume.Size / opSize };
@@ -123,42 +185,69 @@ public sealed class BenchAdmin
         return await new BenchRun(options, _monitors.Time).RunAsync(
             isWrite ? "write" : "read",
             long.MaxValue,
-            (worker, operation) => isWrite
-                ? volume.WriteAsync(plan.GetChunkNumber(operation) * opSize, buffers[worker], CancellationToken.None).AsTask()
-                : volume.ReadAsync(plan.GetChunkNumber(operation) * opSize, buffers[worker], CancellationToken.None).AsTask(),
+            (worker, operation) =>
+                isWrite
+                    ? volume
+                        .WriteAsync(plan.GetChunkNumber(operation) * opSize, buffers[worker], CancellationToken.None)
+                        .AsTask()
+                    : volume
+                        .ReadAsync(plan.GetChunkNumber(operation) * opSize, buffers[worker], CancellationToken.None)
+                        .AsTask(),
             new ResourceUsageMeter(client.Map, osds, _monitors),
-            cancellationToken);
+            cancellationToken
+        );
     }
 
     /// <summary>
-    /// Removes the objects of an earlier run with this name that this run will not overwrite. Otherwise they would be leaked.
+    /// Removes the objects of an earlier run with this name that this run will not overwrite. Otherwise they would be
+    /// leaked.
     /// </summary>
     /// <returns>The number of objects that remain.</returns>
     private static async Task<long> RemoveStaleObjectsAsync(
-        BenchClientSet clients, BenchOptions options, CancellationToken cancellationToken)
+        BenchClientSet clients,
+        BenchOptions options,
+        CancellationToken cancellationToken
+    )
     {
-        if (await BenchWorkload.LoadMetadataAsync(clients.Pools[0], options.Name, cancellationToken) is not { } leftover)
+        if (
+            await BenchWorkload.LoadMetadataAsync(clients.Pools[0], options.Name, cancellationToken) is not { } leftover
+        )
         {
             return 0;
         }
 
-        long old = (leftover.Size, leftover.Namespaces) == (options.Size, options.Namespaces)
-            ? Math.Min(leftover.Objects, options.Objects)
-            : 0;
+        long old =
+            (leftover.Size, leftover.Namespaces) == (options.Size, options.Namespaces)
+                ? Math.Min(leftover.Objects, options.Objects)
+                : 0;
         await RemoveRunObjectsAsync(clients, options.Name, options.InFlight, leftover, from: old, cancellationToken);
         return old;
     }
 
     private static async Task RemoveRunObjectsAsync(
-        BenchClientSet clients, string name, int inFlight, (long Objects, int Size, ulong Seed, int Namespaces) leftover,
-        long from, CancellationToken cancellationToken)
+        BenchClientSet clients,
+        string name,
+        int inFlight,
+        (long Objects, int Size, ulong Seed, int Namespaces) leftover,
+        long from,
+        CancellationToken cancellationToken
+    )
     {
         BenchOptions options = new()
         {
-            Name = name, Size = leftover.Size, OpSize = leftover.Size, InFlight = inFlight,
-            Duration = TimeSpan.Zero, Objects = leftover.Objects, Namespaces = leftover.Namespaces,
+            Name = name,
+            Size = leftover.Size,
+            OpSize = leftover.Size,
+            InFlight = inFlight,
+            Duration = TimeSpan.Zero,
+            Objects = leftover.Objects,
+            Namespaces = leftover.Namespaces,
         };
-        await new BenchWorkload(clients.Pools, options, leftover.Seed).RemoveObjectsAsync(from, leftover.Objects, cancellationToken);
+        await new BenchWorkload(clients.Pools, options, leftover.Seed).RemoveObjectsAsync(
+            from,
+            leftover.Objects,
+            cancellationToken
+        );
         if (from == 0)
         {
             await BenchWorkload.RemoveMetadataAsync(clients.Pools[0], name, cancellationToken);
@@ -168,29 +257,46 @@ public sealed class BenchAdmin
     private static BenchOptions Validate(BenchOptions options)
     {
         // Every client needs at least one operation in flight.
-        (int opSize, int inFlight) = (options.OpSize == 0 ? options.Size : options.OpSize, Math.Max(options.InFlight, options.Threads));
+        (int opSize, int inFlight) = (
+            options.OpSize == 0 ? options.Size : options.OpSize,
+            Math.Max(options.InFlight, options.Threads)
+        );
         return opSize < 1 || opSize > options.Size || options.Size % opSize != 0
-            ? throw new AdminException(
-                ErrorCode.InvalidArgument, $"--op-size must divide the object size ({UnitFormatter.FormatBytes(options.Size)})")
+                ? throw new AdminException(
+                    ErrorCode.InvalidArgument,
+                    $"--op-size must divide the object size ({UnitFormatter.FormatBytes(options.Size)})"
+                )
             : options.WarmUp > TimeSpan.Zero && options.Duration == TimeSpan.Zero
-            ? throw new AdminException(ErrorCode.InvalidArgument, "--warm-up requires a nonzero --duration")
+                ? throw new AdminException(ErrorCode.InvalidArgument, "--warm-up requires a nonzero --duration")
             : (long)inFlight * opSize > MaxBytesInFlight
-            ? throw new AdminException(
-                ErrorCode.LimitExceeded,
-                $"{inFlight} concurrent operations of {UnitFormatter.FormatBytes(opSize)} exceed the memory limit of "
-                + $"{UnitFormatter.FormatBytes(MaxBytesInFlight)}; reduce --in-flight or --op-size")
+                ? throw new AdminException(
+                    ErrorCode.LimitExceeded,
+                    $"{inFlight} concurrent operations of {UnitFormatter.FormatBytes(opSize)} exceed the memory limit of "
+                        + $"{UnitFormatter.FormatBytes(MaxBytesInFlight)}; reduce --in-flight or --op-size"
+                )
             : options with { OpSize = opSize, InFlight = inFlight };
     }
 
     /// <summary>
-    /// An interrupted run leaves its objects, and a record of them. Removing them could take as long as writing them did.
+    /// An interrupted run leaves its objects, and a record of them. Removing them could take as long as writing them
+    /// did.
     /// </summary>
-    /// <param name="measure">Runs the benchmark. Its last argument is the number of objects that remain from an earlier run.</param>
+    /// <param name="measure">
+    /// Runs the benchmark. Its last argument is the number of objects that remain from an earlier run.
+    /// </param>
     private async Task<BenchReport> RunInterruptibleAsync(
-        string pool, BenchOptions options, CancellationToken cancellationToken,
-        Func<BenchWorkload, ResourceUsageMeter, long, Task<BenchReport>> measure)
+        string pool,
+        BenchOptions options,
+        CancellationToken cancellationToken,
+        Func<BenchWorkload, ResourceUsageMeter, long, Task<BenchReport>> measure
+    )
     {
-        await using BenchClientSet clients = await BenchClientSet.ConnectAsync(_monitors, options.Threads, pool, cancellationToken);
+        await using BenchClientSet clients = await BenchClientSet.ConnectAsync(
+            _monitors,
+            options.Threads,
+            pool,
+            cancellationToken
+        );
         BenchWorkload work = new(clients.Pools, options, (ulong)Random.Shared.NextInt64());
         long old = await RemoveStaleObjectsAsync(clients, options, cancellationToken);
         try
@@ -209,12 +315,14 @@ public sealed class BenchAdmin
                 throw new AdminException(
                     ErrorCode.Interrupted,
                     $"interrupted; the benchmark objects ('{options.Name}.0' and so on) could not be removed; remove them "
-                    + "manually once the pool accepts writes again");
+                        + "manually once the pool accepts writes again"
+                );
             }
 
             throw new AdminException(
                 ErrorCode.Interrupted,
-                $"interrupted; run 'cairn bench cleanup -p {pool} --name {options.Name}' to remove the benchmark objects");
+                $"interrupted; run 'cairn bench cleanup -p {pool} --name {options.Name}' to remove the benchmark objects"
+            );
         }
     }
 }

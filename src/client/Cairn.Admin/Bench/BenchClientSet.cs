@@ -19,8 +19,12 @@ internal sealed class BenchClientSet : IAsyncDisposable
 
     public IReadOnlyList<PoolContext> Pools => _pools;
 
-    public static async Task<BenchClientSet> ConnectAsync(MonitorConnection monitors, int count, string pool,
-        CancellationToken cancellationToken)
+    public static async Task<BenchClientSet> ConnectAsync(
+        MonitorConnection monitors,
+        int count,
+        string pool,
+        CancellationToken cancellationToken
+    )
     {
         BenchClientSet clients = new(monitors);
         for (int i = 0; i < count; i++)

@@ -34,7 +34,9 @@ public sealed record BenchOptions
     /// <summary>How long the workload runs before the measurement starts.</summary>
     public TimeSpan WarmUp { get; init; }
 
-    /// <summary>The number of distinct objects, or 0 for no limit. If time remains, the run starts over with the first object.</summary>
+    /// <summary>
+    /// The number of distinct objects, or 0 for no limit. If time remains, the run starts over with the first object.
+    /// </summary>
     public long Objects { get; init; }
 
     /// <summary>The order of accesses.</summary>

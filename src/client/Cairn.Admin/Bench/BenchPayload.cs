@@ -3,8 +3,9 @@ using System.Buffers.Binary;
 namespace Cairn.Admin.Bench;
 
 /// <summary>
-/// The data that the benchmark writes: seeded random bytes, stamped with the object's number every 512 bytes. A reader can therefore verify
-/// every byte regardless of the write size, and can detect data from another object or an earlier run.
+/// The data that the benchmark writes: seeded random bytes, stamped with the object's number every 512 bytes. A reader
+/// can therefore verify every byte regardless of the write size, and can detect data from another object or an earlier
+/// run.
 /// </summary>
 internal sealed class BenchPayload
 {
@@ -39,7 +40,8 @@ internal sealed class BenchPayload
     }
 
     /// <summary>
-    /// Compares data with the object's expected contents at an offset. Returns null if they match, or a description of the difference.
+    /// Compares data with the object's expected contents at an offset. Returns null if they match, or a description of
+    /// the difference.
     /// </summary>
     public string? FindMismatch(ReadOnlySpan<byte> data, long number, int offset, int length)
     {
@@ -66,22 +68,32 @@ internal sealed class BenchPayload
     }
 
     /// <summary>
-    /// Enumerates the blocks in a range of an object: the start of each block, the end of its stamp, and the end of the block.
+    /// Enumerates the blocks in a range of an object: the start of each block, the end of its stamp, and the end of the
+    /// block.
     /// </summary>
     private static IEnumerable<(int From, int Noise, int End)> EnumerateBlocks(int offset, int length)
     {
         int end = offset + length;
         for (int block = offset - (offset % StampInterval); block < end; block += StampInterval)
         {
-            yield return (Math.Max(block, offset), Math.Clamp(block + StampBytes, offset, end), Math.Min(block + StampInterval, end));
+            yield return (
+                Math.Max(block, offset),
+                Math.Clamp(block + StampBytes, offset, end),
+                Math.Min(block + StampInterval, end)
+            );
         }
     }
 
-    /// <summary>The part of the stamp that falls into the range. It is empty if the range begins after the stamp.</summary>
+    /// <summary>
+    /// The part of the stamp that falls into the range. It is empty if the range begins after the stamp.
+    /// </summary>
     private ReadOnlySpan<byte> GetStampBytes(int from, int to, long number, Span<byte> stamp)
     {
         int inBlock = from % StampInterval;
-        BinaryPrimitives.WriteUInt64LittleEndian(stamp, _seed + ((ulong)number * 0x9E3779B97F4A7C15) + (uint)(from - inBlock));
+        BinaryPrimitives.WriteUInt64LittleEndian(
+            stamp,
+            _seed + ((ulong)number * 0x9E3779B97F4A7C15) + (uint)(from - inBlock)
+        );
         return from < to ? stamp.Slice(inBlock, to - from) : default;
     }
 }

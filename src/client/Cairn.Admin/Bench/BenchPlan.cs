@@ -1,7 +1,8 @@
 namespace Cairn.Admin.Bench;
 
 /// <summary>
-/// Maps each operation of a run to a chunk of an object. The mapping is deterministic, so a run can be verified afterwards without a log.
+/// Maps each operation of a run to a chunk of an object. The mapping is deterministic, so a run can be verified
+/// afterwards without a log.
 /// </summary>
 /// <param name="options">The parameters of the run.</param>
 /// <param name="seed">
@@ -13,12 +14,13 @@ internal sealed class BenchPlan(BenchOptions options, ulong seed)
     public long ChunkCount => options.Objects * options.ChunksPerObject;
 
     /// <summary>Returns the number of the chunk that an operation accesses.</summary>
-    public long GetChunkNumber(long operation) => ChunkCount switch
-    {
-        0 => operation,
-        _ when options.Pattern == BenchPattern.Sequential => operation % ChunkCount,
-        _ => (long)Math.BigMul(Hash(operation), (ulong)ChunkCount, out _), // This uses the upper bits.
-    };
+    public long GetChunkNumber(long operation) =>
+        ChunkCount switch
+        {
+            0 => operation,
+            _ when options.Pattern == BenchPattern.Sequential => operation % ChunkCount,
+            _ => (long)Math.BigMul(Hash(operation), (ulong)ChunkCount, out _), // This uses the upper bits.
+        };
 
     public long GetObjectNumber(long chunk) => chunk / options.ChunksPerObject;
 
@@ -28,12 +30,18 @@ internal sealed class BenchPlan(BenchOptions options, ulong seed)
     /// <remarks>This uses the lower bits, so it is independent of the choice of chunk.</remarks>
     public bool IsRead(long operation, int readPercent) => (uint)Hash(operation) % 100 < readPercent;
 
-    /// <summary>Returns the chunks that were written by acknowledged operations and not touched by a failed one.</summary>
+    /// <summary>
+    /// Returns the chunks that were written by acknowledged operations and not touched by a failed one.
+    /// </summary>
     public IReadOnlyList<long> GetAcknowledgedChunks(long operations, IReadOnlySet<long> failed)
     {
         HashSet<long> uncertain = [.. failed.Select(GetChunkNumber)];
         HashSet<long> written = [];
-        for (long operation = 0; operation < operations && (ChunkCount == 0 || written.Count + uncertain.Count < ChunkCount); operation++)
+        for (
+            long operation = 0;
+            operation < operations && (ChunkCount == 0 || written.Count + uncertain.Count < ChunkCount);
+            operation++
+        )
         {
             long chunk = GetChunkNumber(operation);
             if (!uncertain.Contains(chunk))

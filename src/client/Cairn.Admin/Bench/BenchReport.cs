@@ -69,7 +69,8 @@ public sealed record BenchReport
     public double LongestStallMs { get; init; }
 
     /// <summary>
-    /// The operations that finished in each second, for up to an hour. This shows how an event in the cluster affected the rate.
+    /// The operations that finished in each second, for up to an hour. This shows how an event in the cluster affected
+    /// the rate.
     /// </summary>
     public IReadOnlyList<long> OpsBySecond { get; init; } = [];
 
@@ -95,8 +96,14 @@ public sealed record BenchReport
     public long? Mismatches { get; init; }
 
     internal static BenchReport Create(
-        string work, BenchOptions options, TimeSpan elapsed, long done,
-        LatencyHistogram latencies, IReadOnlyList<ProcessResourceUsage> costs, long[] doneByThread)
+        string work,
+        BenchOptions options,
+        TimeSpan elapsed,
+        long done,
+        LatencyHistogram latencies,
+        IReadOnlyList<ProcessResourceUsage> costs,
+        long[] doneByThread
+    )
     {
         static double Ms(double microseconds) => Math.Round(microseconds / 1000, 4);
         double rate = done / elapsed.TotalSeconds;
@@ -121,7 +128,12 @@ public sealed record BenchReport
             P999Ms = Ms(latencies.GetPercentile(0.999)),
             MaxMs = Ms(latencies.MaxMicroseconds),
             SlowestThreadShare = done == 0 ? 0 : Math.Round(doneByThread.Min() * (double)doneByThread.Length / done, 3),
-            Histogram = [.. latencies.GroupByPowersOfTwo().Select(static b => new HistogramBucket(Ms(b.BelowMicroseconds), b.Count))],
+            Histogram =
+            [
+                .. latencies
+                    .GroupByPowersOfTwo()
+                    .Select(static b => new HistogramBucket(Ms(b.BelowMicroseconds), b.Count)),
+            ],
             Processes = costs,
             ClientCpuUsPerOp = Math.Round(costs.Where(static c => c.Name == "client").Sum(static c => c.CpuUsPerOp), 2),
             CpuUsPerOp = Math.Round(costs.Sum(static c => c.CpuUsPerOp), 2),
@@ -130,5 +142,7 @@ public sealed record BenchReport
 }
 
 /// <summary>A range of latencies.</summary>
-/// <param name="Count">The number of operations with a latency below this bucket's limit and at or above the previous one's.</param>
+/// <param name="Count">
+/// The number of operations with a latency below this bucket's limit and at or above the previous one's.
+/// </param>
 public sealed record HistogramBucket(double BelowMs, long Count);

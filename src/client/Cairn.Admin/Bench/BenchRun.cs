@@ -3,7 +3,8 @@ using System.Globalization;
 namespace Cairn.Admin.Bench;
 
 /// <summary>
-/// Keeps a fixed number of operations in flight for a given time and measures each one. Each in-flight slot has its own loop.
+/// Keeps a fixed number of operations in flight for a given time and measures each one. Each in-flight slot has its own
+/// loop.
 /// </summary>
 internal sealed class BenchRun(BenchOptions options, TimeProvider time)
 {
@@ -34,9 +35,16 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
 
     /// <param name="operations">The number of operations, or long.MaxValue to run until the time is up.</param>
     /// <param name="operation">Performs one operation, given the worker index and the operation number.</param>
-    /// <param name="meter">Notified when the measurement begins and ends, or null to skip measuring resource usage.</param>
+    /// <param name="meter">
+    /// Notified when the measurement begins and ends, or null to skip measuring resource usage.
+    /// </param>
     public async Task<BenchReport> RunAsync(
-        string work, long operations, Func<int, long, Task> operation, ResourceUsageMeter? meter, CancellationToken cancellationToken)
+        string work,
+        long operations,
+        Func<int, long, Task> operation,
+        ResourceUsageMeter? meter,
+        CancellationToken cancellationToken
+    )
     {
         _last = operations;
         long end = long.MaxValue;
@@ -51,12 +59,20 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
         long started = time.GetTimestamp();
         Volatile.Write(ref _started, started);
         Volatile.Write(ref _lastCompletedAt, started);
-        Volatile.Write(ref end, options.Duration > TimeSpan.Zero ? started + (long)(options.Duration.TotalSeconds * time.TimestampFrequency)
-            : long.MaxValue);
+        Volatile.Write(
+            ref end,
+            options.Duration > TimeSpan.Zero
+                ? started + (long)(options.Duration.TotalSeconds * time.TimestampFrequency)
+                : long.MaxValue
+        );
         _measurementStarted.SetResult();
-        await Task.WhenAll(workers.Length > 0 ? workers : StartWorkers(() => Volatile.Read(ref end), operation, cancellationToken));
+        await Task.WhenAll(
+            workers.Length > 0 ? workers : StartWorkers(() => Volatile.Read(ref end), operation, cancellationToken)
+        );
         TimeSpan elapsed = time.GetElapsedTime(started);
-        IReadOnlyList<ProcessResourceUsage> costs = meter is null ? [] : await meter.EndAsync(CompletedCount, cancellationToken);
+        IReadOnlyList<ProcessResourceUsage> costs = meter is null
+            ? []
+            : await meter.EndAsync(CompletedCount, cancellationToken);
         return BenchReport.Create(work, options, elapsed, CompletedCount, _latencies, costs, _completedByThread) with
         {
             Errors = FailedOperations.Count,
@@ -68,11 +84,19 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
 
     private Task[] StartWorkers(Func<long> end, Func<int, long, Task> operation, CancellationToken cancellationToken) =>
         [
-            .. Enumerable.Range(0, options.InFlight).Select(
-                worker => Task.Run(() => RunWorkerAsync(worker, end, operation, cancellationToken), cancellationToken)),
+            .. Enumerable
+                .Range(0, options.InFlight)
+                .Select(worker =>
+                    Task.Run(() => RunWorkerAsync(worker, end, operation, cancellationToken), cancellationToken)
+                ),
         ];
 
-    private async Task RunWorkerAsync(int worker, Func<long> end, Func<int, long, Task> operation, CancellationToken cancellationToken)
+    private async Task RunWorkerAsync(
+        int worker,
+        Func<long> end,
+        Func<int, long, Task> operation,
+        CancellationToken cancellationToken
+    )
     {
         LatencyHistogram latencies = new();
         long done = 0;

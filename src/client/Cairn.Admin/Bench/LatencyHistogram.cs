@@ -3,8 +3,9 @@ using System.Numerics;
 namespace Cairn.Admin.Bench;
 
 /// <summary>
-/// Counts durations in buckets whose width is at most 1/64 of their value, so percentiles are accurate to 2 % and need only a few KiB
-/// regardless of the number of operations. Not thread-safe: each worker has its own histogram, and they are merged at the end.
+/// Counts durations in buckets whose width is at most 1/64 of their value, so percentiles are accurate to 2 % and need
+/// only a few KiB regardless of the number of operations. Not thread-safe: each worker has its own histogram, and they
+/// are merged at the end.
 /// </summary>
 internal sealed class LatencyHistogram
 {
@@ -60,8 +61,8 @@ internal sealed class LatencyHistogram
     }
 
     /// <summary>
-    /// Groups the samples by powers of two, starting with the first nonempty group. Each count covers the range from the previous bound up
-    /// to, but excluding, its own.
+    /// Groups the samples by powers of two, starting with the first nonempty group. Each count covers the range from
+    /// the previous bound up to, but excluding, its own.
     /// </summary>
     public IEnumerable<(long BelowMicroseconds, long Count)> GroupByPowersOfTwo()
     {

@@ -12,22 +12,44 @@ namespace Cairn.Admin.Bench;
 /// <param name="FullCollections">The number of those collections that covered the entire heap.</param>
 /// <param name="PauseMs">The total time for which the collections paused the process.</param>
 /// <param name="WakesPerOp">The number of times per operation that one thread woke another thread's event loop.</param>
-/// <param name="CopiesPerByte">The share of the data plane's payload bytes that were copied through one of its own buffers.</param>
+/// <param name="CopiesPerByte">
+/// The share of the data plane's payload bytes that were copied through one of its own buffers.
+/// </param>
 public sealed record ProcessResourceUsage(
-    string Name, double CpuSPer1000Ops, double CpuUsPerOp, double PeakMemoryMib, double HeapMib,
-    long Collections, long FullCollections, double PauseMs, double AllocatedBytesPerOp,
-    double SendsPerOp, double ReceivesPerOp, double WakesPerOp, double RoundsPerOp, double CopiesPerByte)
+    string Name,
+    double CpuSPer1000Ops,
+    double CpuUsPerOp,
+    double PeakMemoryMib,
+    double HeapMib,
+    long Collections,
+    long FullCollections,
+    double PauseMs,
+    double AllocatedBytesPerOp,
+    double SendsPerOp,
+    double ReceivesPerOp,
+    double WakesPerOp,
+    double RoundsPerOp,
+    double CopiesPerByte
+)
 {
     /// <summary>
-    /// Whether two samples come from the same process. Counters never decrease while a process runs, and a restarted process is unlikely to
-    /// have caught up on all of them.
+    /// Whether two samples come from the same process. Counters never decrease while a process runs, and a restarted
+    /// process is unlikely to have caught up on all of them.
     /// </summary>
     internal static bool IsSameProcess(ProcessUsage before, ProcessUsage after) =>
-        before.CpuUs <= after.CpuUs && before.AllocatedBytes <= after.AllocatedBytes && before.Sends <= after.Sends
-        && before.Collections <= after.Collections && before.FullCollections <= after.FullCollections
+        before.CpuUs <= after.CpuUs
+        && before.AllocatedBytes <= after.AllocatedBytes
+        && before.Sends <= after.Sends
+        && before.Collections <= after.Collections
+        && before.FullCollections <= after.FullCollections
         && before.CollectionPauseUs <= after.CollectionPauseUs;
 
-    internal static ProcessResourceUsage FromSamples(string name, ProcessUsage before, ProcessUsage after, long operations)
+    internal static ProcessResourceUsage FromSamples(
+        string name,
+        ProcessUsage before,
+        ProcessUsage after,
+        long operations
+    )
     {
         double PerOp(ulong was, ulong now) => Math.Round((now - (double)was) / Math.Max(1, operations), 3);
         double payload = after.PayloadBytes - before.PayloadBytes;
@@ -46,6 +68,7 @@ public sealed record ProcessResourceUsage(
             PerOp(before.Receives, after.Receives),
             PerOp(before.LoopWakeups, after.LoopWakeups),
             PerOp(before.LoopIterations, after.LoopIterations),
-            payload > 0 ? Math.Round((after.CopiedBytes - before.CopiedBytes) / payload, 3) : 0);
+            payload > 0 ? Math.Round((after.CopiedBytes - before.CopiedBytes) / payload, 3) : 0
+        );
     }
 }

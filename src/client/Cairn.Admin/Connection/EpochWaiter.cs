@@ -22,12 +22,19 @@ internal sealed class EpochWaiter(MonitorConnection monitorConnection, OsdAdminC
         {
             OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
             OsdId[] queried =
-                [.. Enumerable.Range(0, map.Osds.Length).Select(static i => new OsdId(i)).Where(
-                    o => map.IsUp(o) && !confirmed.Contains(o))];
+            [
+                .. Enumerable
+                    .Range(0, map.Osds.Length)
+                    .Select(static i => new OsdId(i))
+                    .Where(o => map.IsUp(o) && !confirmed.Contains(o)),
+            ];
             bool[] hasEpoch = await Task.WhenAll(queried.Select(o => HasEpochAsync(map, o, epoch, cancellationToken)));
             confirmed.UnionWith(queried.Where((_, i) => hasEpoch[i]));
             OsdId[] unconfirmed = [.. queried.Where((_, i) => !hasEpoch[i])];
-            if (unconfirmed.Length == 0 || monitorConnection.Time.GetMonotonicMs() - start > WaitTimeout.TotalMilliseconds)
+            if (
+                unconfirmed.Length == 0
+                || monitorConnection.Time.GetMonotonicMs() - start > WaitTimeout.TotalMilliseconds
+            )
             {
                 return unconfirmed;
             }
@@ -40,8 +47,12 @@ internal sealed class EpochWaiter(MonitorConnection monitorConnection, OsdAdminC
     {
         try
         {
-            OsdStatusReply status = await osds.GetClient(map, osd).OsdStatusAsync(
-                new OsdStatusRequest(), deadline: monitorConnection.Time.GetDeadline(CallTimeout), cancellationToken: cancellationToken);
+            OsdStatusReply status = await osds.GetClient(map, osd)
+                .OsdStatusAsync(
+                    new OsdStatusRequest(),
+                    deadline: monitorConnection.Time.GetDeadline(CallTimeout),
+                    cancellationToken: cancellationToken
+                );
             return status.Epoch >= epoch.Value;
         }
         catch (RpcException) when (!cancellationToken.IsCancellationRequested)

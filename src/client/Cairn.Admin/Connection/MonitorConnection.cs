@@ -14,12 +14,17 @@ using Grpc.Core;
 namespace Cairn.Admin.Connection;
 
 /// <summary>
-/// The library's connection to the cluster. Each part is set up on first use, because some workflows run without a certificate. All errors
-/// from the monitors are converted to <see cref="AdminException"/>.
+/// The library's connection to the cluster. Each part is set up on first use, because some workflows run without a
+/// certificate. All errors from the monitors are converted to <see cref="AdminException"/>.
 /// </summary>
-/// <param name="identity">The identity, which this object disposes. If null, it is loaded as the options specify.</param>
-internal sealed class MonitorConnection(CairnClientOptions options, Action<string>? notify = null, EntityIdentity? identity = null)
-    : IAsyncDisposable
+/// <param name="identity">
+/// The identity, which this object disposes. If null, it is loaded as the options specify.
+/// </param>
+internal sealed class MonitorConnection(
+    CairnClientOptions options,
+    Action<string>? notify = null,
+    EntityIdentity? identity = null
+) : IAsyncDisposable
 {
     private static readonly TimeSpan ConfirmTimeout = TimeSpan.FromSeconds(3);
 
@@ -34,10 +39,14 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     /// <summary>The client on whose behalf all calls are made, or null.</summary>
     public string? User { get; private init; }
 
-    public CairnConfig Config => Gateway?.Config ?? GetOrCreate(
-        ref _config, () => options.Config ?? KnownOptions.LoadConfig(options.ConfigFile, options.Entity, options.GetOverrides()));
+    public CairnConfig Config =>
+        Gateway?.Config
+        ?? GetOrCreate(ref _config, () =>
+            options.Config ?? KnownOptions.LoadConfig(options.ConfigFile, options.Entity, options.GetOverrides())
+        );
 
-    public EntityIdentity Identity => Gateway?.Identity ?? GetOrCreate(ref _identity, () => options.LoadIdentity(Config));
+    public EntityIdentity Identity =>
+        Gateway?.Identity ?? GetOrCreate(ref _identity, () => options.LoadIdentity(Config));
 
     public TimeProvider Time => options.Time;
 
@@ -49,8 +58,11 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     /// <summary>With a <see cref="User"/>: the connection that owns the identity and the session.</summary>
     private MonitorConnection? Gateway { get; init; }
 
-    private MonitorSession Session => Gateway?.Session
-        ?? GetOrCreate(ref _session, () => new MonitorSession(Config, Identity, options.LoggerFactory.CreateLogger("Cairn.Admin")));
+    private MonitorSession Session =>
+        Gateway?.Session
+        ?? GetOrCreate(ref _session, () =>
+            new MonitorSession(Config, Identity, options.LoggerFactory.CreateLogger("Cairn.Admin"))
+        );
 
     /// <summary>Passes a warning or a progress message to the user.</summary>
     public void Notify(string message) => notify?.Invoke(message);
@@ -70,7 +82,10 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     {
         if (User is not null)
         {
-            throw new AdminException(ErrorCode.PermissionDenied, $"cannot {action} on behalf of {User}; use its own certificate");
+            throw new AdminException(
+                ErrorCode.PermissionDenied,
+                $"cannot {action} on behalf of {User}; use its own certificate"
+            );
         }
     }
 
@@ -78,7 +93,9 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     public Task<CairnClient> ConnectClientAsync(CancellationToken cancellationToken) =>
         AwaitAsync(CairnClient.ConnectAsync(options with { Config = Config, User = User }, cancellationToken));
 
-    /// <summary>Subscribes to the maps, which also makes this connection follow changes of the monitors, the CA and its key.</summary>
+    /// <summary>
+    /// Subscribes to the maps, which also makes this connection follow changes of the monitors, the CA and its key.
+    /// </summary>
     public void Subscribe(IMapSink sink) => Session.Subscribe(null, sink);
 
     /// <summary>Returns the shared client for the data path.</summary>
@@ -125,14 +142,19 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     public async Task<CommandOutcome> ApplyAsync(Command command, CancellationToken cancellationToken) =>
         CommandOutcome.From(await ExecuteCommandAsync(command, cancellationToken));
 
-    /// <summary>Fetches the cluster's latest map. Without a quorum, returns the map of any monitor, with a warning.</summary>
+    /// <summary>
+    /// Fetches the cluster's latest map. Without a quorum, returns the map of any monitor, with a warning.
+    /// </summary>
     public async Task<OsdMap> GetMapAsync(CancellationToken cancellationToken)
     {
         using TimeoutSource limit = new(ConfirmTimeout, Time, cancellationToken);
         MapUpdate update;
         try
         {
-            update = await CallAsync(static (m, call) => m.GetMapsAsync(new GetMapsRequest { Confirm = true }, call), limit.Token);
+            update = await CallAsync(
+                static (m, call) => m.GetMapsAsync(new GetMapsRequest { Confirm = true }, call),
+                limit.Token
+            );
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
@@ -149,8 +171,11 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     public async Task<T> ReadMapAsync<T>(Func<OsdMap, T> read, CancellationToken cancellationToken) =>
         read(await GetMapAsync(cancellationToken));
 
-    public Task<StatusReply> GetStatusAsync(CancellationToken cancellationToken) => CallAsync(
-        (m, call) => m.StatusAsync(new StatusRequest { CertificateExpiryUnixMs = Identity.ExpiresUnixMs }, call), cancellationToken);
+    public Task<StatusReply> GetStatusAsync(CancellationToken cancellationToken) =>
+        CallAsync(
+            (m, call) => m.StatusAsync(new StatusRequest { CertificateExpiryUnixMs = Identity.ExpiresUnixMs }, call),
+            cancellationToken
+        );
 
     public Task<DfReply> GetDfAsync(CancellationToken cancellationToken) =>
         CallAsync(static (m, call) => m.DfAsync(new DfRequest(), call), cancellationToken);
@@ -158,23 +183,31 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     public Task<List<PgStat>> GetPgStatsAsync(PgDumpRequest request, CancellationToken cancellationToken) =>
         ReadStreamAsync((m, call) => m.PgDump(request, call), cancellationToken);
 
-    /// <param name="entity">The daemon whose options are returned, least specific first, or empty for all options.</param>
+    /// <param name="entity">
+    /// The daemon whose options are returned, least specific first, or empty for all options.
+    /// </param>
     public Task<GetConfigReply> GetConfigAsync(string entity, CancellationToken cancellationToken) =>
         CallAsync((m, call) => m.GetConfigAsync(new GetConfigRequest { Entity = entity }, call), cancellationToken);
 
     /// <summary>
-    /// Gets the monitor status, preferably from a monitor that knows the leader. A monitor that is partitioned from the others would report
-    /// that there is none.
+    /// Gets the monitor status, preferably from a monitor that knows the leader. A monitor that is partitioned from the
+    /// others would report that there is none.
     /// </summary>
     public async Task<MonStatReply> GetMonStatAsync(CancellationToken cancellationToken)
     {
-        MonStatReply first = await CallAsync(static (m, call) => m.MonStatAsync(new MonStatRequest(), call), cancellationToken);
+        MonStatReply first = await CallAsync(
+            static (m, call) => m.MonStatAsync(new MonStatRequest(), call),
+            cancellationToken
+        );
         foreach (MonitorService.MonitorServiceClient monitor in first.Leader.Length > 0 ? [] : Clients)
         {
             try
             {
                 MonStatReply other = await monitor.MonStatAsync(
-                    new MonStatRequest(), deadline: Time.GetDeadline(TimeSpan.FromSeconds(1)), cancellationToken: cancellationToken);
+                    new MonStatRequest(),
+                    deadline: Time.GetDeadline(TimeSpan.FromSeconds(1)),
+                    cancellationToken: cancellationToken
+                );
                 if (other.Leader.Length > 0)
                 {
                     return other;
@@ -191,28 +224,38 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
 
     /// <inheritdoc cref="MonitorSession.CallAsync"/>
     public Task<T> CallAsync<T>(
-        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken) =>
-        AwaitAsync(Session.CallAsync((m, sent) => call(m, sent.ForUser(User)), cancellationToken));
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call,
+        CancellationToken cancellationToken
+    ) => AwaitAsync(Session.CallAsync((m, sent) => call(m, sent.ForUser(User)), cancellationToken));
 
     /// <inheritdoc cref="MonitorSession.ReadStreamAsync"/>
     public Task<List<T>> ReadStreamAsync<T>(
-        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken) =>
-        AwaitAsync(Session.ReadStreamAsync((m, sent) => call(m, sent.ForUser(User)), cancellationToken));
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call,
+        CancellationToken cancellationToken
+    ) => AwaitAsync(Session.ReadStreamAsync((m, sent) => call(m, sent.ForUser(User)), cancellationToken));
 
     /// <inheritdoc cref="MonitorSession.OpenServerStreamAsync"/>
     public Task<(HostPort Monitor, AsyncServerStreamingCall<T> Stream)> OpenStreamAsync<T>(
-        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken) =>
-        AwaitAsync(Session.OpenServerStreamAsync((m, sent) => call(m, sent.ForUser(User)), cancellationToken));
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call,
+        CancellationToken cancellationToken
+    ) => AwaitAsync(Session.OpenServerStreamAsync((m, sent) => call(m, sent.ForUser(User)), cancellationToken));
 
     /// <summary>Makes one call to an OSD.</summary>
     /// <exception cref="AdminException">The OSD does not exist, is down, or failed the call.</exception>
     public async Task<T> CallOsdAsync<T>(
-        OsdMap map, OsdId osd, Func<OsdAdmin.OsdAdminClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken)
+        OsdMap map,
+        OsdId osd,
+        Func<OsdAdmin.OsdAdminClient, CallOptions, AsyncUnaryCall<T>> call,
+        CancellationToken cancellationToken
+    )
     {
         using OsdAdminClients osds = new(this);
         try
         {
-            return await call(osds.GetClient(map, osd), new CallOptions(deadline: osds.Deadline, cancellationToken: cancellationToken));
+            return await call(
+                osds.GetClient(map, osd),
+                new CallOptions(deadline: osds.Deadline, cancellationToken: cancellationToken)
+            );
         }
         catch (RpcException e)
         {

@@ -18,13 +18,15 @@ internal sealed class OsdAdminClients(MonitorConnection connection) : IDisposabl
     public DateTime Deadline => connection.Time.GetDeadline(CallTimeout);
 
     /// <exception cref="AdminException">The OSD does not exist or is down.</exception>
-    public OsdAdmin.OsdAdminClient GetClient(OsdMap map, OsdId osd) => map.GetOsd(osd) switch
-    {
-        null => throw new AdminException(ErrorCode.OsdNotFound, $"osd.{osd.Value} does not exist"),
-        { Up: true, AdminAddress.Length: > 0 } state =>
-            new OsdAdmin.OsdAdminClient(GetChannel(state.AdminAddress).ForUser(connection.User)),
-        _ => throw new AdminException(ErrorCode.OsdDown, $"osd.{osd.Value} is down"),
-    };
+    public OsdAdmin.OsdAdminClient GetClient(OsdMap map, OsdId osd) =>
+        map.GetOsd(osd) switch
+        {
+            null => throw new AdminException(ErrorCode.OsdNotFound, $"osd.{osd.Value} does not exist"),
+            { Up: true, AdminAddress.Length: > 0 } state => new OsdAdmin.OsdAdminClient(
+                GetChannel(state.AdminAddress).ForUser(connection.User)
+            ),
+            _ => throw new AdminException(ErrorCode.OsdDown, $"osd.{osd.Value} is down"),
+        };
 
     public void Dispose()
     {

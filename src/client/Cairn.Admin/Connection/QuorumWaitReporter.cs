@@ -8,8 +8,8 @@ using Grpc.Core;
 namespace Cairn.Admin.Connection;
 
 /// <summary>
-/// Reports which monitors are missing when a command has to wait for them, and keeps waiting. A user who starts them in time does not have
-/// to repeat the command.
+/// Reports which monitors are missing when a command has to wait for them, and keeps waiting. A user who starts them in
+/// time does not have to repeat the command.
 /// </summary>
 internal sealed class QuorumWaitReporter(MonitorConnection monitors)
 {
@@ -23,7 +23,12 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
 
     /// <summary>Probes each monitor directly. Used when no leader can report on all of them.</summary>
     public Task<QuorumProbeResult> ProbeAsync(CancellationToken cancellationToken) =>
-        QuorumProbe.ProbeAsync(MonitorAddressCache.For(monitors.Config).GetAddresses(), monitors.Identity, ProbeTimeout, cancellationToken);
+        QuorumProbe.ProbeAsync(
+            MonitorAddressCache.For(monitors.Config).GetAddresses(),
+            monitors.Identity,
+            ProbeTimeout,
+            cancellationToken
+        );
 
     /// <summary>Awaits the monitors' response, and prints the notice if it is slow to arrive.</summary>
     public async Task<T> AwaitWithQuorumWarningAsync<T>(Task<T> response)
@@ -52,8 +57,8 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
     }
 
     /// <summary>
-    /// Repeats the probe if this process was busy. While starting on a loaded host, the process can miss its own deadline even though the
-    /// monitors are healthy.
+    /// Repeats the probe if this process was busy. While starting on a loaded host, the process can miss its own
+    /// deadline even though the monitors are healthy.
     /// </summary>
     private async Task<QuorumProbeResult> ProbeWithRetryAsync(CancellationToken responded)
     {
@@ -63,7 +68,11 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
             QuorumProbeResult probeResult = await ProbeAsync(responded);
             responded.ThrowIfCancellationRequested();
             bool wasBusy = Environment.CpuUsage.TotalTime - before > ProbeTimeout / 8;
-            if (!wasBusy || round == MaxRounds || probeResult.Monitors.All(static m => m.IsReachable || m.Problem.Length > 0))
+            if (
+                !wasBusy
+                || round == MaxRounds
+                || probeResult.Monitors.All(static m => m.IsReachable || m.Problem.Length > 0)
+            )
             {
                 return probeResult;
             }
@@ -76,12 +85,13 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
         {
             // One probe is not enough: a leader reports a quorum until it notices that the others have failed.
             bool isReported = _missing is not null;
-            for (int unanswered = 0; !isReported;)
+            for (int unanswered = 0; !isReported; )
             {
                 // Each probe costs a handshake, which a monitor that is too busy to respond cannot afford every second.
                 await Task.Delay(NoticeDelay * (1 + unanswered), monitors.Time, responded);
                 QuorumProbeResult probeResult = await ProbeWithRetryAsync(responded);
-                // The names are known once any monitor has responded. If it was too slow at first, a second notice corrects the first.
+                // The names are known once any monitor has responded. If it was too slow at first, a second notice
+                // corrects the first.
                 bool hasNames = probeResult.Monitors.All(static m => m.Name.Length > 0);
                 unanswered = hasNames ? 0 : unanswered + 1;
                 if (probeResult.GetNoQuorumReason() is { } missing && (_missing is null || hasNames))

@@ -32,11 +32,13 @@ internal sealed record DevCluster
 
     public string GetDataDirectory(DevDaemon daemon) => Path.Combine(RootDirectory, daemon.Name);
 
-    public DevDaemon GetDaemon(string name) => Daemons.FirstOrDefault(d => d.Name == name)
+    public DevDaemon GetDaemon(string name) =>
+        Daemons.FirstOrDefault(d => d.Name == name)
         ?? throw new AdminException(
             ErrorCode.NotFound,
             $"the dev cluster in {RootDirectory} has no daemon '{name}' "
-            + $"(its daemons: {string.Join(", ", Daemons.Select(d => d.Name))})");
+                + $"(its daemons: {string.Join(", ", Daemons.Select(d => d.Name))})"
+        );
 
     public DevCluster WithDaemons(IEnumerable<DevDaemon> changed)
     {
@@ -70,30 +72,40 @@ internal sealed record DevCluster
             : throw new AdminException(
                 ErrorCode.InvalidArgument,
                 $"cannot use the dev cluster in {directory}: it was copied or moved from {cluster.RootDirectory}, "
-                + "and its files still refer to that directory");
+                    + "and its files still refer to that directory"
+            );
     }
 
     private static string ResolvePath(string directory)
     {
         string path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory));
-        return Directory.Exists(path) ? Directory.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path : path;
+        return Directory.Exists(path)
+            ? Directory.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path
+            : path;
     }
 
     /// <summary>
-    /// Locks and reloads the cluster for a command that adds a daemon. Two concurrent commands would otherwise choose the same name.
+    /// Locks and reloads the cluster for a command that adds a daemon. Two concurrent commands would otherwise choose
+    /// the same name.
     /// </summary>
     public (DevCluster Cluster, IDisposable Lock) LockAndReload()
     {
         FileStream lockFile;
         try
         {
-            lockFile = new FileStream(Path.Combine(RootDirectory, "dev.lock"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+            lockFile = new FileStream(
+                Path.Combine(RootDirectory, "dev.lock"),
+                FileMode.OpenOrCreate,
+                FileAccess.ReadWrite,
+                FileShare.None
+            );
         }
         catch (IOException e) when (e is not FileNotFoundException and not DirectoryNotFoundException)
         {
             throw new AdminException(
                 ErrorCode.ConcurrentChange,
-                $"another command is adding a daemon to the dev cluster in {RootDirectory}; try again when it has finished");
+                $"another command is adding a daemon to the dev cluster in {RootDirectory}; try again when it has finished"
+            );
         }
 
         return (TryLoad(RootDirectory) ?? this, lockFile);

@@ -2,11 +2,14 @@ using Cairn.Client;
 
 namespace Cairn.Admin.Dev;
 
-/// <summary>A small per-user file that contains the path of the dev cluster's directory, so that `cairn` can find it.</summary>
+/// <summary>
+/// A small per-user file that contains the path of the dev cluster's directory, so that `cairn` can find it.
+/// </summary>
 internal static class DevClusterPointerFile
 {
     /// <summary>Returns the cluster that the file points to, if any of its daemons is running.</summary>
-    public static DevCluster? FindRunning() => Find() is { } cluster && cluster.Daemons.Any(d => d.IsAlive) ? cluster : null;
+    public static DevCluster? FindRunning() =>
+        Find() is { } cluster && cluster.Daemons.Any(d => d.IsAlive) ? cluster : null;
 
     public static DevCluster? Find()
     {
@@ -14,7 +17,8 @@ internal static class DevClusterPointerFile
         {
             return DevCluster.TryLoad(File.ReadAllText(ConfigFileLocator.DevPointerPath).Trim());
         }
-        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException or UnauthorizedAccessException)
+        catch (Exception e)
+            when (e is FileNotFoundException or DirectoryNotFoundException or UnauthorizedAccessException)
         {
             return null; // Access is denied if the environment variables still belong to another user.
         }

@@ -11,8 +11,14 @@ namespace Cairn.Admin.Dev;
 /// <param name="S3">Whether to add an S3 gateway and a user for it.</param>
 /// <param name="Web">Whether to add the web console.</param>
 public sealed record DevClusterOptions(
-    string? Directory = null, int Monitors = 3, int Osds = 4, string? Address = null,
-    IEnumerable<KeyValuePair<string, string>>? Settings = null, bool S3 = false, bool Web = false);
+    string? Directory = null,
+    int Monitors = 3,
+    int Osds = 4,
+    string? Address = null,
+    IEnumerable<KeyValuePair<string, string>>? Settings = null,
+    bool S3 = false,
+    bool Web = false
+);
 
 /// <summary>The processes of a dev cluster.</summary>
 /// <param name="Conf">The path of its configuration file.</param>
@@ -21,7 +27,14 @@ public sealed record DevClusterStatus(string Directory, string Conf, Guid Fsid, 
 /// <summary>One daemon of a dev cluster.</summary>
 /// <param name="Pid">0 if it is not running.</param>
 /// <param name="Log">The path of its log.</param>
-public sealed record DevDaemonStatus(string Name, int Pid, DevDaemonState State, double CpuSeconds, long ResidentBytes, string Log);
+public sealed record DevDaemonStatus(
+    string Name,
+    int Pid,
+    DevDaemonState State,
+    double CpuSeconds,
+    long ResidentBytes,
+    string Log
+);
 
 /// <summary>The state of a daemon's process.</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<DevDaemonState>))]

@@ -7,24 +7,35 @@ using Cairn.Hosting.Options;
 namespace Cairn.Admin.Dev;
 
 /// <summary>
-/// Writes the configuration file of a dev cluster. It has the same format as a production cluster's, with loopback addresses.
+/// Writes the configuration file of a dev cluster. It has the same format as a production cluster's, with loopback
+/// addresses.
 /// </summary>
 internal static class DevConfigWriter
 {
-    /// <summary>Below the ephemeral range (32768 and up), so that no outgoing connection can take a monitor's port.</summary>
+    /// <summary>
+    /// Below the ephemeral range (32768 and up), so that no outgoing connection can take a monitor's port.
+    /// </summary>
     private const int FirstMonitorPort = 23300;
 
     /// <summary>
-    /// Picks one of the 16 million addresses of 127.0.0.0/8. With an address of its own, a cluster can use fixed ports, and no other
-    /// cluster can take the port of a daemon that is down.
+    /// Picks one of the 16 million addresses of 127.0.0.0/8. With an address of its own, a cluster can use fixed ports,
+    /// and no other cluster can take the port of a daemon that is down.
     /// </summary>
     public static IPAddress PickRandomLoopbackAddress() =>
         new([127, (byte)Random.Shared.Next(1, 255), (byte)Random.Shared.Next(256), (byte)Random.Shared.Next(1, 255)]);
 
-    public static void Write(DevCluster cluster, IPAddress address, IReadOnlyList<KeyValuePair<string, string>> settings)
+    public static void Write(
+        DevCluster cluster,
+        IPAddress address,
+        IReadOnlyList<KeyValuePair<string, string>> settings
+    )
     {
         DevDaemon[] monitors = [.. cluster.Monitors];
-        KeyValuePair<string, string>[] defaults = [new("osd_addr", $"{address}:0"), new("osd_admin_addr", $"{address}:0")];
+        KeyValuePair<string, string>[] defaults =
+        [
+            new("osd_addr", $"{address}:0"),
+            new("osd_admin_addr", $"{address}:0"),
+        ];
         StringBuilder conf = new();
         void AppendLine(string text) => conf.Append(CultureInfo.InvariantCulture, $"{text}\n");
 
@@ -32,7 +43,9 @@ internal static class DevConfigWriter
         AppendLine("[global]");
         AppendLine($"fsid = {cluster.Fsid}");
         AppendLine($"mon_host = {string.Join(',', monitors.Select(m => $"{address}:{GetMonitorPort(m)}"))}");
-        foreach ((string name, string value) in defaults.ExceptBy(settings.Select(s => s.Key), d => d.Key).Concat(settings))
+        foreach (
+            (string name, string value) in defaults.ExceptBy(settings.Select(s => s.Key), d => d.Key).Concat(settings)
+        )
         {
             AppendLine($"{name} = {value}");
         }
@@ -63,14 +76,21 @@ internal static class DevConfigWriter
 
         string host = config.MonitorHosts[0].Host;
         (string address, string raft) = ($"{host}:{GetMonitorPort(monitor)}", $"{host}:{GetMonitorPort(monitor) + 1}");
-        string conf = File.ReadAllText(cluster.ConfPath).Replace("\nmon_host = ", $"\nmon_host = {address},", StringComparison.Ordinal);
-        File.WriteAllText(cluster.ConfPath, $"{conf}\n[{monitor.Name}]\nmon_addr = {address}\nmon_raft_addr = {raft}\n");
+        string conf = File.ReadAllText(cluster.ConfPath)
+            .Replace("\nmon_host = ", $"\nmon_host = {address},", StringComparison.Ordinal);
+        File.WriteAllText(
+            cluster.ConfPath,
+            $"{conf}\n[{monitor.Name}]\nmon_addr = {address}\nmon_raft_addr = {raft}\n"
+        );
         return (address, raft);
     }
 
-    /// <summary>Formats the configuration section of an OSD. For an OSD that is added later, it is appended to the file.</summary>
+    /// <summary>
+    /// Formats the configuration section of an OSD. For an OSD that is added later, it is appended to the file.
+    /// </summary>
     // Each OSD claims to be on its own host, because the default rule places replicas on different hosts.
-    public static string FormatOsdSection(DevDaemon osd) => $"\n[{osd.Name}]\ncrush_location = root=default host=host{osd.Id}\n";
+    public static string FormatOsdSection(DevDaemon osd) =>
+        $"\n[{osd.Name}]\ncrush_location = root=default host=host{osd.Id}\n";
 
     /// <summary>The monitor's gRPC port. Raft uses the next one.</summary>
     private static int GetMonitorPort(DevDaemon monitor) => FirstMonitorPort + (2 * (monitor.Id[0] - 'a'));

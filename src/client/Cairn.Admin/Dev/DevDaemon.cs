@@ -3,7 +3,8 @@ using System.Text.Json.Serialization;
 namespace Cairn.Admin.Dev;
 
 /// <summary>
-/// One daemon of a dev cluster. The pid and the start time together identify its process, because a pid alone may have been reused.
+/// One daemon of a dev cluster. The pid and the start time together identify its process, because a pid alone may have
+/// been reused.
 /// </summary>
 internal sealed record DevDaemon
 {

@@ -12,7 +12,10 @@ internal static class DevDaemonStopper
 
     /// <summary>Stops the daemons, and returns those that had to be killed.</summary>
     public static async Task<IReadOnlyList<DevDaemon>> StopAsync(
-        IReadOnlyList<DevDaemon> daemons, TimeProvider time, CancellationToken cancellationToken)
+        IReadOnlyList<DevDaemon> daemons,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
     {
         foreach (DevDaemon daemon in daemons)
         {
@@ -27,7 +30,11 @@ internal static class DevDaemonStopper
         return survivors;
     }
 
-    public static async Task KillAsync(IReadOnlyList<DevDaemon> daemons, TimeProvider time, CancellationToken cancellationToken)
+    public static async Task KillAsync(
+        IReadOnlyList<DevDaemon> daemons,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
     {
         foreach (DevDaemon daemon in daemons)
         {
@@ -38,7 +45,11 @@ internal static class DevDaemonStopper
     }
 
     private static async Task WaitForExitAsync(
-        IReadOnlyList<DevDaemon> daemons, TimeSpan max, TimeProvider time, CancellationToken cancellationToken)
+        IReadOnlyList<DevDaemon> daemons,
+        TimeSpan max,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
     {
         DateTime end = time.GetDeadline(max);
         while (daemons.Any(d => d.IsAlive) && time.GetUtcNow().UtcDateTime < end)

@@ -17,7 +17,9 @@ using Grpc.Core;
 
 namespace Cairn.Admin.Dev;
 
-/// <summary>Creates the directories of a dev cluster and starts its daemons, in parallel where their dependencies allow.</summary>
+/// <summary>
+/// Creates the directories of a dev cluster and starts its daemons, in parallel where their dependencies allow.
+/// </summary>
 internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
@@ -25,7 +27,11 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
 
     /// <summary>Creates a cluster, and returns when all OSDs are up.</summary>
     public async Task<DevCluster> CreateClusterAsync(
-        DevCluster cluster, IPAddress address, IReadOnlyList<KeyValuePair<string, string>> settings, CancellationToken cancellationToken)
+        DevCluster cluster,
+        IPAddress address,
+        IReadOnlyList<KeyValuePair<string, string>> settings,
+        CancellationToken cancellationToken
+    )
     {
         DevConfigWriter.Write(cluster, address, settings);
         // Validate the settings before starting anything.
@@ -36,11 +42,19 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         Dictionary<DevDaemon, Guid> uuids = cluster.Osds.ToDictionary(o => o, _ => Guid.NewGuid());
         notify?.Invoke(
             $"creating {UnitFormatter.Pluralize(cluster.Monitors.Count(), "monitor")} "
-            + $"and {UnitFormatter.Pluralize(cluster.Osds.Count(), "OSD")} in {cluster.RootDirectory}");
+                + $"and {UnitFormatter.Pluralize(cluster.Osds.Count(), "OSD")} in {cluster.RootDirectory}"
+        );
         // The IDs are known in advance, so the OSDs' stores are created while the monitors elect a leader.
         Task stores = Task.WhenAll(
-            uuids.Select(o => DaemonProcessRunner.MkfsAsync(cluster, o.Key, ["--uuid", o.Value.ToString()], cancellationToken)));
-        await Task.WhenAll(cluster.Monitors.Select(m => DaemonProcessRunner.MkfsAsync(cluster, m, ["--new-cluster"], cancellationToken)));
+            uuids.Select(o =>
+                DaemonProcessRunner.MkfsAsync(cluster, o.Key, ["--uuid", o.Value.ToString()], cancellationToken)
+            )
+        );
+        await Task.WhenAll(
+            cluster.Monitors.Select(m =>
+                DaemonProcessRunner.MkfsAsync(cluster, m, ["--new-cluster"], cancellationToken)
+            )
+        );
         cluster = StartDaemons(cluster, cluster.Monitors);
         await using MonitorConnection monitorConnection = Connect(config);
         await WaitForLeaderAsync(cluster, cluster.Monitors, monitorConnection, cancellationToken);
@@ -62,8 +76,8 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         await IssueCertificateAsync(config, monitorConnection, osd, cancellationToken);
         await CreateOsdAsync(monitorConnection, osd, uuid, cancellationToken);
         await DaemonProcessRunner.MkfsAsync(cluster, osd, ["--uuid", uuid.ToString()], cancellationToken);
-        // Write the section only once the OSD exists. Otherwise a retry would write it again, and a file with a duplicate option is
-        // rejected.
+        // Write the section only once the OSD exists. Otherwise a retry would write it again, and a file with a
+        // duplicate option is rejected.
         await File.AppendAllTextAsync(cluster.ConfPath, DevConfigWriter.FormatOsdSection(osd), cancellationToken);
         cluster = StartDaemons(cluster, [osd]);
         await WaitForOsdsAsync(cluster, [osd], Epoch.None, monitorConnection, cancellationToken);
@@ -80,42 +94,69 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         ArchiveOldDirectory(cluster.GetDataDirectory(monitor));
         (string address, string raft) = DevConfigWriter.AddMonitor(cluster, monitor);
         await monitorConnection.ExecuteCommandAsync(
-            new Command { MonAdd = new MonAdd { Name = monitor.Id, Address = address, RaftAddress = raft } }, cancellationToken);
+            new Command
+            {
+                MonAdd = new MonAdd
+                {
+                    Name = monitor.Id,
+                    Address = address,
+                    RaftAddress = raft,
+                },
+            },
+            cancellationToken
+        );
         await DaemonProcessRunner.MkfsAsync(cluster, monitor, [], cancellationToken);
         cluster = StartDaemons(cluster, [monitor]);
         await WaitUntilAsync(
             cluster,
             [monitor],
             $"{monitor.Name} to join",
-            async _ => (await monitorConnection.GetMonStatAsync(cancellationToken)).Monitors.Any(m => m.Name == monitor.Id && m.InQuorum),
-            cancellationToken);
+            async _ =>
+                (await monitorConnection.GetMonStatAsync(cancellationToken)).Monitors.Any(m =>
+                    m.Name == monitor.Id && m.InQuorum
+                ),
+            cancellationToken
+        );
         return cluster;
     }
 
     /// <summary>
-    /// Starts those of the given daemons that are not running, and waits until they are ready. Other daemons stay down, so that a user can
-    /// see how the cluster behaves without them.
+    /// Starts those of the given daemons that are not running, and waits until they are ready. Other daemons stay down,
+    /// so that a user can see how the cluster behaves without them.
     /// </summary>
     public async Task<DevCluster> StartStoppedDaemonsAsync(
-        DevCluster cluster, IEnumerable<DevDaemon> daemons, CancellationToken cancellationToken)
+        DevCluster cluster,
+        IEnumerable<DevDaemon> daemons,
+        CancellationToken cancellationToken
+    )
     {
         ILookup<bool, DevDaemon> dead = daemons.Where(d => !d.IsAlive).ToLookup(d => d.IsService);
         cluster = StartDaemons(await StartStorageAsync(cluster, [.. dead[false]], cancellationToken), dead[true]);
         foreach (DevDaemon service in dead[true])
         {
             await WaitUntilAsync(
-                cluster, [service], $"cairn-{service.Name} to listen",
-                _ => DevServices.IsListeningAsync(cluster, service.Name, cancellationToken), cancellationToken);
+                cluster,
+                [service],
+                $"cairn-{service.Name} to listen",
+                _ => DevServices.IsListeningAsync(cluster, service.Name, cancellationToken),
+                cancellationToken
+            );
         }
 
         return cluster;
     }
 
-    private async Task<DevCluster> StartStorageAsync(DevCluster cluster, DevDaemon[] dead, CancellationToken cancellationToken)
+    private async Task<DevCluster> StartStorageAsync(
+        DevCluster cluster,
+        DevDaemon[] dead,
+        CancellationToken cancellationToken
+    )
     {
         DevDaemon[] deadOsds = [.. dead.Where(d => !d.IsMonitor)];
         cluster = StartDaemons(cluster, dead.Where(d => d.IsMonitor));
-        await using MonitorConnection monitorConnection = Connect(KnownOptions.LoadConfig(cluster.ConfPath, "client.admin"));
+        await using MonitorConnection monitorConnection = Connect(
+            KnownOptions.LoadConfig(cluster.ConfPath, "client.admin")
+        );
         await WaitForLeaderAsync(cluster, dead.Where(d => d.IsMonitor), monitorConnection, cancellationToken);
         cluster = await PruneRemovedMonitorsAsync(cluster, monitorConnection, cancellationToken);
         if (deadOsds.Length == 0)
@@ -131,7 +172,8 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
             throw new AdminException(
                 ErrorCode.OsdNotFound,
                 $"cannot start {string.Join(", ", deadOsds.Select(o => o.Name))}: no longer in the cluster; "
-                    + "run 'cairn dev add-osd' to add a new OSD");
+                    + "run 'cairn dev add-osd' to add a new OSD"
+            );
         }
 
         cluster = StartDaemons(cluster, osds);
@@ -140,12 +182,18 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     }
 
     private static async Task<DevCluster> PruneRemovedMonitorsAsync(
-        DevCluster cluster, MonitorConnection monitorConnection, CancellationToken cancellationToken)
+        DevCluster cluster,
+        MonitorConnection monitorConnection,
+        CancellationToken cancellationToken
+    )
     {
         MonStatReply stat = await monitorConnection.GetMonStatAsync(cancellationToken);
         DevCluster left = cluster with
         {
-            Daemons = [.. cluster.Daemons.Where(d => !d.IsMonitor || d.IsAlive || stat.Monitors.Any(m => m.Name == d.Id))],
+            Daemons =
+            [
+                .. cluster.Daemons.Where(d => !d.IsMonitor || d.IsAlive || stat.Monitors.Any(m => m.Name == d.Id)),
+            ],
         };
         left.Save();
         return left;
@@ -162,7 +210,9 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         return started;
     }
 
-    /// <summary>Renames the directory of a removed monitor with the same name. A new monitor must not reuse it.</summary>
+    /// <summary>
+    /// Renames the directory of a removed monitor with the same name. A new monitor must not reuse it.
+    /// </summary>
     private void ArchiveOldDirectory(string directory)
     {
         if (Directory.Exists(directory))
@@ -181,10 +231,15 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     }
 
     /// <summary>
-    /// Issues a certificate with the current generation. The name may have belonged to a removed daemon, whose certificates were revoked.
+    /// Issues a certificate with the current generation. The name may have belonged to a removed daemon, whose
+    /// certificates were revoked.
     /// </summary>
     private async Task IssueCertificateAsync(
-        CairnConfig config, MonitorConnection monitorConnection, DevDaemon daemon, CancellationToken cancellationToken)
+        CairnConfig config,
+        MonitorConnection monitorConnection,
+        DevDaemon daemon,
+        CancellationToken cancellationToken
+    )
     {
         uint generation = (await monitorConnection.GetMapAsync(cancellationToken)).GetNextCertGeneration(daemon.Name);
         using ClusterCa ca = ClusterCa.Open(config.TlsDirectory);
@@ -192,7 +247,11 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     }
 
     private static Task CreateOsdAsync(
-        MonitorConnection monitorConnection, DevDaemon osd, Guid uuid, CancellationToken cancellationToken) =>
+        MonitorConnection monitorConnection,
+        DevDaemon osd,
+        Guid uuid,
+        CancellationToken cancellationToken
+    ) =>
         monitorConnection.ExecuteCommandAsync(
             new Command
             {
@@ -202,14 +261,19 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
                     Id = int.Parse(osd.Id, CultureInfo.InvariantCulture),
                 },
             },
-            cancellationToken);
+            cancellationToken
+        );
 
     private MonitorConnection Connect(CairnConfig config) => new(new CairnClientOptions(config) { Time = time });
 
     private static OsdId GetOsdId(DevDaemon osd) => new(int.Parse(osd.Id, CultureInfo.InvariantCulture));
 
     private async Task WaitForLeaderAsync(
-        DevCluster cluster, IEnumerable<DevDaemon> started, MonitorConnection monitorConnection, CancellationToken cancellationToken)
+        DevCluster cluster,
+        IEnumerable<DevDaemon> started,
+        MonitorConnection monitorConnection,
+        CancellationToken cancellationToken
+    )
     {
         int alive = cluster.Monitors.Count(m => m.IsAlive);
         await WaitUntilAsync(
@@ -218,7 +282,10 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
             "the monitors to elect a leader",
             async deadline =>
             {
-                if (monitorConnection.Identity.IsExpired && !await TryRenewCertificateAsync(monitorConnection, cancellationToken))
+                if (
+                    monitorConnection.Identity.IsExpired
+                    && !await TryRenewCertificateAsync(monitorConnection, cancellationToken)
+                )
                 {
                     return false;
                 }
@@ -232,37 +299,51 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
                         return true;
                     }
 
-                    // Count the members that the monitor knows of, not those in the cluster's directory: a promoted monitor needs no
-                    // others.
+                    // Count the members that the monitor knows of, not those in the cluster's directory: a promoted
+                    // monitor needs no others.
                     if (reply?.Monitors is { Members.Count: > 0 } monMap && alive * 2 <= monMap.Members.Count)
                     {
                         throw new AdminException(
                             ErrorCode.MonitorUnreachable,
-                            $"only {alive} of {monMap.Members.Count} monitors are running; a majority is required to elect a leader");
+                            $"only {alive} of {monMap.Members.Count} monitors are running; a majority is required to elect a leader"
+                        );
                     }
                 }
 
                 return false;
             },
-            cancellationToken);
+            cancellationToken
+        );
         notify?.Invoke("the monitors have elected a leader");
     }
 
     /// <returns>Null if the monitor is not running or not ready yet.</returns>
     private static async Task<ProbeReply?> TryProbeAsync(
-        MonitorService.MonitorServiceClient monitor, DateTime deadline, CancellationToken cancellationToken)
+        MonitorService.MonitorServiceClient monitor,
+        DateTime deadline,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
-            return await monitor.ProbeAsync(new ProbeRequest(), deadline: deadline, cancellationToken: cancellationToken);
+            return await monitor.ProbeAsync(
+                new ProbeRequest(),
+                deadline: deadline,
+                cancellationToken: cancellationToken
+            );
         }
         catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.Internal)
         {
-            return null; // Internal means that TLS failed, because the monitor's certificate has expired and has not been renewed yet.
+            // Internal means that TLS failed, because the monitor's certificate has expired and has not been renewed
+            // yet.
+            return null;
         }
     }
 
-    private static async Task<bool> TryRenewCertificateAsync(MonitorConnection monitorConnection, CancellationToken cancellationToken)
+    private static async Task<bool> TryRenewCertificateAsync(
+        MonitorConnection monitorConnection,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
@@ -275,10 +356,16 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         }
     }
 
-    /// <param name="before">The latest epoch when the OSDs were started. An OSD that was just killed may still be up in that map.</param>
+    /// <param name="before">
+    /// The latest epoch when the OSDs were started. An OSD that was just killed may still be up in that map.
+    /// </param>
     private async Task WaitForOsdsAsync(
-        DevCluster cluster, IReadOnlyCollection<DevDaemon> started, Epoch before, MonitorConnection monitorConnection,
-        CancellationToken cancellationToken)
+        DevCluster cluster,
+        IReadOnlyCollection<DevDaemon> started,
+        Epoch before,
+        MonitorConnection monitorConnection,
+        CancellationToken cancellationToken
+    )
     {
         await WaitUntilAsync(
             cluster,
@@ -289,14 +376,19 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
                 OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
                 return started.All(o => map.GetOsd(GetOsdId(o)) is { Up: true } osd && osd.UpFrom > before);
             },
-            cancellationToken);
+            cancellationToken
+        );
         notify?.Invoke(started.Count == 1 ? "1 OSD is up" : $"{started.Count} OSDs are up");
     }
 
     /// <param name="started">The wait fails if one of these daemons exits.</param>
     private async Task WaitUntilAsync(
-        DevCluster cluster, IEnumerable<DevDaemon> started, string what,
-        Func<DateTime, Task<bool>> isDone, CancellationToken cancellationToken)
+        DevCluster cluster,
+        IEnumerable<DevDaemon> started,
+        string what,
+        Func<DateTime, Task<bool>> isDone,
+        CancellationToken cancellationToken
+    )
     {
         DevDaemon[] awaited = [.. started.Select(d => cluster.GetDaemon(d.Name))];
         DateTime end = time.GetDeadline(StartTimeout);
@@ -318,7 +410,8 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
             {
                 throw new AdminException(
                     ErrorCode.ProgramFailed,
-                    $"{dead.Name} exited while this command was waiting for {what}: {DevLogReader.ReadLastLine(cluster, dead)}");
+                    $"{dead.Name} exited while this command was waiting for {what}: {DevLogReader.ReadLastLine(cluster, dead)}"
+                );
             }
 
             if (time.GetUtcNow().UtcDateTime > end)
@@ -326,7 +419,8 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
                 throw new AdminException(
                     ErrorCode.TimedOut,
                     $"timed out after {UnitFormatter.FormatDuration(StartTimeout)} waiting for {what}; "
-                    + $"see the logs in {Path.Combine(cluster.RootDirectory, "log")}");
+                        + $"see the logs in {Path.Combine(cluster.RootDirectory, "log")}"
+                );
             }
 
             await Task.Delay(PollInterval, time, cancellationToken);

@@ -7,7 +7,8 @@ internal static class DevLogReader
     public static bool WasMonitorRemoved(DevCluster cluster, DevDaemon daemon) =>
         daemon.IsMonitor
         && File.Exists(cluster.GetLogPath(daemon))
-        && File.ReadLines(cluster.GetLogPath(daemon)).TakeLast(5)
+        && File.ReadLines(cluster.GetLogPath(daemon))
+            .TakeLast(5)
             .Any(static l => l.Contains(ErrorCode.MonitorRemoved.GetName(), StringComparison.Ordinal));
 
     public static string ReadLastLine(DevCluster cluster, DevDaemon daemon)

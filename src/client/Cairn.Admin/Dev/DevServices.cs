@@ -16,11 +16,18 @@ internal static class DevServices
     private const string User = "dev";
 
     public static IPEndPoint GetAddress(DevCluster cluster, string service) =>
-        new(IPAddress.Parse(KnownOptions.LoadConfig(cluster.ConfPath, "client.admin").MonitorHosts[0].Host), service == S3 ? 7480 : 7080);
+        new(
+            IPAddress.Parse(KnownOptions.LoadConfig(cluster.ConfPath, "client.admin").MonitorHosts[0].Host),
+            service == S3 ? 7480 : 7080
+        );
 
-    /// <summary>Returns the console's address if the configuration is that of a dev cluster which has one, and otherwise null.</summary>
+    /// <summary>
+    /// Returns the console's address if the configuration is that of a dev cluster which has one, and otherwise null.
+    /// </summary>
     public static string? FindWebUrl(CairnConfig config) =>
-        Path.GetDirectoryName(config.TlsDirectory) is { } directory && DevCluster.TryLoad(directory) is { } cluster && cluster.Has(Web)
+        Path.GetDirectoryName(config.TlsDirectory) is { } directory
+        && DevCluster.TryLoad(directory) is { } cluster
+        && cluster.Has(Web)
             ? $"http://{GetAddress(cluster, Web)}"
             : null;
 
@@ -44,14 +51,21 @@ internal static class DevServices
         await File.WriteAllLinesAsync(
             GetEnvironmentPath(cluster),
             [
-                $"export AWS_ACCESS_KEY_ID={key.AccessKey}", $"export AWS_SECRET_ACCESS_KEY={key.SecretKey}",
-                $"export AWS_ENDPOINT_URL=http://{GetAddress(cluster, S3)}", "export AWS_DEFAULT_REGION=us-east-1",
+                $"export AWS_ACCESS_KEY_ID={key.AccessKey}",
+                $"export AWS_SECRET_ACCESS_KEY={key.SecretKey}",
+                $"export AWS_ENDPOINT_URL=http://{GetAddress(cluster, S3)}",
+                "export AWS_DEFAULT_REGION=us-east-1",
                 "export AWS_REGION=us-east-1",
             ],
-            cancellationToken);
+            cancellationToken
+        );
     }
 
-    public static async Task<bool> IsListeningAsync(DevCluster cluster, string service, CancellationToken cancellationToken)
+    public static async Task<bool> IsListeningAsync(
+        DevCluster cluster,
+        string service,
+        CancellationToken cancellationToken
+    )
     {
         using TcpClient probe = new();
         try

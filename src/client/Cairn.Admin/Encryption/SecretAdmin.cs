@@ -5,8 +5,9 @@ using Google.Protobuf;
 namespace Cairn.Admin.Encryption;
 
 /// <summary>
-/// Manages this client's secrets in the monitors. No other entity can read them, and they are destroyed with the client. This requires the
-/// mon capability <c>allow rx</c> or <c>allow rw</c>, and a recovery key, for which backups are encrypted.
+/// Manages this client's secrets in the monitors. No other entity can read them, and they are destroyed with the
+/// client. This requires the mon capability <c>allow rx</c> or <c>allow rw</c>, and a recovery key, for which backups
+/// are encrypted.
 /// </summary>
 public sealed class SecretAdmin
 {
@@ -17,8 +18,18 @@ public sealed class SecretAdmin
     /// <summary>Stores or replaces a secret. A client can have 10,000.</summary>
     /// <param name="name">1 to 100 letters, digits and characters from "._/-". It appears in the cluster log.</param>
     /// <param name="value">1 to 256 bytes.</param>
-    public Task<CommandOutcome> PutAsync(string name, ReadOnlyMemory<byte> value, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { SecretPut = new() { Name = name, Value = ByteString.CopyFrom(value.Span) } }, cancellationToken);
+    public Task<CommandOutcome> PutAsync(
+        string name,
+        ReadOnlyMemory<byte> value,
+        CancellationToken cancellationToken = default
+    ) =>
+        _monitors.ApplyAsync(
+            new()
+            {
+                SecretPut = new() { Name = name, Value = ByteString.CopyFrom(value.Span) },
+            },
+            cancellationToken
+        );
 
     /// <summary>Gets the value of a secret.</summary>
     /// <exception cref="AdminException">The secret does not exist.</exception>
@@ -35,5 +46,8 @@ public sealed class SecretAdmin
         _monitors.ApplyAsync(new() { SecretRemove = new() { Name = name } }, cancellationToken);
 
     private Task<GetSecretsReply> FetchAsync(string name, CancellationToken cancellationToken) =>
-        _monitors.CallAsync((m, call) => m.GetSecretsAsync(new GetSecretsRequest { Name = name }, call), cancellationToken);
+        _monitors.CallAsync(
+            (m, call) => m.GetSecretsAsync(new GetSecretsRequest { Name = name }, call),
+            cancellationToken
+        );
 }

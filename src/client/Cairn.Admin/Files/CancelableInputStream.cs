@@ -1,8 +1,8 @@
 namespace Cairn.Admin.Files;
 
 /// <summary>
-/// Makes reads from a pipe or terminal cancelable, where the system call would block forever. Data that a canceled read receives later is
-/// lost.
+/// Makes reads from a pipe or terminal cancelable, where the system call would block forever. Data that a canceled read
+/// receives later is lost.
 /// </summary>
 /// <param name="input">The stream, which this one disposes.</param>
 internal sealed class CancelableInputStream(Stream input) : Stream
@@ -21,14 +21,14 @@ internal sealed class CancelableInputStream(Stream input) : Stream
         set => throw new NotSupportedException();
     }
 
-    public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
-        await input.ReadAsync(buffer, CancellationToken.None).AsTask().WaitAsync(cancellationToken);
+    public override async ValueTask<int> ReadAsync(
+        Memory<byte> buffer,
+        CancellationToken cancellationToken = default
+    ) => await input.ReadAsync(buffer, CancellationToken.None).AsTask().WaitAsync(cancellationToken);
 
     public override int Read(byte[] buffer, int offset, int count) => input.Read(buffer, offset, count);
 
-    public override void Flush()
-    {
-    }
+    public override void Flush() { }
 
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
 

@@ -3,17 +3,17 @@ using System.Collections.Concurrent;
 namespace Cairn.Admin.Files;
 
 /// <summary>
-/// The directories of a tree being downloaded. They are created on first use, possibly by concurrent tasks, and must never be symbolic
-/// links.
+/// The directories of a tree being downloaded. They are created on first use, possibly by concurrent tasks, and must
+/// never be symbolic links.
 /// </summary>
 internal sealed class DownloadDirectoryCreator(string root)
 {
     /// <summary>
-    /// The mode of a directory that is still being filled: only the owner has access. The sticky bit has no effect then, and marks
-    /// directories that an interrupted run left behind.
+    /// The mode of a directory that is still being filled: only the owner has access. The sticky bit has no effect
+    /// then, and marks directories that an interrupted run left behind.
     /// </summary>
-    private const UnixFileMode IncompleteMode = UnixFileMode.UserRead | UnixFileMode.UserWrite
-        | UnixFileMode.UserExecute | UnixFileMode.StickyBit;
+    private const UnixFileMode IncompleteMode =
+        UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute | UnixFileMode.StickyBit;
 
     /// <summary>The prepared directories, and whether each is new.</summary>
     private readonly ConcurrentDictionary<string, bool> _prepared = new();
@@ -27,7 +27,9 @@ internal sealed class DownloadDirectoryCreator(string root)
         }
 
         EnsureDirectory(Path.GetDirectoryName(directory)!);
-        bool isNew = !Directory.Exists(directory) || (File.GetUnixFileMode(directory) & ~UnixFileMode.SetGroup) == IncompleteMode;
+        bool isNew =
+            !Directory.Exists(directory)
+            || (File.GetUnixFileMode(directory) & ~UnixFileMode.SetGroup) == IncompleteMode;
         if (Directory.CreateDirectory(directory, IncompleteMode).LinkTarget is not null)
         {
             throw new AdminException(ErrorCode.UnsafePath, $"refusing to write through symbolic link {directory}");
@@ -38,8 +40,8 @@ internal sealed class DownloadDirectoryCreator(string root)
     }
 
     /// <summary>
-    /// Gives the new directories the default permissions. This is done last, because only then is it known which directories are
-    /// restricted.
+    /// Gives the new directories the default permissions. This is done last, because only then is it known which
+    /// directories are restricted.
     /// </summary>
     /// <param name="excluded">The directories that have their own permissions.</param>
     public void ApplyDefaultPermissions(IReadOnlySet<string> excluded)
@@ -49,7 +51,9 @@ internal sealed class DownloadDirectoryCreator(string root)
             if (isNew && !excluded.Contains(directory))
             {
                 File.SetUnixFileMode(
-                    directory, (File.GetUnixFileMode(directory) & UnixFileMode.SetGroup) | FileModeInfo.DefaultDirectoryPermissions);
+                    directory,
+                    (File.GetUnixFileMode(directory) & UnixFileMode.SetGroup) | FileModeInfo.DefaultDirectoryPermissions
+                );
             }
         }
     }

@@ -4,9 +4,9 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Admin.Files;
 
 /// <summary>
-/// The destination of an export. A regular file is written beside its path and renamed by <see cref="Commit"/>, so a failed export leaves
-/// the previous file intact. Devices, pipes and open descriptors are written directly, and are not seekable, so that holes overwrite their
-/// contents.
+/// The destination of an export. A regular file is written beside its path and renamed by <see cref="Commit"/>, so a
+/// failed export leaves the previous file intact. Devices, pipes and open descriptors are written directly, and are not
+/// seekable, so that holes overwrite their contents.
 /// </summary>
 internal sealed class ExportFileStream : Stream
 {
@@ -21,7 +21,8 @@ internal sealed class ExportFileStream : Stream
     /// <summary>The final path, or null if the file is written directly.</summary>
     private readonly string? _target;
 
-    private ExportFileStream(FileStream file, string? target, bool isDisk) => (_file, _target, _isDisk) = (file, target, isDisk);
+    private ExportFileStream(FileStream file, string? target, bool isDisk) =>
+        (_file, _target, _isDisk) = (file, target, isDisk);
 
     public override bool CanRead => false;
 
@@ -43,7 +44,10 @@ internal sealed class ExportFileStream : Stream
     {
         if (path.Length == 0 || Path.EndsInDirectorySeparator(path) || Directory.Exists(path))
         {
-            throw new AdminException(ErrorCode.InvalidArgument, $"'{path}' names a directory; specify the name of a file");
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                $"'{path}' names a directory; specify the name of a file"
+            );
         }
 
         FileModeInfo? existing = FileModeInfo.FromPath(path);
@@ -52,30 +56,39 @@ internal sealed class ExportFileStream : Stream
             // A symbolic link is kept, and so are the owner and the permissions of the file that is replaced.
             FileStreamOptions options = new()
             {
-                Mode = FileMode.CreateNew, Access = FileAccess.Write, BufferSize = 0,
+                Mode = FileMode.CreateNew,
+                Access = FileAccess.Write,
+                BufferSize = 0,
                 UnixCreateMode = existing is null ? null : UnixFileMode.UserRead | UnixFileMode.UserWrite,
             };
-            FileStream partial = new(Path.Combine(Path.GetDirectoryName(target)!, $"cairn-export-{Guid.NewGuid():N}.partial"), options);
+            FileStream partial = new(
+                Path.Combine(Path.GetDirectoryName(target)!, $"cairn-export-{Guid.NewGuid():N}.partial"),
+                options
+            );
             FileOwnership.Inherit(target, partial.SafeFileHandle);
             return new ExportFileStream(partial, target, isDisk: false);
         }
 
-        (FileMode mode, FileShare share) =
-            existing is { IsRegularFile: true } ? (FileMode.Truncate, FileShare.ReadWrite) : (FileMode.Open, FileShare.None);
+        (FileMode mode, FileShare share) = existing is { IsRegularFile: true }
+            ? (FileMode.Truncate, FileShare.ReadWrite)
+            : (FileMode.Open, FileShare.None);
         FileStream file = new(path, mode, FileAccess.Write, share, bufferSize: 0);
         long? capacity = GetDiskSize(file);
         if (capacity < size)
         {
             file.Dispose();
             throw new AdminException(
-                ErrorCode.InvalidArgument, $"{path} is too small: its size is {capacity} bytes, but the volume requires {size} bytes");
+                ErrorCode.InvalidArgument,
+                $"{path} is too small: its size is {capacity} bytes, but the volume requires {size} bytes"
+            );
         }
 
         return new ExportFileStream(file, target: null, capacity is not null);
     }
 
     /// <returns>The size of a block device, or null for any other file.</returns>
-    public static long? GetDiskSize(FileStream file) => Libc.ioctl(file.SafeFileHandle, GetDiskBytes, out long size) == 0 ? size : null;
+    public static long? GetDiskSize(FileStream file) =>
+        Libc.ioctl(file.SafeFileHandle, GetDiskBytes, out long size) == 0 ? size : null;
 
     /// <summary>Moves the complete file into place, and returns when that is durable.</summary>
     /// <returns>Whether it replaced an existing file.</returns>
@@ -89,7 +102,10 @@ internal sealed class ExportFileStream : Stream
 
         bool exists = File.Exists(_target);
         File.Move(_file.Name, _target, overwrite: true);
-        using SafeFileHandle directory = new(Libc.open(Path.GetDirectoryName(_file.Name)!, flags: 0, mode: 0), ownsHandle: true);
+        using SafeFileHandle directory = new(
+            Libc.open(Path.GetDirectoryName(_file.Name)!, flags: 0, mode: 0),
+            ownsHandle: true
+        );
         _ = directory.IsInvalid ? 0 : Libc.fsync(directory); // Not every file system can sync a directory.
         return exists;
     }
@@ -97,8 +113,12 @@ internal sealed class ExportFileStream : Stream
     public override void Write(ReadOnlySpan<byte> buffer)
     {
         // A block device may have a faster way to zero a range than writing it.
-        if (_isDisk && buffer.Length >= MinZeroRangeBytes && !buffer.ContainsAnyExcept((byte)0)
-            && Libc.fallocate(_file.SafeFileHandle, ZeroRange | KeepSize, _file.Position, buffer.Length) == 0)
+        if (
+            _isDisk
+            && buffer.Length >= MinZeroRangeBytes
+            && !buffer.ContainsAnyExcept((byte)0)
+            && Libc.fallocate(_file.SafeFileHandle, ZeroRange | KeepSize, _file.Position, buffer.Length) == 0
+        )
         {
             _file.Position += buffer.Length;
             return;
@@ -147,5 +167,8 @@ internal sealed class ExportFileStream : Stream
 
     /// <param name="error">The exception with which .NET reports EFBIG.</param>
     private static IOException CreateTooLargeException(ArgumentOutOfRangeException error) =>
-        new("the volume is larger than the largest file that the target file system supports; use 'cairn volume export-diff'", error);
+        new(
+            "the volume is larger than the largest file that the target file system supports; use 'cairn volume export-diff'",
+            error
+        );
 }

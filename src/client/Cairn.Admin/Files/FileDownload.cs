@@ -3,23 +3,37 @@ using Cairn.Client;
 namespace Cairn.Admin.Files;
 
 /// <summary>
-/// Downloads an object to a temporary file next to its destination and renames it when complete, so that a partial file is never visible.
+/// Downloads an object to a temporary file next to its destination and renames it when complete, so that a partial file
+/// is never visible.
 /// </summary>
 internal static class FileDownload
 {
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
     /// <summary>
-    /// Downloads to a path specified by the user. An existing pipe or device, such as /dev/null, is written to instead of replaced.
+    /// Downloads to a path specified by the user. An existing pipe or device, such as /dev/null, is written to instead
+    /// of replaced.
     /// </summary>
     public static async Task DownloadToPathAsync(
-        StripedObject source, string path, IProgress<long> progress, CancellationToken cancellationToken)
+        StripedObject source,
+        string path,
+        IProgress<long> progress,
+        CancellationToken cancellationToken
+    )
     {
         FileModeInfo? kind = FileModeInfo.FromPath(path);
-        if (kind is not null && (new FileInfo(path).LinkTarget is null ? !kind.Value.IsRegularFile : IsDevOrProcPath(path)))
+        if (
+            kind is not null
+            && (new FileInfo(path).LinkTarget is null ? !kind.Value.IsRegularFile : IsDevOrProcPath(path))
+        )
         {
             await using FileStream existing = new(
-                path, kind.Value.IsRegularFile ? FileMode.Truncate : FileMode.Open, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
+                path,
+                kind.Value.IsRegularFile ? FileMode.Truncate : FileMode.Open,
+                FileAccess.Write,
+                FileShare.ReadWrite,
+                bufferSize: 0
+            );
             await source.DownloadToAsync(existing, progress, cancellationToken);
         }
         else if (await DownloadAtomicallyAsync(source, path, progress, cancellationToken) is { } special)
@@ -29,15 +43,21 @@ internal static class FileDownload
     }
 
     /// <summary>
-    /// Whether a link is one that a shell passes for a descriptor, or names a device. Only those links are followed: others may have come
-    /// from an object and could point to any file.
+    /// Whether a link is one that a shell passes for a descriptor, or names a device. Only those links are followed:
+    /// others may have come from an object and could point to any file.
     /// </summary>
     private static bool IsDevOrProcPath(string path) =>
         Path.GetFullPath(path).Split('/') is [_, "dev" or "proc", not "shm", ..];
 
-    /// <returns>The link or directory that the caller still has to create, or null if the object was a regular file.</returns>
+    /// <returns>
+    /// The link or directory that the caller still has to create, or null if the object was a regular file.
+    /// </returns>
     public static async Task<DeferredFileEntry?> DownloadAtomicallyAsync(
-        StripedObject source, string path, IProgress<long> progress, CancellationToken cancellationToken)
+        StripedObject source,
+        string path,
+        IProgress<long> progress,
+        CancellationToken cancellationToken
+    )
     {
         // The temporary name is not derived from the file's name, which may already have the maximum length.
         string part = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
@@ -52,7 +72,10 @@ internal static class FileDownload
             }
 
             // If the object has no mode, keep the mode of the replaced file, so that no user gains read access.
-            File.SetUnixFileMode(part, kind?.Permissions ?? FileModeInfo.FromPath(path)?.Permissions ?? FileModeInfo.DefaultPermissions);
+            File.SetUnixFileMode(
+                part,
+                kind?.Permissions ?? FileModeInfo.FromPath(path)?.Permissions ?? FileModeInfo.DefaultPermissions
+            );
             File.Move(part, path, overwrite: true);
             return null;
         }
@@ -64,15 +87,22 @@ internal static class FileDownload
     }
 
     private static async Task<FileModeInfo?> DownloadToTempFileAsync(
-        StripedObject source, string part, IProgress<long> progress, CancellationToken cancellationToken)
+        StripedObject source,
+        string part,
+        IProgress<long> progress,
+        CancellationToken cancellationToken
+    )
     {
-        await using FileStream file = new(part, new FileStreamOptions
-        {
-            Mode = FileMode.CreateNew,
-            Access = FileAccess.Write,
-            BufferSize = 0,
-            UnixCreateMode = OwnerOnly, // The partial file must not be more readable than the final one.
-        });
+        await using FileStream file = new(
+            part,
+            new FileStreamOptions
+            {
+                Mode = FileMode.CreateNew,
+                Access = FileAccess.Write,
+                BufferSize = 0,
+                UnixCreateMode = OwnerOnly, // The partial file must not be more readable than the final one.
+            }
+        );
         StripedInfo info = await source.DownloadToAsync(file, progress, cancellationToken);
         return FileModeInfo.FromXattrs(info.Xattrs);
     }

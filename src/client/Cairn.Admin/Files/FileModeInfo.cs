@@ -4,7 +4,9 @@ using Cairn.Linux;
 
 namespace Cairn.Admin.Files;
 
-/// <summary>The type and permissions of a stored file, recorded as the octal digits of st_mode in an xattr of its object.</summary>
+/// <summary>
+/// The type and permissions of a stored file, recorded as the octal digits of st_mode in an xattr of its object.
+/// </summary>
 /// <remarks>A symbolic link is stored as its target, and an empty directory as an empty object.</remarks>
 internal readonly record struct FileModeInfo(uint Mode)
 {
@@ -17,8 +19,11 @@ internal readonly record struct FileModeInfo(uint Mode)
 
     public static FileModeInfo ForRegularFile(UnixFileMode permissions) => new(RegularType | (uint)permissions);
 
-    /// <summary>The xattrs for data that did not come from a file. They clear any mode left by an earlier version of the object.</summary>
-    public static IReadOnlyDictionary<string, byte[]> NoXattrs { get; } = new Dictionary<string, byte[]> { [Xattr] = [] };
+    /// <summary>
+    /// The xattrs for data that did not come from a file. They clear any mode left by an earlier version of the object.
+    /// </summary>
+    public static IReadOnlyDictionary<string, byte[]> NoXattrs { get; } =
+        new Dictionary<string, byte[]> { [Xattr] = [] };
 
     public static FileModeInfo SymbolicLink => new(LinkType | 0x1FF);
 
@@ -31,7 +36,8 @@ internal readonly record struct FileModeInfo(uint Mode)
 
     public bool IsDirectory => (Mode & TypeMask) == DirectoryType;
 
-    // Setuid and similar bits are not restored. Otherwise anyone with write access to the pool could create executables that run as root.
+    // Setuid and similar bits are not restored. Otherwise anyone with write access to the pool could create executables
+    // that run as root.
     public UnixFileMode Permissions => (UnixFileMode)(Mode & 0x1FF);
 
     public Dictionary<string, byte[]> ToXattrs() =>
@@ -41,27 +47,42 @@ internal readonly record struct FileModeInfo(uint Mode)
     public static UnixFileMode DefaultPermissions => DefaultDirectoryPermissions & (UnixFileMode)0x1B6;
 
     /// <summary>The default permissions of a new directory.</summary>
-    public static UnixFileMode DefaultDirectoryPermissions { get; } = (UnixFileMode)(0x1FF & ~Convert.ToInt32(
-        File.ReadLines("/proc/self/status").First(static l => l.StartsWith("Umask:", StringComparison.Ordinal))["Umask:".Length..].Trim(),
-        8));
+    public static UnixFileMode DefaultDirectoryPermissions { get; } =
+        (UnixFileMode)(
+            0x1FF
+            & ~Convert.ToInt32(
+                File.ReadLines("/proc/self/status")
+                    .First(static l => l.StartsWith("Umask:", StringComparison.Ordinal))["Umask:".Length..]
+                    .Trim(),
+                8
+            )
+        );
 
     /// <summary>
-    /// Returns the type and mode of the file at a path, following links. Null if the file does not exist or cannot be examined.
+    /// Returns the type and mode of the file at a path, following links. Null if the file does not exist or cannot be
+    /// examined.
     /// </summary>
     /// <remarks>.NET does not distinguish pipes, sockets and devices from regular files.</remarks>
     public static FileModeInfo? FromPath(string path)
     {
         const int WorkingDirectory = -100;
         const uint TypeAndMode = 3;
-        return Libc.statx(WorkingDirectory, path, 0, TypeAndMode, out FileStatus status) == 0 ? new FileModeInfo(status.Mode) : null;
+        return Libc.statx(WorkingDirectory, path, 0, TypeAndMode, out FileStatus status) == 0
+            ? new FileModeInfo(status.Mode)
+            : null;
     }
 
     /// <summary>
-    /// Reads the mode from an object's xattrs. Null if they contain none, for example because another application wrote the object.
+    /// Reads the mode from an object's xattrs. Null if they contain none, for example because another application wrote
+    /// the object.
     /// </summary>
     public static FileModeInfo? FromXattrs(IReadOnlyDictionary<string, byte[]> xattrs)
     {
-        if (!xattrs.TryGetValue(Xattr, out byte[]? text) || text.Length is 0 or > 8 || text.Any(b => b is < (byte)'0' or > (byte)'7'))
+        if (
+            !xattrs.TryGetValue(Xattr, out byte[]? text)
+            || text.Length is 0 or > 8
+            || text.Any(b => b is < (byte)'0' or > (byte)'7')
+        )
         {
             return null;
         }
@@ -69,5 +90,6 @@ internal readonly record struct FileModeInfo(uint Mode)
         return new FileModeInfo((uint)text.Aggregate(0, (mode, digit) => (mode * 8) + (digit - '0')));
     }
 
-    public override string ToString() => Convert.ToString((int)Mode, 8).PadLeft(6, '0').ToString(CultureInfo.InvariantCulture);
+    public override string ToString() =>
+        Convert.ToString((int)Mode, 8).PadLeft(6, '0').ToString(CultureInfo.InvariantCulture);
 }

@@ -6,15 +6,17 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Admin.Files;
 
 /// <summary>
-/// Stores files and directory trees as objects in one pool and namespace, with their modes. A file that fits in one operation is stored as
-/// a plain object, which any client can read. Larger ones are striped.
+/// Stores files and directory trees as objects in one pool and namespace, with their modes. A file that fits in one
+/// operation is stored as a plain object, which any client can read. Larger ones are striped.
 /// </summary>
 /// <param name="Pool">The pool and namespace.</param>
 public sealed record FileTransfer(PoolContext Pool)
 {
     private const int StatsInFlight = 64;
 
-    /// <summary>The text that precedes every object name. It is added on upload, and stripped when a tree is downloaded.</summary>
+    /// <summary>
+    /// The text that precedes every object name. It is added on upload, and stripped when a tree is downloaded.
+    /// </summary>
     public string Prefix { get; init; } = "";
 
     /// <summary>The number of files to process concurrently.</summary>
@@ -23,36 +25,58 @@ public sealed record FileTransfer(PoolContext Pool)
     /// <summary>Whether files larger than 4 MiB are striped. Files larger than 90 MiB always are.</summary>
     public bool IsStriped { get; init; }
 
-    /// <summary>Opens a file or device for reading, or standard input for "-". Reads from a pipe can be canceled.</summary>
+    /// <summary>
+    /// Opens a file or device for reading, or standard input for "-". Reads from a pipe can be canceled.
+    /// </summary>
     /// <exception cref="AdminException">The path is a directory.</exception>
     public static Stream OpenSource(string path) =>
-        Directory.Exists(path) ? throw new AdminException(ErrorCode.WrongFileType, $"{path} is a directory; use -r to upload it")
-        : path != "-" ? TreeUpload.OpenSourceFile(path) is var file && file.CanSeek ? file : new CancelableInputStream(file)
+        Directory.Exists(path)
+            ? throw new AdminException(ErrorCode.WrongFileType, $"{path} is a directory; use -r to upload it")
+        : path != "-"
+            ? TreeUpload.OpenSourceFile(path) is var file && file.CanSeek ? file
+                : new CancelableInputStream(file)
         : FileModeInfo.FromPath("/dev/stdin") is { IsRegularFile: true }
             ? new FileStream(new SafeFileHandle(0, ownsHandle: false), FileAccess.Read, bufferSize: 0)
         : new CancelableInputStream(Console.OpenStandardInput());
 
     /// <summary>Uploads a stream.</summary>
     /// <param name="keepMode">Whether to store the permissions of a <see cref="FileStream"/> with the object.</param>
-    public async Task UploadAsync(Stream source, string name, bool keepMode, TransferCounter count, CancellationToken cancellationToken =
-        default)
+    public async Task UploadAsync(
+        Stream source,
+        string name,
+        bool keepMode,
+        TransferCounter count,
+        CancellationToken cancellationToken = default
+    )
     {
         count.TotalBytes = source.CanSeek ? source.Length : null;
-        IReadOnlyDictionary<string, byte[]> xattrs = keepMode && source is FileStream file
-            ? FileModeInfo.ForRegularFile(File.GetUnixFileMode(file.SafeFileHandle)).ToXattrs()
-            : FileModeInfo.NoXattrs;
+        IReadOnlyDictionary<string, byte[]> xattrs =
+            keepMode && source is FileStream file
+                ? FileModeInfo.ForRegularFile(File.GetUnixFileMode(file.SafeFileHandle)).ToXattrs()
+                : FileModeInfo.NoXattrs;
         await CreateTarget(Prefix + name).UploadAsync(source, xattrs, count, cancellationToken);
         count.RecordFileCompleted();
     }
 
-    /// <summary>Uploads the files, symbolic links and empty directories of a tree, each named after its relative path.</summary>
-    /// <exception cref="AdminException">The path is not a directory, or the tree contains a pipe, socket or device.</exception>
-    public async Task UploadTreeAsync(string directory, TransferCounter count, CancellationToken cancellationToken = default)
+    /// <summary>
+    /// Uploads the files, symbolic links and empty directories of a tree, each named after its relative path.
+    /// </summary>
+    /// <exception cref="AdminException">
+    /// The path is not a directory, or the tree contains a pipe, socket or device.
+    /// </exception>
+    public async Task UploadTreeAsync(
+        string directory,
+        TransferCounter count,
+        CancellationToken cancellationToken = default
+    )
     {
         if (!Directory.Exists(directory))
         {
             throw File.Exists(directory)
-                ? new AdminException(ErrorCode.WrongFileType, $"{directory} is not a directory; omit -r to upload a single file")
+                ? new AdminException(
+                    ErrorCode.WrongFileType,
+                    $"{directory} is not a directory; omit -r to upload a single file"
+                )
                 : new AdminException(ErrorCode.FileNotFound, $"directory {directory} does not exist");
         }
 
@@ -65,8 +89,15 @@ public sealed record FileTransfer(PoolContext Pool)
     public Task DownloadAsync(string name, Stream destination, CancellationToken cancellationToken = default) =>
         new StripedObject(Pool, Prefix + name).DownloadToAsync(destination, null, cancellationToken);
 
-    /// <summary>Downloads an object to a file, which is replaced only when it is complete. A pipe or device is written to.</summary>
-    public async Task DownloadFileAsync(string name, string path, TransferCounter count, CancellationToken cancellationToken = default)
+    /// <summary>
+    /// Downloads an object to a file, which is replaced only when it is complete. A pipe or device is written to.
+    /// </summary>
+    public async Task DownloadFileAsync(
+        string name,
+        string path,
+        TransferCounter count,
+        CancellationToken cancellationToken = default
+    )
     {
         if (path.Length == 0 || Directory.Exists(path))
         {
@@ -81,16 +112,25 @@ public sealed record FileTransfer(PoolContext Pool)
 
     /// <summary>Downloads all objects with the prefix into a directory. No object name can escape it.</summary>
     /// <exception cref="AdminException">Some objects could not be downloaded. All others were.</exception>
-    public Task DownloadTreeAsync(string directory, TransferCounter count, CancellationToken cancellationToken = default) =>
-        new TreeDownload(Pool, directory, Prefix, InFlight).RunAsync(count, cancellationToken);
+    public Task DownloadTreeAsync(
+        string directory,
+        TransferCounter count,
+        CancellationToken cancellationToken = default
+    ) => new TreeDownload(Pool, directory, Prefix, InFlight).RunAsync(count, cancellationToken);
 
     /// <summary>Lists the objects with the prefix, in no particular order. Their names include the prefix.</summary>
     /// <param name="detail">Whether to fetch each object's size, time and mode.</param>
     /// <param name="all">Whether to list all namespaces, including the underlying objects of striped objects.</param>
-    public IAsyncEnumerable<StoredFile> ListAsync(bool detail = false, bool all = false, CancellationToken cancellationToken = default) =>
+    public IAsyncEnumerable<StoredFile> ListAsync(
+        bool detail = false,
+        bool all = false,
+        CancellationToken cancellationToken = default
+    ) =>
         (all ? Pool.ListAllObjectsAsync(cancellationToken) : Pool.ListObjectsAsync(cancellationToken))
             .Where(o => o.Name.StartsWith(Prefix, StringComparison.Ordinal))
-            .SelectPipelinedAsync(StatsInFlight, async o => detail ? await TryStatAsync(o, cancellationToken) : new(o.Name, o.Namespace))
+            .SelectPipelinedAsync(StatsInFlight, async o =>
+                detail ? await TryStatAsync(o, cancellationToken) : new(o.Name, o.Namespace)
+            )
             .OfType<StoredFile>();
 
     /// <summary>Gets an object's size, modification time and attributes.</summary>
@@ -98,20 +138,30 @@ public sealed record FileTransfer(PoolContext Pool)
     {
         StripedInfo info = await new StripedObject(Pool, Prefix + name).StatAsync(cancellationToken);
         return new StoredFile(
-            Prefix + name, Pool.Namespace, info.Size, info.Modified.ToUnixTimeMilliseconds(), $"{info.Version}", info.ObjectCount,
-            FileModeInfo.FromXattrs(info.Xattrs)?.ToString(), [.. info.Xattrs.Keys.Order(StringComparer.Ordinal)]);
+            Prefix + name,
+            Pool.Namespace,
+            info.Size,
+            info.Modified.ToUnixTimeMilliseconds(),
+            $"{info.Version}",
+            info.ObjectCount,
+            FileModeInfo.FromXattrs(info.Xattrs)?.ToString(),
+            [.. info.Xattrs.Keys.Order(StringComparer.Ordinal)]
+        );
     }
 
     /// <summary>Removes objects. As with rm, a missing object does not stop the others from being removed.</summary>
     /// <param name="names">The objects, or null for all that have the prefix.</param>
     /// <returns>The number of objects removed, and the errors for the named objects that did not exist.</returns>
     public async Task<(int Removed, IReadOnlyCollection<string> Missing)> RemoveAsync(
-        IEnumerable<string>? names, CancellationToken cancellationToken = default)
+        IEnumerable<string>? names,
+        CancellationToken cancellationToken = default
+    )
     {
         int removed = 0;
         ConcurrentQueue<string> missing = [];
         await Parallel.ForEachAsync(
-            names?.Select(name => Prefix + name).ToAsyncEnumerable() ?? ListAsync(cancellationToken: cancellationToken).Select(o => o.Name),
+            names?.Select(name => Prefix + name).ToAsyncEnumerable()
+                ?? ListAsync(cancellationToken: cancellationToken).Select(o => o.Name),
             new ParallelOptions { MaxDegreeOfParallelism = InFlight, CancellationToken = cancellationToken },
             async (name, token) =>
             {
@@ -124,7 +174,8 @@ public sealed record FileTransfer(PoolContext Pool)
                 {
                     missing.Enqueue(e.Message);
                 }
-            });
+            }
+        );
         return (removed, names is null ? [] : missing);
     }
 
@@ -149,5 +200,12 @@ public sealed record FileTransfer(PoolContext Pool)
 /// <param name="Objects">The number of objects that it is striped over.</param>
 /// <param name="Mode">The octal digits of the file's st_mode, or null if it did not come from a file.</param>
 public sealed record StoredFile(
-    string Name, string Namespace, long? Size = null, long? ModifiedUnixMs = null, string? Version = null, int? Objects = null,
-    string? Mode = null, string[]? Xattrs = null);
+    string Name,
+    string Namespace,
+    long? Size = null,
+    long? ModifiedUnixMs = null,
+    string? Version = null,
+    int? Objects = null,
+    string? Mode = null,
+    string[]? Xattrs = null
+);

@@ -20,21 +20,37 @@ public static class LockedCommandRunner
     /// <returns>The program's exit status.</returns>
     /// <exception cref="LockLostException">The lock was lost.</exception>
     /// <exception cref="AdminException">The program could not be started.</exception>
-    public static async Task<int> RunAsync(IObjectLock held, IReadOnlyList<string> command, CancellationToken cancellationToken = default)
+    public static async Task<int> RunAsync(
+        IObjectLock held,
+        IReadOnlyList<string> command,
+        CancellationToken cancellationToken = default
+    )
     {
-        using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(held.Lost, cancellationToken);
+        using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(
+            held.Lost,
+            cancellationToken
+        );
         TaskCompletionSource finished = new();
         using Process? process =
-            command.Count == 0 ? null : await StartAsync(command, held.FencingToken, finished.Task).ConfigureAwait(false);
-        _ = process?.WaitForExitAsync(CancellationToken.None).ContinueWith(_ => finished.SetResult(), TaskScheduler.Default);
-        await (process?.WaitForExitAsync(stop.Token) ?? new TaskCompletionSource().Task.WaitAsync(stop.Token))
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            command.Count == 0
+                ? null
+                : await StartAsync(command, held.FencingToken, finished.Task).ConfigureAwait(false);
+        _ = process
+            ?.WaitForExitAsync(CancellationToken.None)
+            .ContinueWith(_ => finished.SetResult(), TaskScheduler.Default);
+        await (
+            process?.WaitForExitAsync(stop.Token) ?? new TaskCompletionSource().Task.WaitAsync(stop.Token)
+        ).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!stop.IsCancellationRequested)
         {
             return process!.ExitCode;
         }
 
-        if (process is { HasExited: false } && !held.Lost.IsCancellationRequested && Libc.kill(process.Id, Signal.Terminate) == 0)
+        if (
+            process is { HasExited: false }
+            && !held.Lost.IsCancellationRequested
+            && Libc.kill(process.Id, Signal.Terminate) == 0
+        )
         {
             using TimeoutSource grace = new(StopTimeout, TimeProvider.System, held.Lost);
             await process.WaitForExitAsync(grace.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -43,11 +59,16 @@ public static class LockedCommandRunner
         process?.Kill(entireProcessTree: true);
         await (process?.WaitForExitAsync(CancellationToken.None) ?? Task.CompletedTask).ConfigureAwait(false);
         return !cancellationToken.IsCancellationRequested
-            ? throw new LockLostException($"the lock has expired or was broken{(process is null ? "" : $", so {command[0]} was killed")}")
-            : process is null ? 0 : throw new OperationCanceledException(cancellationToken);
+                ? throw new LockLostException(
+                    $"the lock has expired or was broken{(process is null ? "" : $", so {command[0]} was killed")}"
+                )
+            : process is null ? 0
+            : throw new OperationCanceledException(cancellationToken);
     }
 
-    /// <summary>The kernel kills the program when the thread that has started it ends, and so when this process dies.</summary>
+    /// <summary>
+    /// The kernel kills the program when the thread that has started it ends, and so when this process dies.
+    /// </summary>
     private static Task<Process> StartAsync(IReadOnlyList<string> command, ObjectVersion token, Task finished)
     {
         TaskCompletionSource<Process> started = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -55,18 +76,29 @@ public static class LockedCommandRunner
         {
             try
             {
-                started.SetResult(Process.Start(new ProcessStartInfo("setpriv", ["--pdeathsig", "KILL", "--", .. command])
-                {
-                    Environment = { ["CAIRN_FENCING_TOKEN"] = token.ToString() },
-                })!);
+                started.SetResult(
+                    Process.Start(
+                        new ProcessStartInfo("setpriv", ["--pdeathsig", "KILL", "--", .. command])
+                        {
+                            Environment = { ["CAIRN_FENCING_TOKEN"] = token.ToString() },
+                        }
+                    )!
+                );
                 finished.WaitForResult();
             }
             catch (Win32Exception e)
             {
                 started.SetException(
-                    new AdminException(ErrorCode.ProgramFailed, $"cannot run setpriv, which is in util-linux: {e.Message}"));
+                    new AdminException(
+                        ErrorCode.ProgramFailed,
+                        $"cannot run setpriv, which is in util-linux: {e.Message}"
+                    )
+                );
             }
-        }) { IsBackground = true }.Start();
+        })
+        {
+            IsBackground = true,
+        }.Start();
         return started.Task;
     }
 }

@@ -5,7 +5,10 @@ internal static class PipelineExtensions
 {
     /// <param name="maxInFlight">The maximum number of concurrent requests, which also bounds memory use.</param>
     public static async IAsyncEnumerable<TResult> SelectPipelinedAsync<TItem, TResult>(
-        this IAsyncEnumerable<TItem> items, int maxInFlight, Func<TItem, Task<TResult>> selector)
+        this IAsyncEnumerable<TItem> items,
+        int maxInFlight,
+        Func<TItem, Task<TResult>> selector
+    )
     {
         Queue<Task<TResult>> inFlight = new();
         await foreach (TItem item in items)

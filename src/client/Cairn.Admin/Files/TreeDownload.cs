@@ -4,8 +4,9 @@ using Cairn.Client;
 namespace Cairn.Admin.Files;
 
 /// <summary>
-/// Downloads objects into a directory tree. Object names are chosen by anyone who can write to the pool, so no name may escape the tree
-/// through ".." or a symbolic link. Links are therefore created last, and no parent directory may be a link.
+/// Downloads objects into a directory tree. Object names are chosen by anyone who can write to the pool, so no name may
+/// escape the tree through ".." or a symbolic link. Links are therefore created last, and no parent directory may be a
+/// link.
 /// </summary>
 internal sealed class TreeDownload(PoolContext pool, string root, string prefix, int inFlight)
 {
@@ -34,7 +35,8 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
                 {
                     _failures.Add(e); // One bad name should not stop the others.
                 }
-            });
+            }
+        );
         _directories.ApplyDefaultPermissions(_specialFiles.Select(static s => s.Path).ToHashSet());
         foreach (DeferredFileEntry special in _specialFiles)
         {
@@ -52,7 +54,9 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
         if (_failures.TryPeek(out AdminException? failure))
         {
             throw new AdminException(
-                failure.Reason, $"{failure.Message} ({_failures.Count} failed in total; all other objects were downloaded)");
+                failure.Reason,
+                $"{failure.Message} ({_failures.Count} failed in total; all other objects were downloaded)"
+            );
         }
     }
 
@@ -60,7 +64,10 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
     {
         string path = GetSafePath(_root, name[prefix.Length..]);
         _directories.EnsureDirectory(Path.GetDirectoryName(path)!);
-        if (await FileDownload.DownloadAtomicallyAsync(new StripedObject(pool, name), path, count, cancellationToken) is { } special)
+        if (
+            await FileDownload.DownloadAtomicallyAsync(new StripedObject(pool, name), path, count, cancellationToken) is
+            { } special
+        )
         {
             _specialFiles.Add(special);
         }
@@ -71,15 +78,21 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
     /// <exception cref="AdminException">The name is not a valid path below the root.</exception>
     internal static string GetSafePath(string root, string name)
     {
-        bool isSafe = name.Length > 0 && !name.Contains('\0', StringComparison.Ordinal)
+        bool isSafe =
+            name.Length > 0
+            && !name.Contains('\0', StringComparison.Ordinal)
             && name.Split('/').All(part => part is not ("" or "." or ".."));
-        return isSafe ? Path.Combine(root, name)
+        return isSafe
+            ? Path.Combine(root, name)
             : throw new AdminException(
-                ErrorCode.UnsafePath, $"object name '{name}' is not a valid path under {root}; download the object individually");
+                ErrorCode.UnsafePath,
+                $"object name '{name}' is not a valid path under {root}; download the object individually"
+            );
     }
 
     private async IAsyncEnumerable<string> ListByPrefixAsync(
-        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken)
+        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         await foreach (ListedObject found in pool.ListObjectsAsync(cancellationToken))
         {

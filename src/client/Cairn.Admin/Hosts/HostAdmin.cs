@@ -18,28 +18,47 @@ public sealed class HostAdmin
 
     internal HostAdmin(MonitorConnection monitors) => _monitors = monitors;
 
-    /// <summary>Prepares new or reinstalled hosts, and returns a single-use token for `cairn-bootstrap --join` on each.</summary>
+    /// <summary>
+    /// Prepares new or reinstalled hosts, and returns a single-use token for `cairn-bootstrap --join` on each.
+    /// </summary>
     /// <remarks>
-    /// A host gets the client "client.HOST", which can create OSDs. It is therefore trusted with all data. If any host is refused, none is
-    /// added.
+    /// A host gets the client "client.HOST", which can create OSDs. It is therefore trusted with all data. If any host
+    /// is refused, none is added.
     /// </remarks>
     /// <param name="hosts">The short host names.</param>
     public Task<IReadOnlyList<HostToken>> AddAsync(
-        IEnumerable<string> hosts, HostJoinOptions options, CancellationToken cancellationToken = default) =>
-        HostEnrollment.AddAsync(_monitors, [.. hosts.Distinct()], options, cancellationToken);
+        IEnumerable<string> hosts,
+        HostJoinOptions options,
+        CancellationToken cancellationToken = default
+    ) => HostEnrollment.AddAsync(_monitors, [.. hosts.Distinct()], options, cancellationToken);
 
     /// <summary>Allows a host that has been added to attach and serve the volumes of a pool.</summary>
-    public Task<CommandOutcome> GrantPoolAsync(string host, string pool, CancellationToken cancellationToken = default) =>
+    public Task<CommandOutcome> GrantPoolAsync(
+        string host,
+        string pool,
+        CancellationToken cancellationToken = default
+    ) =>
         _monitors.ApplyAsync(
-            new() { HostGrant = new() { Hosts = { HostEnrollment.GetClient(host).Id }, Pools = { pool } } }, cancellationToken);
+            new()
+            {
+                HostGrant = new() { Hosts = { HostEnrollment.GetClient(host).Id }, Pools = { pool } },
+            },
+            cancellationToken
+        );
 
     /// <summary>
-    /// Locks out a stolen host by revoking the certificates of its OSDs, its client and its monitor, even if they are running. Its
-    /// encrypted disks can then no longer be unlocked. <see cref="AddAsync"/> readmits it.
+    /// Locks out a stolen host by revoking the certificates of its OSDs, its client and its monitor, even if they are
+    /// running. Its encrypted disks can then no longer be unlocked. <see cref="AddAsync"/> readmits it.
     /// </summary>
     /// <remarks>The keys of other clients that the host may have had are not known, and stay valid.</remarks>
     public Task<CommandOutcome> RevokeAsync(string host, bool confirm, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { HostRevoke = new() { Host = host, Confirm = confirm } }, cancellationToken);
+        _monitors.ApplyAsync(
+            new()
+            {
+                HostRevoke = new() { Host = host, Confirm = confirm },
+            },
+            cancellationToken
+        );
 
     /// <summary>Lists the hosts by name.</summary>
     public async Task<IReadOnlyList<HostInfo>> ListAsync(CancellationToken cancellationToken = default)
@@ -47,53 +66,98 @@ public sealed class HostAdmin
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
         return
         [
-            .. (await _monitors.GetDfAsync(cancellationToken)).Osds.GroupBy(osd => map.GetHostName(osd.Osd_))
-                .Where(static host => host.Key is not null).OrderBy(static host => host.Key, StringComparer.Ordinal)
+            .. (await _monitors.GetDfAsync(cancellationToken))
+                .Osds.GroupBy(osd => map.GetHostName(osd.Osd_))
+                .Where(static host => host.Key is not null)
+                .OrderBy(static host => host.Key, StringComparer.Ordinal)
                 .Select(static host => new HostInfo(
-                    host.Key!, [.. host.Select(static o => o.Osd_)], host.Count(static o => o.Up), host.Count(static o => o.In),
+                    host.Key!,
+                    [.. host.Select(static o => o.Osd_)],
+                    host.Count(static o => o.Up),
+                    host.Count(static o => o.In),
                     (ulong)host.Sum(static o => (long)(o.Stat?.CapacityBytes ?? 0)),
                     (ulong)host.Sum(static o => (long)(o.Stat?.UsedBytes ?? 0)),
-                    host.Any(static o => o.InMaintenance), [.. host.Where(static o => o.NoOut).Select(static o => o.Osd_)])),
+                    host.Any(static o => o.InMaintenance),
+                    [.. host.Where(static o => o.NoOut).Select(static o => o.Osd_)]
+                )),
         ];
     }
 
-    /// <summary>Lists the disks of hosts, by querying one OSD on each. The last known disk of each OSD that is down is included.</summary>
+    /// <summary>
+    /// Lists the disks of hosts, by querying one OSD on each. The last known disk of each OSD that is down is included.
+    /// </summary>
     /// <param name="hosts">The hosts, or none for all of them.</param>
-    public async Task<DiskListing> ListDisksAsync(IReadOnlyCollection<string> hosts, CancellationToken cancellationToken = default)
+    public async Task<DiskListing> ListDisksAsync(
+        IReadOnlyCollection<string> hosts,
+        CancellationToken cancellationToken = default
+    )
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        ILookup<string, DfReply.Types.Osd> all = (await _monitors.GetDfAsync(cancellationToken)).Osds
-            .Where(o => map.GetHostName(o.Osd_) is not null).ToLookup(o => map.GetHostName(o.Osd_)!);
+        ILookup<string, DfReply.Types.Osd> all = (await _monitors.GetDfAsync(cancellationToken))
+            .Osds.Where(o => map.GetHostName(o.Osd_) is not null)
+            .ToLookup(o => map.GetHostName(o.Osd_)!);
         if (hosts.FirstOrDefault(name => !all.Contains(name)) is { } unknown)
         {
             throw new AdminException(
-                ErrorCode.HostNotFound, $"no OSD found on host '{unknown}'; to list its disks, run 'cairn-osd disks' on that host");
+                ErrorCode.HostNotFound,
+                $"no OSD found on host '{unknown}'; to list its disks, run 'cairn-osd disks' on that host"
+            );
         }
 
         List<(DiskInfo[] Disks, string? Problem)> found = [];
-        foreach (IGrouping<string, DfReply.Types.Osd>[] batch in all.Where(host => hosts.Count == 0 || hosts.Contains(host.Key))
-            .OrderBy(static host => host.Key, StringComparer.Ordinal).Chunk(MaxConcurrentHosts))
+        foreach (
+            IGrouping<string, DfReply.Types.Osd>[] batch in all.Where(host =>
+                    hosts.Count == 0 || hosts.Contains(host.Key)
+                )
+                .OrderBy(static host => host.Key, StringComparer.Ordinal)
+                .Chunk(MaxConcurrentHosts)
+        )
         {
             found.AddRange(await Task.WhenAll(batch.Select(host => QueryHostAsync(map, host, cancellationToken))));
         }
 
-        return new DiskListing([.. found.SelectMany(static f => f.Disks)], [.. found.Select(static f => f.Problem).OfType<string>()]);
+        return new DiskListing(
+            [.. found.SelectMany(static f => f.Disks)],
+            [.. found.Select(static f => f.Problem).OfType<string>()]
+        );
     }
 
     /// <summary>Checks that a host can be shut down safely, and keeps its OSDs from being marked out.</summary>
-    /// <param name="force">Whether to proceed even if PGs would become inactive or the monitors would lose quorum.</param>
-    public Task<CommandOutcome> EnterMaintenanceAsync(string host, bool force = false, CancellationToken cancellationToken = default) =>
-        SetMaintenanceAsync(host, release: false, force, cancellationToken);
+    /// <param name="force">
+    /// Whether to proceed even if PGs would become inactive or the monitors would lose quorum.
+    /// </param>
+    public Task<CommandOutcome> EnterMaintenanceAsync(
+        string host,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    ) => SetMaintenanceAsync(host, release: false, force, cancellationToken);
 
     /// <summary>Takes a host out of maintenance mode.</summary>
-    /// <param name="force">Whether to proceed even if some of its OSDs are down, and will therefore be marked out.</param>
-    public Task<CommandOutcome> ExitMaintenanceAsync(string host, bool force = false, CancellationToken cancellationToken = default) =>
-        SetMaintenanceAsync(host, release: true, force, cancellationToken);
+    /// <param name="force">
+    /// Whether to proceed even if some of its OSDs are down, and will therefore be marked out.
+    /// </param>
+    public Task<CommandOutcome> ExitMaintenanceAsync(
+        string host,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    ) => SetMaintenanceAsync(host, release: true, force, cancellationToken);
 
-    private async Task<CommandOutcome> SetMaintenanceAsync(string host, bool release, bool force, CancellationToken cancellationToken)
+    private async Task<CommandOutcome> SetMaintenanceAsync(
+        string host,
+        bool release,
+        bool force,
+        CancellationToken cancellationToken
+    )
     {
         int[] osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
-        OsdMaintenance maintenance = new() { Osds = { osds }, Maintenance = true, Release = release, Force = force, DisplayName = host };
+        OsdMaintenance maintenance = new()
+        {
+            Osds = { osds },
+            Maintenance = true,
+            Release = release,
+            Force = force,
+            DisplayName = host,
+        };
         long started = _monitors.Time.GetTimestamp();
         while (true)
         {
@@ -101,7 +165,8 @@ public sealed class HostAdmin
             {
                 return await _monitors.ApplyAsync(new() { OsdMaintenance = maintenance }, cancellationToken);
             }
-            catch (AdminException e) when (e.Reason == ErrorCode.PgUnavailable && _monitors.Time.GetElapsedTime(started) < PeeringTimeout)
+            catch (AdminException e)
+                when (e.Reason == ErrorCode.PgUnavailable && _monitors.Time.GetElapsedTime(started) < PeeringTimeout)
             {
                 // PGs are briefly inactive whenever they peer, for example because the balancer has moved them.
                 await Task.Delay(RetryDelay, _monitors.Time, cancellationToken);
@@ -110,17 +175,37 @@ public sealed class HostAdmin
     }
 
     private async Task<(DiskInfo[] Disks, string? Problem)> QueryHostAsync(
-        OsdMap map, IGrouping<string, DfReply.Types.Osd> host, CancellationToken cancellationToken)
+        OsdMap map,
+        IGrouping<string, DfReply.Types.Osd> host,
+        CancellationToken cancellationToken
+    )
     {
-        (DiskInfo[] present, string? problem) = ([], $"cannot list the current disks of {host.Key}: none of its OSDs is up");
+        (DiskInfo[] present, string? problem) = (
+            [],
+            $"cannot list the current disks of {host.Key}: none of its OSDs is up"
+        );
         if (host.FirstOrDefault(static o => o.Up) is { } osd)
         {
             try
             {
                 ListDisksReply reply = await _monitors.CallOsdAsync(
-                    map, new OsdId(osd.Osd_), static (o, call) => o.ListDisksAsync(new(), call), cancellationToken);
-                present = [.. reply.Disks.Select(
-                    d => new DiskInfo(host.Key, d.Path, d.Bytes, d.DeviceClass, d.Model, d.Serial, d.UnavailableReason))];
+                    map,
+                    new OsdId(osd.Osd_),
+                    static (o, call) => o.ListDisksAsync(new(), call),
+                    cancellationToken
+                );
+                present =
+                [
+                    .. reply.Disks.Select(d => new DiskInfo(
+                        host.Key,
+                        d.Path,
+                        d.Bytes,
+                        d.DeviceClass,
+                        d.Model,
+                        d.Serial,
+                        d.UnavailableReason
+                    )),
+                ];
                 problem = null;
             }
             catch (AdminException e)
@@ -132,9 +217,19 @@ public sealed class HostAdmin
         // A dead disk may have disappeared from its host, and is the one whose serial number is needed.
         IEnumerable<DiskInfo> missing =
             from o in host
-            where !o.Up && o.Disk is { } disk && !present.Any(p => disk.Serial.Length > 0 ? p.Serial == disk.Serial : p.Path == disk.Path)
-            select new DiskInfo(host.Key, o.Disk.Path, o.Disk.Bytes, o.DeviceClass, o.Disk.Model, o.Disk.Serial,
-                $"osd.{o.Osd_} (down; last known disk)");
+            where
+                !o.Up
+                && o.Disk is { } disk
+                && !present.Any(p => disk.Serial.Length > 0 ? p.Serial == disk.Serial : p.Path == disk.Path)
+            select new DiskInfo(
+                host.Key,
+                o.Disk.Path,
+                o.Disk.Bytes,
+                o.DeviceClass,
+                o.Disk.Model,
+                o.Disk.Serial,
+                $"osd.{o.Osd_} (down; last known disk)"
+            );
         return ([.. present, .. missing], problem);
     }
 }
@@ -142,16 +237,22 @@ public sealed class HostAdmin
 /// <summary>What a host runs and uses after it has joined.</summary>
 public sealed record HostJoinOptions
 {
-    /// <summary>Whether the host runs a monitor, which is named after it. A monitor's key grants full access to the cluster.</summary>
+    /// <summary>
+    /// Whether the host runs a monitor, which is named after it. A monitor's key grants full access to the cluster.
+    /// </summary>
     public bool Monitor { get; init; }
 
     /// <summary>The pools whose volumes the host may attach and serve. They need not exist yet.</summary>
     public IReadOnlyList<string> Pools { get; init; } = [];
 
-    /// <summary>OSDs whose disks have been moved to the host. The host's own OSDs that are down are always included.</summary>
+    /// <summary>
+    /// OSDs whose disks have been moved to the host. The host's own OSDs that are down are always included.
+    /// </summary>
     public IReadOnlyList<int> MovedOsds { get; init; } = [];
 
-    /// <summary>Whether to proceed although the host has volumes open. If another machine redeems the token, their I/O blocks.</summary>
+    /// <summary>
+    /// Whether to proceed although the host has volumes open. If another machine redeems the token, their I/O blocks.
+    /// </summary>
     public bool Confirm { get; init; }
 
     /// <summary>The lifetime of the token, at most 30 days.</summary>
@@ -165,7 +266,15 @@ public sealed record HostToken(string Host, string Token, IReadOnlyList<string> 
 /// <summary>A host and the totals of its OSDs.</summary>
 /// <param name="NoOut">The host's OSDs that have the per-OSD noout flag.</param>
 public sealed record HostInfo(
-    string Host, IReadOnlyList<int> Osds, int Up, int In, ulong CapacityBytes, ulong UsedBytes, bool Maintenance, IReadOnlyList<int> NoOut);
+    string Host,
+    IReadOnlyList<int> Osds,
+    int Up,
+    int In,
+    ulong CapacityBytes,
+    ulong UsedBytes,
+    bool Maintenance,
+    IReadOnlyList<int> NoOut
+);
 
 /// <summary>The disks of several hosts.</summary>
 /// <param name="Problems">One sentence for each host that could not be queried.</param>
@@ -173,7 +282,15 @@ public sealed record DiskListing(IReadOnlyList<DiskInfo> Disks, IReadOnlyList<st
 
 /// <summary>A disk of a host.</summary>
 /// <param name="Use">A description of what the disk is used for, or empty if it is free.</param>
-public sealed record DiskInfo(string Host, string Path, ulong Bytes, string DeviceClass, string Model, string Serial, string Use)
+public sealed record DiskInfo(
+    string Host,
+    string Path,
+    ulong Bytes,
+    string DeviceClass,
+    string Model,
+    string Serial,
+    string Use
+)
 {
     /// <summary>Whether the disk is available for a new OSD.</summary>
     public bool Free => Use.Length == 0;

@@ -9,7 +9,9 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Admin.Monitors;
 
-/// <summary>Manages the monitor quorum. Monitors are named "a" or "mon.a". Daemons and clients learn of changes automatically.</summary>
+/// <summary>
+/// Manages the monitor quorum. Monitors are named "a" or "mon.a". Daemons and clients learn of changes automatically.
+/// </summary>
 public sealed class MonitorAdmin
 {
     /// <summary>The port of a monitor whose address has none.</summary>
@@ -19,7 +21,9 @@ public sealed class MonitorAdmin
 
     internal MonitorAdmin(MonitorConnection monitors) => _monitors = monitors;
 
-    /// <summary>Gets the quorum and its leader. Without a leader no monitor knows the state of the others, so each is probed.</summary>
+    /// <summary>
+    /// Gets the quorum and its leader. Without a leader no monitor knows the state of the others, so each is probed.
+    /// </summary>
     public async Task<QuorumStatus> GetQuorumAsync(CancellationToken cancellationToken = default)
     {
         QuorumStatus quorum = QuorumStatus.From(await _monitors.GetMonStatAsync(cancellationToken));
@@ -29,10 +33,12 @@ public sealed class MonitorAdmin
         }
 
         QuorumProbeResult probe = await _monitors.Quorum.ProbeAsync(cancellationToken);
-        bool IsReachable(MonitorStatus m) => probe.Monitors.Any(p => p.IsReachable && (p.Name == m.Name || p.Address == m.Address));
+        bool IsReachable(MonitorStatus m) =>
+            probe.Monitors.Any(p => p.IsReachable && (p.Name == m.Name || p.Address == m.Address));
         return quorum with
         {
-            Monitors = [.. quorum.Monitors.Select(m => m with { Reachable = IsReachable(m) })], Problem = probe.GetNoQuorumReason(),
+            Monitors = [.. quorum.Monitors.Select(m => m with { Reachable = IsReachable(m) })],
+            Problem = probe.GetNoQuorumReason(),
         };
     }
 
@@ -41,11 +47,22 @@ public sealed class MonitorAdmin
     /// <param name="raftAddress">The address for Raft traffic. If null, it is the next port.</param>
     /// <param name="isMove">Whether the monitor is already a member, and is moving to this address.</param>
     public Task<CommandOutcome> AddAsync(
-        string name, string address, string? raftAddress = null, bool isMove = false, CancellationToken cancellationToken = default)
+        string name,
+        string address,
+        string? raftAddress = null,
+        bool isMove = false,
+        CancellationToken cancellationToken = default
+    )
     {
         HostPort service = ParseAddress(address);
         HostPort raft = raftAddress is null ? service with { Port = service.Port + 1 } : ParseAddress(raftAddress);
-        MonAdd add = new() { Name = ParseName(name), Address = $"{service}", RaftAddress = $"{raft}", IsMove = isMove };
+        MonAdd add = new()
+        {
+            Name = ParseName(name),
+            Address = $"{service}",
+            RaftAddress = $"{raft}",
+            IsMove = isMove,
+        };
         return _monitors.ApplyAsync(new() { MonAdd = add }, cancellationToken);
     }
 
@@ -56,12 +73,23 @@ public sealed class MonitorAdmin
             ? _monitors.ApplyAsync(new() { MonRemove = new() { Name = ParseName(name) } }, cancellationToken)
             : throw new AdminException(ErrorCode.InvalidName, "invalid monitor name; see 'cairn mon stat'");
 
-    /// <summary>Checks whether monitors, given by name or by host, can be stopped at the same time without losing quorum.</summary>
-    public Task<SafetyCheck> CheckOkToStopAsync(IEnumerable<string> names, CancellationToken cancellationToken = default) =>
-        SafetyCheck.RunAsync(_monitors, new SafetyRequest { Monitors = { names.Select(ParseName) } }, cancellationToken);
+    /// <summary>
+    /// Checks whether monitors, given by name or by host, can be stopped at the same time without losing quorum.
+    /// </summary>
+    public Task<SafetyCheck> CheckOkToStopAsync(
+        IEnumerable<string> names,
+        CancellationToken cancellationToken = default
+    ) =>
+        SafetyCheck.RunAsync(
+            _monitors,
+            new SafetyRequest { Monitors = { names.Select(ParseName) } },
+            cancellationToken
+        );
 
     /// <summary>Backs up the monitors' state.</summary>
-    /// <param name="path">A file to write the backup to, or null. An existing file is replaced only when the backup is complete.</param>
+    /// <param name="path">
+    /// A file to write the backup to, or null. An existing file is replaced only when the backup is complete.
+    /// </param>
     public async Task<MonitorBackup> BackUpAsync(string? path = null, CancellationToken cancellationToken = default)
     {
         if (path is not null)
@@ -69,25 +97,35 @@ public sealed class MonitorAdmin
             MonitorBackupFile.ValidateDestination(path);
         }
 
-        BackupReply reply = await _monitors.CallAsync(static (m, call) => m.BackupAsync(new(), call), cancellationToken);
-        await (path is null ? Task.CompletedTask
-            : MonitorBackupFile.WriteAsync(Path.GetFullPath(path), reply.File.Memory, cancellationToken));
+        BackupReply reply = await _monitors.CallAsync(
+            static (m, call) => m.BackupAsync(new(), call),
+            cancellationToken
+        );
+        await (
+            path is null
+                ? Task.CompletedTask
+                : MonitorBackupFile.WriteAsync(Path.GetFullPath(path), reply.File.Memory, cancellationToken)
+        );
         return new MonitorBackup(reply.Epoch, reply.File.Memory);
     }
 
-    internal static string ParseName(string text) => text.StartsWith("mon.", StringComparison.Ordinal) ? text[4..] : text;
+    internal static string ParseName(string text) =>
+        text.StartsWith("mon.", StringComparison.Ordinal) ? text[4..] : text;
 
     private static HostPort ParseAddress(string text) =>
         (HostPort.TryParse(text, out HostPort address) || HostPort.TryParse($"{text}:{DefaultPort}", out address))
         && !IsMalformedIPv4(address.Host)
             ? address
             : throw new AdminException(
-                ErrorCode.Usage, $"invalid address '{text}': expected HOST or HOST:PORT, with an IPv6 address in brackets");
+                ErrorCode.Usage,
+                $"invalid address '{text}': expected HOST or HOST:PORT, with an IPv6 address in brackets"
+            );
 
     /// <summary>
-    /// Detects a malformed IPv4 address. A host name never consists only of digits and dots, but 999.1.1.1 would otherwise be accepted as
-    /// one, and 10.0.1 would be parsed as 10.0.0.1.
+    /// Detects a malformed IPv4 address. A host name never consists only of digits and dots, but 999.1.1.1 would
+    /// otherwise be accepted as one, and 10.0.1 would be parsed as 10.0.0.1.
     /// </summary>
     private static bool IsMalformedIPv4(string host) =>
-        host.All(static c => c == '.' || char.IsAsciiDigit(c)) && !(IPAddress.TryParse(host, out IPAddress? ip) && ip.ToString() == host);
+        host.All(static c => c == '.' || char.IsAsciiDigit(c))
+        && !(IPAddress.TryParse(host, out IPAddress? ip) && ip.ToString() == host);
 }

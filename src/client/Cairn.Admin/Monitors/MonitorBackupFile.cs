@@ -14,7 +14,9 @@ internal static class MonitorBackupFile
         if (path.Length == 0 || Path.EndsInDirectorySeparator(path) || Directory.Exists(path))
         {
             throw new AdminException(
-                ErrorCode.Usage, $"'{path}' is not a file name; specify a file, such as {Path.Join(path, "monitors.backup")}");
+                ErrorCode.Usage,
+                $"'{path}' is not a file name; specify a file, such as {Path.Join(path, "monitors.backup")}"
+            );
         }
 
         if (FileModeInfo.FromPath(path) is { IsRegularFile: false })
@@ -24,18 +26,27 @@ internal static class MonitorBackupFile
 
         if (Path.GetDirectoryName(Path.GetFullPath(path)) is var directory && !Directory.Exists(directory))
         {
-            throw new AdminException(ErrorCode.FileNotFound, $"cannot write {path}: directory {directory} does not exist");
+            throw new AdminException(
+                ErrorCode.FileNotFound,
+                $"cannot write {path}: directory {directory} does not exist"
+            );
         }
     }
 
     /// <summary>Writes the file atomically, so that an incomplete backup never replaces the previous one.</summary>
     public static async Task WriteAsync(string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
-        path = KernelPath.FollowLinks(path) ?? throw new AdminException(ErrorCode.InvalidArgument, $"{path} does not lead to a file");
+        path = KernelPath.FollowLinks(path)
+            ?? throw new AdminException(ErrorCode.InvalidArgument, $"{path} does not lead to a file");
         string part = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
         try
         {
-            FileStreamOptions options = new() { Mode = FileMode.CreateNew, Access = FileAccess.Write, UnixCreateMode = OwnerOnly };
+            FileStreamOptions options = new()
+            {
+                Mode = FileMode.CreateNew,
+                Access = FileAccess.Write,
+                UnixCreateMode = OwnerOnly,
+            };
             await using (FileStream output = new(part, options))
             {
                 await output.WriteAsync(bytes, cancellationToken);
@@ -48,7 +59,9 @@ internal static class MonitorBackupFile
         {
             // The exception message names the temporary file, which means nothing to the user.
             throw new AdminException(
-                ErrorCode.IoError, $"cannot write the backup: {e.Message.Replace(part, path, StringComparison.Ordinal)}");
+                ErrorCode.IoError,
+                $"cannot write the backup: {e.Message.Replace(part, path, StringComparison.Ordinal)}"
+            );
         }
         finally
         {

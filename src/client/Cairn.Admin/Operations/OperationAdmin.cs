@@ -4,8 +4,8 @@ using Cairn.Maps.Commands;
 namespace Cairn.Admin.Operations;
 
 /// <summary>
-/// Starts, lists and cancels long operations. A method that starts one returns immediately, and returns the existing operation if an
-/// identical one is in progress. OSDs are selected as in <see cref="Osds.OsdManager"/>.
+/// Starts, lists and cancels long operations. A method that starts one returns immediately, and returns the existing
+/// operation if an identical one is in progress. OSDs are selected as in <see cref="Osds.OsdManager"/>.
 /// </summary>
 public sealed class OperationAdmin
 {
@@ -17,23 +17,55 @@ public sealed class OperationAdmin
 
     internal OperationAdmin(MonitorConnection monitors) => _monitors = monitors;
 
-    /// <summary>Moves all data off OSDs by setting their CRUSH weight to zero, so that removing them later moves nothing.</summary>
-    /// <param name="force">Whether to proceed even if the other OSDs lack the space, or PGs would become undersized.</param>
-    public async Task<OperationInfo> DrainAsync(IEnumerable<string> names, bool force = false, CancellationToken cancellationToken =
-        default) =>
+    /// <summary>
+    /// Moves all data off OSDs by setting their CRUSH weight to zero, so that removing them later moves nothing.
+    /// </summary>
+    /// <param name="force">
+    /// Whether to proceed even if the other OSDs lack the space, or PGs would become undersized.
+    /// </param>
+    public async Task<OperationInfo> DrainAsync(
+        IEnumerable<string> names,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    ) =>
         await StartAsync(
-            new() { Kind = OperationKind.Drain, Osds = { await _monitors.SelectOsdsAsync(names, cancellationToken) }, Force = force },
-            cancellationToken);
+            new()
+            {
+                Kind = OperationKind.Drain,
+                Osds = { await _monitors.SelectOsdsAsync(names, cancellationToken) },
+                Force = force,
+            },
+            cancellationToken
+        );
 
     /// <summary>Drains an OSD, then stops and destroys it when that is safe. Its ID is kept for the new disk.</summary>
-    /// <param name="skipDrain">Whether to stop it immediately. Its PGs are then degraded until the new disk is backfilled.</param>
-    public Task<OperationInfo> ReplaceAsync(int osd, bool skipDrain = false, CancellationToken cancellationToken = default) =>
-        StartAsync(new() { Kind = OperationKind.Replace, Osds = { osd }, SkipDrain = skipDrain }, cancellationToken);
+    /// <param name="skipDrain">
+    /// Whether to stop it immediately. Its PGs are then degraded until the new disk is backfilled.
+    /// </param>
+    public Task<OperationInfo> ReplaceAsync(
+        int osd,
+        bool skipDrain = false,
+        CancellationToken cancellationToken = default
+    ) =>
+        StartAsync(
+            new()
+            {
+                Kind = OperationKind.Replace,
+                Osds = { osd },
+                SkipDrain = skipDrain,
+            },
+            cancellationToken
+        );
 
     /// <summary>Drains OSDs, then stops and removes them when that is safe.</summary>
-    public async Task<OperationInfo> RetireAsync(IEnumerable<string> names, CancellationToken cancellationToken = default) =>
+    public async Task<OperationInfo> RetireAsync(
+        IEnumerable<string> names,
+        CancellationToken cancellationToken = default
+    ) =>
         await StartAsync(
-        new() { Kind = OperationKind.Retire, Osds = { await _monitors.SelectOsdsAsync(names, cancellationToken) } }, cancellationToken);
+            new() { Kind = OperationKind.Retire, Osds = { await _monitors.SelectOsdsAsync(names, cancellationToken) } },
+            cancellationToken
+        );
 
     /// <summary>Retires all OSDs of a host, and removes the host from the CRUSH map.</summary>
     /// <exception cref="AdminException">The host runs a monitor, or the other OSDs cannot take its data.</exception>
@@ -42,10 +74,11 @@ public sealed class OperationAdmin
 
     /// <summary>Lists the operations in progress and the last 100 that have ended, oldest first.</summary>
     public async Task<IReadOnlyList<OperationInfo>> ListAsync(CancellationToken cancellationToken = default) =>
-    [
-        .. (await _monitors.CallAsync(static (m, call) => m.ListOperationsAsync(new(), call), cancellationToken)).Operations
-            .Select(OperationInfo.From),
-    ];
+        [
+            .. (
+                await _monitors.CallAsync(static (m, call) => m.ListOperationsAsync(new(), call), cancellationToken)
+            ).Operations.Select(OperationInfo.From),
+        ];
 
     /// <summary>Gets one operation.</summary>
     /// <exception cref="AdminException">It does not exist.</exception>
@@ -53,20 +86,40 @@ public sealed class OperationAdmin
         (await ListAsync(cancellationToken)).FirstOrDefault(o => o.Id == id)
         ?? throw new AdminException(ErrorCode.NotFound, $"operation {id} does not exist; see 'cairn operation ls'");
 
-    /// <summary>Cancels an operation, or undoes a completed drain, and restores the weights of its OSDs. It starts no OSD.</summary>
+    /// <summary>
+    /// Cancels an operation, or undoes a completed drain, and restores the weights of its OSDs. It starts no OSD.
+    /// </summary>
     /// <param name="force">Whether to proceed even if its OSDs have been asked to stop and may still do so.</param>
-    public async Task<CommandOutcome> CancelAsync(ulong id, bool force = false, CancellationToken cancellationToken = default) =>
-        await (await GetAsync(id, cancellationToken) is { Type: OperationType.RotateCa, EndedUnixMs: 0 }
-            ? new Auth.AuthAdmin(_monitors).AbortCaRotationAsync(force, cancellationToken)
-            : _monitors.ApplyAsync(new() { OperationCancel = new() { Id = id, Force = force } }, cancellationToken));
+    public async Task<CommandOutcome> CancelAsync(
+        ulong id,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    ) =>
+        await (
+            await GetAsync(id, cancellationToken) is { Type: OperationType.RotateCa, EndedUnixMs: 0 }
+                ? new Auth.AuthAdmin(_monitors).AbortCaRotationAsync(force, cancellationToken)
+                : _monitors.ApplyAsync(
+                    new()
+                    {
+                        OperationCancel = new() { Id = id, Force = force },
+                    },
+                    cancellationToken
+                )
+        );
 
     /// <summary>Waits until an operation has completed, and sends notices about its progress.</summary>
     /// <param name="timeout">Zero means no limit.</param>
-    /// <exception cref="AdminException">The operation was canceled, or the wait timed out, in which case it continues.</exception>
-    public async Task<OperationInfo> WaitAsync(ulong id, TimeSpan timeout = default, CancellationToken cancellationToken = default)
+    /// <exception cref="AdminException">
+    /// The operation was canceled, or the wait timed out, in which case it continues.
+    /// </exception>
+    public async Task<OperationInfo> WaitAsync(
+        ulong id,
+        TimeSpan timeout = default,
+        CancellationToken cancellationToken = default
+    )
     {
         long started = _monitors.Time.GetTimestamp();
-        for (TimeSpan nextReport = TimeSpan.Zero; ;)
+        for (TimeSpan nextReport = TimeSpan.Zero; ; )
         {
             OperationInfo operation = await GetAsync(id, cancellationToken);
             TimeSpan waited = _monitors.Time.GetElapsedTime(started);
@@ -74,7 +127,10 @@ public sealed class OperationAdmin
             {
                 return operation.State == OperationState.Completed
                     ? operation
-                    : throw new AdminException(ErrorCode.ConcurrentChange, $"operation {id} did not complete: {operation.Status}");
+                    : throw new AdminException(
+                        ErrorCode.ConcurrentChange,
+                        $"operation {id} did not complete: {operation.Status}"
+                    );
             }
 
             if (timeout > TimeSpan.Zero && waited > timeout)
@@ -82,7 +138,8 @@ public sealed class OperationAdmin
                 throw new AdminException(
                     ErrorCode.TimedOut,
                     $"timed out after {UnitFormatter.FormatDuration(timeout)}: {operation.Status}. The operation continues; "
-                    + $"run 'cairn operation wait {id}' or 'cairn operation cancel {id}'");
+                        + $"run 'cairn operation wait {id}' or 'cairn operation cancel {id}'"
+                );
             }
 
             if (waited >= nextReport && operation.Status.Length > 0)
@@ -92,12 +149,16 @@ public sealed class OperationAdmin
             }
 
             // Moving data takes hours.
-            TimeSpan delay = TimeSpan.FromTicks(Math.Clamp(waited.Ticks / 10, MinPollInterval.Ticks, MaxPollInterval.Ticks));
+            TimeSpan delay = TimeSpan.FromTicks(
+                Math.Clamp(waited.Ticks / 10, MinPollInterval.Ticks, MaxPollInterval.Ticks)
+            );
             await Task.Delay(delay, _monitors.Time, cancellationToken);
         }
     }
 
     private async Task<OperationInfo> StartAsync(OperationStart start, CancellationToken cancellationToken) =>
-        await GetAsync((await _monitors.ExecuteCommandAsync(new() { OperationStart = start }, cancellationToken)).Operation,
-            cancellationToken);
+        await GetAsync(
+            (await _monitors.ExecuteCommandAsync(new() { OperationStart = start }, cancellationToken)).Operation,
+            cancellationToken
+        );
 }

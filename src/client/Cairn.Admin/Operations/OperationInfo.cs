@@ -57,14 +57,32 @@ public enum OperationState
 /// <param name="Progress">The fraction of its PGs that have moved, or of its steps that are done, from 0 to 1.</param>
 /// <param name="Status">A sentence that says what it is waiting for, or how it ended. May be empty.</param>
 public sealed record OperationInfo(
-    ulong Id, OperationType Type, IReadOnlyList<int> Osds, string Host, string Owner, long StartedUnixMs, long EndedUnixMs,
-    OperationState State, double Progress, string Status)
+    ulong Id,
+    OperationType Type,
+    IReadOnlyList<int> Osds,
+    string Host,
+    string Owner,
+    long StartedUnixMs,
+    long EndedUnixMs,
+    OperationState State,
+    double Progress,
+    string Status
+)
 {
     internal static OperationInfo From(OperationStatus status)
     {
         OperationRecord r = status.Record;
         return new(
-            r.Id, (OperationType)r.Kind, [.. r.Targets.Select(static t => t.Osd)], r.Host, r.Owner, r.StartedUnixMs, r.EndedUnixMs,
-            (OperationState)r.Phase, status.Progress, status.Message);
+            r.Id,
+            (OperationType)r.Kind,
+            [.. r.Targets.Select(static t => t.Osd)],
+            r.Host,
+            r.Owner,
+            r.StartedUnixMs,
+            r.EndedUnixMs,
+            (OperationState)r.Phase,
+            status.Progress,
+            status.Message
+        );
     }
 }

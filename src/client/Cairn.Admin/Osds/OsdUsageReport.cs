@@ -5,29 +5,57 @@ using Cairn.Messaging.Wire;
 namespace Cairn.Admin.Osds;
 
 /// <summary>The utilization of each OSD, and the totals.</summary>
-public sealed record OsdUsageReport(IReadOnlyList<OsdUsage> Osds, ulong CapacityBytes, ulong UsedBytes, ulong AvailableBytes)
+public sealed record OsdUsageReport(
+    IReadOnlyList<OsdUsage> Osds,
+    ulong CapacityBytes,
+    ulong UsedBytes,
+    ulong AvailableBytes
+)
 {
-    internal static OsdUsageReport From(DfReply reply) => new(
-        [
-            .. reply.Osds.Select(static o => new OsdUsage(
-                o.Osd_, o.Up ? OsdStatus.Up : OsdStatus.Down, o.In, o.Up && o.Stat is { Full: true }, o.CrushWeight, o.Reweight,
-                o.Stat?.CapacityBytes ?? 0, o.Stat?.UsedBytes ?? 0, o.Stat?.StoredBytes ?? 0, o.Stat?.AvailableBytes ?? 0, o.Pgs)
-            {
-                InMaintenance = o.InMaintenance, ReadErrors = o.Stat?.ReadErrors ?? 0,
-                CommitLatencyMs = (o.Stat?.CommitLatencyUs ?? 0) / 1000.0,
-            }),
-        ],
-        reply.CapacityBytes,
-        reply.UsedBytes,
-        reply.AvailableBytes);
+    internal static OsdUsageReport From(DfReply reply) =>
+        new(
+            [
+                .. reply.Osds.Select(static o => new OsdUsage(
+                    o.Osd_,
+                    o.Up ? OsdStatus.Up : OsdStatus.Down,
+                    o.In,
+                    o.Up && o.Stat is { Full: true },
+                    o.CrushWeight,
+                    o.Reweight,
+                    o.Stat?.CapacityBytes ?? 0,
+                    o.Stat?.UsedBytes ?? 0,
+                    o.Stat?.StoredBytes ?? 0,
+                    o.Stat?.AvailableBytes ?? 0,
+                    o.Pgs
+                )
+                {
+                    InMaintenance = o.InMaintenance,
+                    ReadErrors = o.Stat?.ReadErrors ?? 0,
+                    CommitLatencyMs = (o.Stat?.CommitLatencyUs ?? 0) / 1000.0,
+                }),
+            ],
+            reply.CapacityBytes,
+            reply.UsedBytes,
+            reply.AvailableBytes
+        );
 }
 
 /// <summary>The utilization of one OSD. Its sizes are 0 until it has reported.</summary>
 /// <param name="Full">Whether it refuses writes. It does so until it is clearly below the full ratio again.</param>
 /// <param name="StoredBytes">The size of its objects, without metadata and garbage.</param>
 public sealed record OsdUsage(
-    int Id, OsdStatus Status, bool In, bool Full, double CrushWeight, double Reweight, ulong CapacityBytes, ulong UsedBytes,
-    ulong StoredBytes, ulong AvailableBytes, uint Pgs)
+    int Id,
+    OsdStatus Status,
+    bool In,
+    bool Full,
+    double CrushWeight,
+    double Reweight,
+    ulong CapacityBytes,
+    ulong UsedBytes,
+    ulong StoredBytes,
+    ulong AvailableBytes,
+    uint Pgs
+)
 {
     /// <summary>Whether its host is in maintenance mode.</summary>
     [JsonIgnore]
@@ -45,24 +73,47 @@ public sealed record OsdUsage(
 /// <summary>The latencies of each OSD, for finding a slow disk or network link.</summary>
 public sealed record OsdLatencyReport(IReadOnlyList<OsdLatency> Osds)
 {
-    internal static OsdLatencyReport From(DfReply reply) => new(
-    [
-        .. from osd in reply.Osds
-           let s = osd.Stat ?? new OsdStat()
-           select new OsdLatency(
-               osd.Osd_, osd.DeviceClass, s.CommitLatencyUs / 1000.0, s.ReadLatencyUs / 1000.0, s.SustainedCommitLatencyUs / 1000.0,
-               s.SustainedReadLatencyUs / 1000.0, s.SlowestHeartbeatMs, s.ReadErrors, s.Version, osd.Up ? OsdStatus.Up : OsdStatus.Down,
-               s.DiskIo),
-    ]);
+    internal static OsdLatencyReport From(DfReply reply) =>
+        new([
+            .. from osd in reply.Osds
+            let s = osd.Stat ?? new OsdStat()
+            select new OsdLatency(
+                osd.Osd_,
+                osd.DeviceClass,
+                s.CommitLatencyUs / 1000.0,
+                s.ReadLatencyUs / 1000.0,
+                s.SustainedCommitLatencyUs / 1000.0,
+                s.SustainedReadLatencyUs / 1000.0,
+                s.SlowestHeartbeatMs,
+                s.ReadErrors,
+                s.Version,
+                osd.Up ? OsdStatus.Up : OsdStatus.Down,
+                s.DiskIo
+            ),
+        ]);
 }
 
 /// <summary>The latencies of one OSD.</summary>
-/// <param name="CommitLatencyMs">The median over the last few seconds, or 0 if the disk was idle. Reads are measured the same way.</param>
-/// <param name="SustainedCommitLatencyMs">The 25th percentile over the last few minutes, or 0 if it is not known yet.</param>
+/// <param name="CommitLatencyMs">
+/// The median over the last few seconds, or 0 if the disk was idle. Reads are measured the same way.
+/// </param>
+/// <param name="SustainedCommitLatencyMs">
+/// The 25th percentile over the last few minutes, or 0 if it is not known yet.
+/// </param>
 /// <param name="DiskIo">The kernel interface that the OSD uses for its disk.</param>
 public sealed record OsdLatency(
-    int Id, string DeviceClass, double CommitLatencyMs, double ReadLatencyMs, double SustainedCommitLatencyMs,
-    double SustainedReadLatencyMs, ulong SlowestHeartbeatMs, ulong ReadErrors, string Version, OsdStatus Status, string DiskIo);
+    int Id,
+    string DeviceClass,
+    double CommitLatencyMs,
+    double ReadLatencyMs,
+    double SustainedCommitLatencyMs,
+    double SustainedReadLatencyMs,
+    ulong SlowestHeartbeatMs,
+    ulong ReadErrors,
+    string Version,
+    OsdStatus Status,
+    string DiskIo
+);
 
 /// <summary>The client operations in flight on an OSD, oldest first.</summary>
 /// <param name="ComplaintMs">The age at which an operation counts as slow.</param>
@@ -70,14 +121,32 @@ public sealed record OsdOps(ulong ComplaintMs, IReadOnlyList<InFlightOp> Ops);
 
 /// <summary>A client operation that has not completed.</summary>
 public sealed record InFlightOp(
-    string Request, string Pgid, string Object, string Steps, string Client, string State, ulong AgeMs, bool Slow);
+    string Request,
+    string Pgid,
+    string Object,
+    string Steps,
+    string Client,
+    string State,
+    ulong AgeMs,
+    bool Slow
+);
 
 /// <summary>The most recent slow operations of an OSD and the slowest since it started, slowest first.</summary>
 /// <param name="ThresholdMs">The duration from which operations are recorded.</param>
 public sealed record HistoricOps(ulong ThresholdMs, IReadOnlyList<HistoricOp> Ops);
 
 /// <summary>A slow client operation that has completed.</summary>
-/// <param name="QueuedMs">The part of <paramref name="TookMs"/> that the operation spent queued before its PG started it.</param>
+/// <param name="QueuedMs">
+/// The part of <paramref name="TookMs"/> that the operation spent queued before its PG started it.
+/// </param>
 public sealed record HistoricOp(
-    long ArrivedUnixMs, ulong TookMs, ulong QueuedMs, string Request, string Client, string Pgid, string Object, string Steps,
-    string Outcome);
+    long ArrivedUnixMs,
+    ulong TookMs,
+    ulong QueuedMs,
+    string Request,
+    string Client,
+    string Pgid,
+    string Object,
+    string Steps,
+    string Outcome
+);

@@ -4,8 +4,8 @@ using Cairn.Maps.Stats;
 namespace Cairn.Admin.Pgs;
 
 /// <summary>
-/// Determines whether all data is fully replicated on the right OSDs. PG reports lag slightly, so after a map change a PG may still report
-/// active+clean for its old OSDs. Each report must therefore match the OSDs in the latest map.
+/// Determines whether all data is fully replicated on the right OSDs. PG reports lag slightly, so after a map change a
+/// PG may still report active+clean for its old OSDs. Each report must therefore match the OSDs in the latest map.
 /// </summary>
 internal static class CleanStateChecker
 {
@@ -28,7 +28,8 @@ internal static class CleanStateChecker
             }
         }
 
-        return unclean.Count == 0 ? null
+        return unclean.Count == 0
+            ? null
             : $"{unclean.Count} of {total} PGs are not clean: {string.Join(", ", unclean.Take(5))}{(unclean.Count > 5 ? ", ..." : "")}";
     }
 
@@ -36,12 +37,14 @@ internal static class CleanStateChecker
     {
         PgMapping expected = map.MapPg(pg);
         int copies = expected.Up.Count(o => o.IsValid);
-        return copies < pool.Size ? $"maps to only {copies} of {pool.Size} OSDs (CRUSH cannot find enough OSDs that are up and in)"
+        return copies < pool.Size
+                ? $"maps to only {copies} of {pool.Size} OSDs (CRUSH cannot find enough OSDs that are up and in)"
             : stat is null ? "has not reported its state"
             : !stat.States.HasFlag(PgStates.Active | PgStates.Clean) ? stat.State
             : !expected.Up.Select(o => o.Value).SequenceEqual(stat.Acting)
                 ? "last reported an acting set that differs from its current up set"
-            : pg.Seed >= pool.PgpNum && !pool.Flags.HasFlag(PoolFlags.NoPgChange) ? "has split from its parent, and will migrate"
+            : pg.Seed >= pool.PgpNum && !pool.Flags.HasFlag(PoolFlags.NoPgChange)
+                ? "has split from its parent, and will migrate"
             : null;
     }
 }

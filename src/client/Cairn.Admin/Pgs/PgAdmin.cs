@@ -23,8 +23,12 @@ public sealed class PgAdmin
     /// <param name="states">The names of states that a PG must all be in, such as "degraded".</param>
     /// <param name="osd">An OSD that must be in the PG's up or acting set.</param>
     public async Task<IReadOnlyList<PgReport>> ListAsync(
-        IEnumerable<string>? pgs = null, string? pool = null, IEnumerable<string>? states = null, string? osd = null,
-        CancellationToken cancellationToken = default)
+        IEnumerable<string>? pgs = null,
+        string? pool = null,
+        IEnumerable<string>? states = null,
+        string? osd = null,
+        CancellationToken cancellationToken = default
+    )
     {
         PgDumpRequest request = new() { States = { states ?? [] }, Pgs = { pgs ?? [] } };
         if (osd is not null)
@@ -46,8 +50,12 @@ public sealed class PgAdmin
         _monitors.ReadMapAsync(map => PgPlacement.From(map, map.RequirePg(pg)), cancellationToken);
 
     /// <summary>Computes an object's placement the way clients do. The object does not have to exist.</summary>
-    public async Task<ObjectPlacement> MapObjectAsync(string pool, string name, string nspace = "", CancellationToken cancellationToken =
-        default)
+    public async Task<ObjectPlacement> MapObjectAsync(
+        string pool,
+        string name,
+        string nspace = "",
+        CancellationToken cancellationToken = default
+    )
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
         long id = map.RequirePool(pool).Id;
@@ -55,35 +63,70 @@ public sealed class PgAdmin
         return new ObjectPlacement(p.Epoch, pool, id, name, p.Pgid, p.Up, p.UpPrimary, p.Acting, p.ActingPrimary);
     }
 
-    /// <summary>Gets the detailed state of a PG from its primary. It is meant for diagnosis, and may change between releases.</summary>
-    public async Task<JsonElement> QueryAsync(string pg, CancellationToken cancellationToken = default) => JsonElement.Parse(
-        (await CallPrimaryAsync(pg, static (o, id, call) => o.QueryPgAsync(new() { Pool = id.Pool, Seed = id.Seed }, call),
-            cancellationToken))
-            .Json);
+    /// <summary>
+    /// Gets the detailed state of a PG from its primary. It is meant for diagnosis, and may change between releases.
+    /// </summary>
+    public async Task<JsonElement> QueryAsync(string pg, CancellationToken cancellationToken = default) =>
+        JsonElement.Parse(
+            (
+                await CallPrimaryAsync(
+                    pg,
+                    static (o, id, call) => o.QueryPgAsync(new() { Pool = id.Pool, Seed = id.Seed }, call),
+                    cancellationToken
+                )
+            ).Json
+        );
 
     /// <summary>Lists the objects that scrubs found to be inconsistent.</summary>
     public async Task<InconsistentPg> ListInconsistentAsync(string pg, CancellationToken cancellationToken = default)
     {
         ListInconsistentReply reply = await CallPrimaryAsync(
-            pg, static (o, id, call) => o.ListInconsistentAsync(new() { Pool = id.Pool, Seed = id.Seed }, call), cancellationToken);
+            pg,
+            static (o, id, call) => o.ListInconsistentAsync(new() { Pool = id.Pool, Seed = id.Seed }, call),
+            cancellationToken
+        );
         IEnumerable<InconsistentObjectInfo> objects = reply.Objects.Select(static o => new InconsistentObjectInfo(
-            o.Namespace, o.Name, o.Version, o.HasAuthoritativeOsd ? o.AuthoritativeOsd : null,
-            [.. o.Copies.Select(static c => new BadReplica(c.Osd, [.. c.Errors]))]));
+            o.Namespace,
+            o.Name,
+            o.Version,
+            o.HasAuthoritativeOsd ? o.AuthoritativeOsd : null,
+            [.. o.Copies.Select(static c => new BadReplica(c.Osd, [.. c.Errors]))]
+        ));
         return new InconsistentPg(pg, reply.Errors, [.. objects]);
     }
 
     /// <summary>Marks a PG's unfound objects as lost, so that blocked requests can proceed.</summary>
-    /// <param name="delete">Whether to remove the objects, instead of reverting each to its newest surviving version.</param>
+    /// <param name="delete">
+    /// Whether to remove the objects, instead of reverting each to its newest surviving version.
+    /// </param>
     /// <param name="confirm">Confirms that the latest writes to the objects are permanently lost.</param>
     /// <returns>The number of objects.</returns>
-    /// <exception cref="AdminException">The PG has unfound objects, and <paramref name="confirm"/> is false.</exception>
-    public async Task<uint> MarkUnfoundLostAsync(string pg, bool delete, bool confirm, CancellationToken cancellationToken = default)
+    /// <exception cref="AdminException">
+    /// The PG has unfound objects, and <paramref name="confirm"/> is false.
+    /// </exception>
+    public async Task<uint> MarkUnfoundLostAsync(
+        string pg,
+        bool delete,
+        bool confirm,
+        CancellationToken cancellationToken = default
+    )
     {
         if (confirm)
         {
             MarkUnfoundLostReply reply = await CallPrimaryAsync(
-                pg, (o, id, call) => o.MarkUnfoundLostAsync(new() { Pool = id.Pool, Seed = id.Seed, Delete = delete }, call),
-                cancellationToken);
+                pg,
+                (o, id, call) =>
+                    o.MarkUnfoundLostAsync(
+                        new()
+                        {
+                            Pool = id.Pool,
+                            Seed = id.Seed,
+                            Delete = delete,
+                        },
+                        call
+                    ),
+                cancellationToken
+            );
             return reply.Objects;
         }
 
@@ -92,7 +135,8 @@ public sealed class PgAdmin
             ? throw new AdminException(
                 ErrorCode.ConfirmationRequired,
                 $"this would permanently {(delete ? "delete" : "discard the latest writes to")} the unfound objects of pg {pg}, such as "
-                + $"{string.Join(", ", unfound.EnumerateArray().Take(5))}; pass --yes-i-really-mean-it to proceed")
+                    + $"{string.Join(", ", unfound.EnumerateArray().Take(5))}; pass --yes-i-really-mean-it to proceed"
+            )
             : 0u;
     }
 
@@ -100,11 +144,20 @@ public sealed class PgAdmin
     /// <param name="targets">Pools, PGs or OSDs, or none for all PGs.</param>
     /// <exception cref="AdminException">The wait timed out. The requested scrubs still take place.</exception>
     public async Task<ScrubResult> ScrubAsync(
-        IReadOnlyCollection<string> targets, ScrubDepth depth, TimeSpan timeout, CancellationToken cancellationToken = default)
+        IReadOnlyCollection<string> targets,
+        ScrubDepth depth,
+        TimeSpan timeout,
+        CancellationToken cancellationToken = default
+    )
     {
         (TimeProvider time, long started) = (_monitors.Time, _monitors.Time.GetTimestamp());
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        ScrubTracker tracker = new(_monitors, depth >= ScrubDepth.Deep, depth == ScrubDepth.Repair, [.. SelectPgs(map, targets)]);
+        ScrubTracker tracker = new(
+            _monitors,
+            depth >= ScrubDepth.Deep,
+            depth == ScrubDepth.Repair,
+            [.. SelectPgs(map, targets)]
+        );
         ScrubDelayReporter delayReporter = new(_monitors.Notify);
         using OsdAdminClients admins = new(_monitors);
         while (tracker.Waiting.Count > 0)
@@ -114,7 +167,8 @@ public sealed class PgAdmin
                 throw new AdminException(
                     ErrorCode.TimedOut,
                     $"{tracker.Waiting.Count} PG(s) were not scrubbed within {UnitFormatter.FormatDuration(timeout)}: "
-                    + string.Join(", ", tracker.Waiting.Take(8)));
+                        + string.Join(", ", tracker.Waiting.Take(8))
+                );
             }
 
             await tracker.RequestScrubAsync(admins, RecheckInterval, cancellationToken);
@@ -124,25 +178,43 @@ public sealed class PgAdmin
         }
 
         return new ScrubResult(
-            depth >= ScrubDepth.Deep, tracker.CompletedCount, tracker.Inconsistent, tracker.Errors,
-            time.GetElapsedTime(started).TotalSeconds);
+            depth >= ScrubDepth.Deep,
+            tracker.CompletedCount,
+            tracker.Inconsistent,
+            tracker.Errors,
+            time.GetElapsedTime(started).TotalSeconds
+        );
     }
 
-    private static IEnumerable<PgId> SelectPgs(OsdMap map, IReadOnlyCollection<string> targets) => targets.Count == 0
-        ? map.EnumeratePgs()
-        : targets.SelectMany(t => (map.FindPool(t), OsdManager.ParseId(t)) switch
-        {
-            (null, not null) when map.RequireOsd(t) is var osd => map.EnumeratePgs().Where(pg => map.MapPg(pg).Acting.Contains(osd)),
-            (null, _) when PgId.TryParse(t, out _) => [map.RequirePg(t)],
-            _ when map.RequirePool(t).Id is var pool => map.EnumeratePgs().Where(pg => pg.Pool == pool),
-            _ => [],
-        }).Distinct();
+    private static IEnumerable<PgId> SelectPgs(OsdMap map, IReadOnlyCollection<string> targets) =>
+        targets.Count == 0
+            ? map.EnumeratePgs()
+            : targets
+                .SelectMany(t =>
+                    (map.FindPool(t), OsdManager.ParseId(t)) switch
+                    {
+                        (null, not null) when map.RequireOsd(t) is var osd => map.EnumeratePgs()
+                            .Where(pg => map.MapPg(pg).Acting.Contains(osd)),
+                        (null, _) when PgId.TryParse(t, out _) => [map.RequirePg(t)],
+                        _ when map.RequirePool(t).Id is var pool => map.EnumeratePgs().Where(pg => pg.Pool == pool),
+                        _ => [],
+                    }
+                )
+                .Distinct();
 
     private async Task<T> CallPrimaryAsync<T>(
-        string pg, Func<OsdAdmin.OsdAdminClient, PgId, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken)
+        string pg,
+        Func<OsdAdmin.OsdAdminClient, PgId, CallOptions, AsyncUnaryCall<T>> call,
+        CancellationToken cancellationToken
+    )
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
         PgId id = map.RequirePg(pg);
-        return await _monitors.CallOsdAsync(map, map.RequirePrimary(id), (osd, options) => call(osd, id, options), cancellationToken);
+        return await _monitors.CallOsdAsync(
+            map,
+            map.RequirePrimary(id),
+            (osd, options) => call(osd, id, options),
+            cancellationToken
+        );
     }
 }

@@ -9,19 +9,55 @@ namespace Cairn.Admin.Pgs;
 /// <param name="Version">The version of its last update.</param>
 /// <param name="BlockedBy">The OSDs that peering is waiting for.</param>
 public sealed record PgReport(
-    string Pgid, string State, ulong Objects, ulong Bytes, ulong Degraded, ulong Misplaced, ulong Unfound, string Version,
-    uint ReportedEpoch, int[] Up, int UpPrimary, int[] Acting, int ActingPrimary, uint LastEpochClean, ulong LogEntries, ulong ScrubErrors,
-    long LastScrubUnixMs, long LastDeepScrubUnixMs, int[] BlockedBy, ulong RecoveredBytes)
+    string Pgid,
+    string State,
+    ulong Objects,
+    ulong Bytes,
+    ulong Degraded,
+    ulong Misplaced,
+    ulong Unfound,
+    string Version,
+    uint ReportedEpoch,
+    int[] Up,
+    int UpPrimary,
+    int[] Acting,
+    int ActingPrimary,
+    uint LastEpochClean,
+    ulong LogEntries,
+    ulong ScrubErrors,
+    long LastScrubUnixMs,
+    long LastDeepScrubUnixMs,
+    int[] BlockedBy,
+    ulong RecoveredBytes
+)
 {
     /// <summary>The components of the state.</summary>
     [JsonIgnore]
     public PgStates States => PgStateNames.Parse(State);
 
-    internal static PgReport From(PgStat s) => new(
-        $"{new PgId(s.Pool, s.Seed)}", s.State.Length > 0 ? s.State : "unknown", s.Objects, s.Bytes, s.ObjectsDegraded, s.ObjectsMisplaced,
-        s.ObjectsUnfound, $"{s.LastUpdateEpoch}'{s.LastUpdateVersion}", s.ReportedEpoch, [.. s.Up], s.UpPrimary, [.. s.Acting],
-        s.ActingPrimary, s.LastEpochClean, s.LogEntries, s.ScrubErrors, s.LastScrubUnixMs, s.LastDeepScrubUnixMs, [.. s.BlockedBy],
-        s.RecoveredBytes);
+    internal static PgReport From(PgStat s) =>
+        new(
+            $"{new PgId(s.Pool, s.Seed)}",
+            s.State.Length > 0 ? s.State : "unknown",
+            s.Objects,
+            s.Bytes,
+            s.ObjectsDegraded,
+            s.ObjectsMisplaced,
+            s.ObjectsUnfound,
+            $"{s.LastUpdateEpoch}'{s.LastUpdateVersion}",
+            s.ReportedEpoch,
+            [.. s.Up],
+            s.UpPrimary,
+            [.. s.Acting],
+            s.ActingPrimary,
+            s.LastEpochClean,
+            s.LogEntries,
+            s.ScrubErrors,
+            s.LastScrubUnixMs,
+            s.LastDeepScrubUnixMs,
+            [.. s.BlockedBy],
+            s.RecoveredBytes
+        );
 }
 
 /// <summary>The OSDs that a PG maps to in an epoch. A primary is -1 if there is none.</summary>
@@ -31,23 +67,44 @@ public record PgPlacement(uint Epoch, string Pgid, int[] Up, int UpPrimary, int[
     {
         PgMapping m = map.MapPg(pg);
         return new(
-            map.Epoch.Value, $"{pg}", [.. m.Up.Select(static o => o.Value)], m.UpPrimary.Value, [.. m.Acting.Select(static o => o.Value)],
-            m.ActingPrimary.Value);
+            map.Epoch.Value,
+            $"{pg}",
+            [.. m.Up.Select(static o => o.Value)],
+            m.UpPrimary.Value,
+            [.. m.Acting.Select(static o => o.Value)],
+            m.ActingPrimary.Value
+        );
     }
 }
 
 /// <summary>The PG and the OSDs that an object maps to.</summary>
 public sealed record ObjectPlacement(
-    uint Epoch, string Pool, long PoolId, string ObjName, string Pgid, int[] Up, int UpPrimary, int[] Acting, int ActingPrimary)
-    : PgPlacement(Epoch, Pgid, Up, UpPrimary, Acting, ActingPrimary);
+    uint Epoch,
+    string Pool,
+    long PoolId,
+    string ObjName,
+    string Pgid,
+    int[] Up,
+    int UpPrimary,
+    int[] Acting,
+    int ActingPrimary
+) : PgPlacement(Epoch, Pgid, Up, UpPrimary, Acting, ActingPrimary);
 
 /// <summary>The inconsistent replicas of a PG that its primary can identify.</summary>
 /// <param name="Errors">The number of known bad copies, including those of objects that are not listed.</param>
 public sealed record InconsistentPg(string Pgid, uint Errors, IReadOnlyList<InconsistentObjectInfo> Objects);
 
 /// <summary>An object whose replicas differ.</summary>
-/// <param name="GoodOsd">The OSD with the authoritative copy. Null if no copy is good, so that none can be repaired.</param>
-public sealed record InconsistentObjectInfo(string Namespace, string Name, string Version, int? GoodOsd, IReadOnlyList<BadReplica> Copies);
+/// <param name="GoodOsd">
+/// The OSD with the authoritative copy. Null if no copy is good, so that none can be repaired.
+/// </param>
+public sealed record InconsistentObjectInfo(
+    string Namespace,
+    string Name,
+    string Version,
+    int? GoodOsd,
+    IReadOnlyList<BadReplica> Copies
+);
 
 /// <summary>A replica that differs from the authoritative copy.</summary>
 public sealed record BadReplica(int Osd, IReadOnlyList<string> Errors);

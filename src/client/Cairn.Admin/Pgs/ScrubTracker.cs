@@ -8,8 +8,8 @@ using Grpc.Core;
 namespace Cairn.Admin.Pgs;
 
 /// <summary>
-/// Tracks requested scrubs and their results. A PG is done when its scrub timestamp is later than the request, both by its OSD's clock.
-/// A repair is done only once recovery has replaced the bad copies, or cannot.
+/// Tracks requested scrubs and their results. A PG is done when its scrub timestamp is later than the request, both by
+/// its OSD's clock. A repair is done only once recovery has replaced the bad copies, or cannot.
 /// </summary>
 internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool repair, IReadOnlyList<PgId> pgs)
 {
@@ -28,18 +28,30 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
     public IEnumerable<PgStat> WaitingStats => _stats.Where(s => Waiting.Contains(new PgId(s.Pool, s.Seed)));
 
     /// <summary>
-    /// Requests a scrub of each PG that is waiting for one. Requests are repeated, because they are lost when the primary changes, even
-    /// briefly. A PG ignores duplicates.
+    /// Requests a scrub of each PG that is waiting for one. Requests are repeated, because they are lost when the
+    /// primary changes, even briefly. A PG ignores duplicates.
     /// </summary>
     /// <param name="recheckInterval">The time after which a request is repeated.</param>
-    public async Task RequestScrubAsync(OsdAdminClients admins, TimeSpan recheckInterval, CancellationToken cancellationToken)
+    public async Task RequestScrubAsync(
+        OsdAdminClients admins,
+        TimeSpan recheckInterval,
+        CancellationToken cancellationToken
+    )
     {
         // A PG that is being scrubbed has evidently received its request.
-        HashSet<PgId> scrubbing = [.. _stats.Where(static s => s.States.HasFlag(PgStates.Scrubbing))
-            .Select(static s => new PgId(s.Pool, s.Seed))];
+        HashSet<PgId> scrubbing =
+        [
+            .. _stats
+                .Where(static s => s.States.HasFlag(PgStates.Scrubbing))
+                .Select(static s => new PgId(s.Pool, s.Seed)),
+        ];
         PgId[] due =
-            [.. Waiting.Where(pg => !_requested.TryGetValue(pg, out PendingScrub pendingScrub)
-                || (monitors.Time.GetElapsedTime(pendingScrub.CheckedAt) >= recheckInterval && !scrubbing.Contains(pg)))];
+        [
+            .. Waiting.Where(pg =>
+                !_requested.TryGetValue(pg, out PendingScrub pendingScrub)
+                || (monitors.Time.GetElapsedTime(pendingScrub.CheckedAt) >= recheckInterval && !scrubbing.Contains(pg))
+            ),
+        ];
         if (due.Length == 0)
         {
             return;
@@ -56,9 +68,14 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         {
             PgId pg = new(stat.Pool, stat.Seed);
             long stamp = deep ? stat.LastDeepScrubUnixMs : stat.LastScrubUnixMs;
-            bool isRepairing = repair && stat.States.HasFlag(PgStates.Repair) && !stat.States.HasFlag(PgStates.RecoveryUnfound);
-            if (!_requested.TryGetValue(pg, out PendingScrub pendingScrub) || stamp < pendingScrub.RequestedUnixMs || isRepairing
-                || !Waiting.Remove(pg))
+            bool isRepairing =
+                repair && stat.States.HasFlag(PgStates.Repair) && !stat.States.HasFlag(PgStates.RecoveryUnfound);
+            if (
+                !_requested.TryGetValue(pg, out PendingScrub pendingScrub)
+                || stamp < pendingScrub.RequestedUnixMs
+                || isRepairing
+                || !Waiting.Remove(pg)
+            )
             {
                 continue;
             }
@@ -72,7 +89,12 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         }
     }
 
-    private async Task RequestScrubAsync(OsdAdminClients admins, OsdMap map, PgId pg, CancellationToken cancellationToken)
+    private async Task RequestScrubAsync(
+        OsdAdminClients admins,
+        OsdMap map,
+        PgId pg,
+        CancellationToken cancellationToken
+    )
     {
         long first;
         lock (_requested)
@@ -82,19 +104,36 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
 
         try
         {
-            ScrubPgReply reply = await admins.GetClient(map, map.MapPg(pg).ActingPrimary).ScrubPgAsync(
-                new ScrubPgRequest { Pool = pg.Pool, Seed = pg.Seed, Deep = deep, Repair = repair, FirstRequestedUnixMs = first },
-                deadline: admins.Deadline,
-                cancellationToken: cancellationToken);
+            ScrubPgReply reply = await admins
+                .GetClient(map, map.MapPg(pg).ActingPrimary)
+                .ScrubPgAsync(
+                    new ScrubPgRequest
+                    {
+                        Pool = pg.Pool,
+                        Seed = pg.Seed,
+                        Deep = deep,
+                        Repair = repair,
+                        FirstRequestedUnixMs = first,
+                    },
+                    deadline: admins.Deadline,
+                    cancellationToken: cancellationToken
+                );
             lock (_requested)
             {
                 // Keep the time of the first request: a scrub that it started may finish at any moment.
-                _requested[pg] = new PendingScrub(first > 0 ? first : reply.RequestedUnixMs, monitors.Time.GetTimestamp());
+                _requested[pg] = new PendingScrub(
+                    first > 0 ? first : reply.RequestedUnixMs,
+                    monitors.Time.GetTimestamp()
+                );
             }
         }
         catch (RpcException e)
-            when (e.StatusCode is StatusCode.FailedPrecondition or StatusCode.Unavailable
-                or StatusCode.NotFound or StatusCode.DeadlineExceeded)
+            when (e.StatusCode
+                    is StatusCode.FailedPrecondition
+                        or StatusCode.Unavailable
+                        or StatusCode.NotFound
+                        or StatusCode.DeadlineExceeded
+            )
         {
             // The primary is changing. The next iteration sends the request to the new one.
         }

@@ -23,27 +23,45 @@ public sealed class PoolAdmin
     /// <summary>Creates a pool.</summary>
     /// <param name="force">Whether to proceed even if there are too few OSDs to place all replicas.</param>
     public Task<CommandOutcome> CreateAsync(
-        string name, PoolLayout? layout = null, bool force = false, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(GetCreateCommand(name, layout, force), cancellationToken);
+        string name,
+        PoolLayout? layout = null,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    ) => _monitors.ApplyAsync(GetCreateCommand(name, layout, force), cancellationToken);
 
     internal static Command GetCreateCommand(string name, PoolLayout? layout, bool force)
     {
         if (layout is { PgNum: 0 } or { Size: <= 0 } or { MinSize: <= 0 })
         {
-            throw new AdminException(ErrorCode.InvalidArgument, "the size, the minimum size and the PG count of a pool must be at least 1");
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                "the size, the minimum size and the PG count of a pool must be at least 1"
+            );
         }
 
         PoolCreate create = new()
         {
-            Name = name, PgNum = layout?.PgNum ?? 0, Size = layout?.Size ?? 0, MinSize = layout?.MinSize ?? 0,
-            CrushRule = layout?.CrushRule ?? "", Force = force,
+            Name = name,
+            PgNum = layout?.PgNum ?? 0,
+            Size = layout?.Size ?? 0,
+            MinSize = layout?.MinSize ?? 0,
+            CrushRule = layout?.CrushRule ?? "",
+            Force = force,
         };
         if (layout?.Erasure is { } erasure)
         {
-            create.Size = layout.Size is null ? erasure.DataShards + erasure.ParityShards
-                : throw new AdminException(ErrorCode.InvalidArgument, "the size of an erasure-coded pool follows from its profile");
-            (create.Kind, create.DataShards, create.StripeUnitBytes, create.FailureDomain) =
-                (PoolKind.Erasure, (uint)erasure.DataShards, (uint)(erasure.UnitBytes ?? 0), erasure.FailureDomain ?? "");
+            create.Size = layout.Size is null
+                ? erasure.DataShards + erasure.ParityShards
+                : throw new AdminException(
+                    ErrorCode.InvalidArgument,
+                    "the size of an erasure-coded pool follows from its profile"
+                );
+            (create.Kind, create.DataShards, create.StripeUnitBytes, create.FailureDomain) = (
+                PoolKind.Erasure,
+                (uint)erasure.DataShards,
+                (uint)(erasure.UnitBytes ?? 0),
+                erasure.FailureDomain ?? ""
+            );
         }
 
         return new() { PoolCreate = create };
@@ -51,17 +69,30 @@ public sealed class PoolAdmin
 
     /// <summary>Lists the pools by ID.</summary>
     public Task<IReadOnlyList<PoolInfo>> ListAsync(CancellationToken cancellationToken = default) =>
-        _monitors.ReadMapAsync<IReadOnlyList<PoolInfo>>(static map => [.. map.Pools.Values.Select(p => PoolInfo.From(p, map))],
-            cancellationToken);
+        _monitors.ReadMapAsync<IReadOnlyList<PoolInfo>>(
+            static map => [.. map.Pools.Values.Select(p => PoolInfo.From(p, map))],
+            cancellationToken
+        );
 
     /// <summary>Removes a pool and all its objects.</summary>
     /// <param name="confirmName">The name again, as the user typed it.</param>
     /// <param name="confirm">Whether to proceed even if the pool is not empty.</param>
     /// <param name="force">Whether to proceed even if volumes are open.</param>
     public async Task<CommandOutcome> RemoveAsync(
-        string name, string confirmName, bool confirm = false, bool force = false, CancellationToken cancellationToken = default)
+        string name,
+        string confirmName,
+        bool confirm = false,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    )
     {
-        PoolRemove remove = new() { Name = name, ConfirmName = confirmName, Confirm = confirm, Force = force };
+        PoolRemove remove = new()
+        {
+            Name = name,
+            ConfirmName = confirmName,
+            Confirm = confirm,
+            Force = force,
+        };
         if (!confirm && !force && await FindIfEmptyAsync(name, cancellationToken) is { } id)
         {
             (remove.ListedEmpty, remove.ExpectedId) = (true, id);
@@ -72,26 +103,63 @@ public sealed class PoolAdmin
 
     /// <summary>Removes a pool from <see cref="ListAsync"/> and all its objects, even if it is not empty.</summary>
     /// <exception cref="AdminException">Its name now refers to another pool, or its volumes are open.</exception>
-    public Task<CommandOutcome> RemoveAsync(PoolInfo pool, CancellationToken cancellationToken = default) => _monitors.ApplyAsync(
-        new() { PoolRemove = new() { Name = pool.Name, ConfirmName = pool.Name, Confirm = true, ExpectedId = pool.Id } },
-        cancellationToken);
+    public Task<CommandOutcome> RemoveAsync(PoolInfo pool, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(
+            new()
+            {
+                PoolRemove = new()
+                {
+                    Name = pool.Name,
+                    ConfirmName = pool.Name,
+                    Confirm = true,
+                    ExpectedId = pool.Id,
+                },
+            },
+            cancellationToken
+        );
 
     /// <summary>Renames a pool.</summary>
     /// <param name="confirm">Whether to proceed even if clients lose access to volumes that they have open.</param>
     public Task<CommandOutcome> RenameAsync(
-        string name, string newName, bool confirm = false, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { PoolRename = new() { Name = name, NewName = newName, Confirm = confirm } }, cancellationToken);
+        string name,
+        string newName,
+        bool confirm = false,
+        CancellationToken cancellationToken = default
+    ) =>
+        _monitors.ApplyAsync(
+            new()
+            {
+                PoolRename = new()
+                {
+                    Name = name,
+                    NewName = newName,
+                    Confirm = confirm,
+                },
+            },
+            cancellationToken
+        );
 
     /// <summary>Changes a pool setting.</summary>
     /// <param name="value">The new value. Sizes and durations can have units, such as 10GiB or 12h.</param>
     /// <param name="force">Whether to allow a size of 1, or a value that the OSDs cannot currently satisfy.</param>
     public Task<CommandOutcome> SetAsync(
-        string pool, string setting, string value, bool force = false, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(GetSetCommand(pool, setting, value, force), cancellationToken);
+        string pool,
+        string setting,
+        string value,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    ) => _monitors.ApplyAsync(GetSetCommand(pool, setting, value, force), cancellationToken);
 
     /// <summary>Changes a setting of a pool from <see cref="ListAsync"/>.</summary>
-    /// <exception cref="AdminException">Its name now refers to another pool, or the value is invalid or unsafe.</exception>
-    public Task<CommandOutcome> SetAsync(PoolInfo pool, string setting, string value, CancellationToken cancellationToken = default)
+    /// <exception cref="AdminException">
+    /// Its name now refers to another pool, or the value is invalid or unsafe.
+    /// </exception>
+    public Task<CommandOutcome> SetAsync(
+        PoolInfo pool,
+        string setting,
+        string value,
+        CancellationToken cancellationToken = default
+    )
     {
         Command command = GetSetCommand(pool.Name, setting, value, force: false);
         command.PoolSet.ExpectedId = pool.Id;
@@ -106,28 +174,54 @@ public sealed class PoolAdmin
             PoolOptionUnit.Seconds => (long?)QuantityParser.ParseDuration(value)?.TotalSeconds,
             _ => null,
         };
-        return new() { PoolSet = new() { Pool = pool, Variable = setting, Value = number is null ? value : $"{number}", Force = force } };
+        return new()
+        {
+            PoolSet = new()
+            {
+                Pool = pool,
+                Variable = setting,
+                Value = number is null ? value : $"{number}",
+                Force = force,
+            },
+        };
     }
 
     /// <summary>Gets a pool's settings by name.</summary>
     /// <param name="setting">The only setting to get, or null for all.</param>
     public async Task<IReadOnlyDictionary<string, string>> GetSettingsAsync(
-        string pool, string? setting = null, CancellationToken cancellationToken = default)
+        string pool,
+        string? setting = null,
+        CancellationToken cancellationToken = default
+    )
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
         Dictionary<string, string> all = PoolOptions.GetAll(map.RequirePool(pool), map).ToDictionary();
         return setting is null ? all
             : all.TryGetValue(setting, out string? value) ? new() { [setting] = value }
             : throw new AdminException(
-                ErrorCode.OptionUnknown, $"unknown pool setting '{setting}': expected one of {string.Join(", ", all.Keys)}");
+                ErrorCode.OptionUnknown,
+                $"unknown pool setting '{setting}': expected one of {string.Join(", ", all.Keys)}"
+            );
     }
 
     /// <summary>Gets the PG autoscaler's plan for each pool.</summary>
-    public async Task<IReadOnlyList<AutoscalePlan>> GetAutoscalePlansAsync(CancellationToken cancellationToken = default) =>
-    [
-        .. (await _monitors.CallAsync(static (m, call) => m.AutoscaleStatusAsync(new(), call), cancellationToken)).Pools.Select(
-            static p => new AutoscalePlan(p.Name, p.Enabled, p.Bytes, p.PgNum, p.TargetPgNum, p.Reason, p.NextPgNum, p.WaitReason)),
-    ];
+    public async Task<IReadOnlyList<AutoscalePlan>> GetAutoscalePlansAsync(
+        CancellationToken cancellationToken = default
+    ) =>
+        [
+            .. (
+                await _monitors.CallAsync(static (m, call) => m.AutoscaleStatusAsync(new(), call), cancellationToken)
+            ).Pools.Select(static p => new AutoscalePlan(
+                p.Name,
+                p.Enabled,
+                p.Bytes,
+                p.PgNum,
+                p.TargetPgNum,
+                p.Reason,
+                p.NextPgNum,
+                p.WaitReason
+            )),
+        ];
 
     /// <returns>The pool's ID, or null if it has an object or cannot be listed.</returns>
     private async Task<long?> FindIfEmptyAsync(string name, CancellationToken cancellationToken)
@@ -179,22 +273,46 @@ public sealed record PoolLayout(uint? PgNum = null, int? Size = null, int? MinSi
 /// <param name="DataShards">k, from 2 to 16.</param>
 /// <param name="ParityShards">m, from 1 to 8: how many shards can be lost.</param>
 /// <param name="UnitBytes">The stripe unit, a power of two from 4 KiB to 1 MiB. The default is 16 KiB.</param>
-/// <param name="FailureDomain">The type of CRUSH bucket that holds at most one shard of an object. The default is "host".</param>
-public sealed record ErasureProfile(int DataShards, int ParityShards, int? UnitBytes = null, string? FailureDomain = null)
+/// <param name="FailureDomain">
+/// The type of CRUSH bucket that holds at most one shard of an object. The default is "host".
+/// </param>
+public sealed record ErasureProfile(
+    int DataShards,
+    int ParityShards,
+    int? UnitBytes = null,
+    string? FailureDomain = null
+)
 {
     /// <summary>Parses a profile such as "4+2".</summary>
     /// <exception cref="AdminException">The text has another form.</exception>
     public static ErasureProfile Parse(string text) =>
-        text.Split('+') is [var data, var parity] && byte.TryParse(data, out byte k) && byte.TryParse(parity, out byte m) ? new(k, m)
+        text.Split('+') is [var data, var parity]
+        && byte.TryParse(data, out byte k)
+        && byte.TryParse(parity, out byte m)
+            ? new(k, m)
             : throw new AdminException(
-                ErrorCode.Usage, $"invalid profile '{text}': expected the numbers of data and parity shards, such as 4+2");
+                ErrorCode.Usage,
+                $"invalid profile '{text}': expected the numbers of data and parity shards, such as 4+2"
+            );
 }
 
 /// <summary>A pool. A quota of 0 means no limit.</summary>
 /// <param name="CreatedIn">The map epoch in which it was created.</param>
 public sealed record PoolInfo(
-    long Id, string Name, string Type, int Size, int MinSize, uint PgNum, uint PgpNum, string CrushRule, string Flags,
-    ulong QuotaMaxBytes, ulong QuotaMaxObjects, uint CreatedIn, IReadOnlyDictionary<string, string> Options)
+    long Id,
+    string Name,
+    string Type,
+    int Size,
+    int MinSize,
+    uint PgNum,
+    uint PgpNum,
+    string CrushRule,
+    string Flags,
+    ulong QuotaMaxBytes,
+    ulong QuotaMaxObjects,
+    uint CreatedIn,
+    IReadOnlyDictionary<string, string> Options
+)
 {
     /// <summary>k for an erasure-coded pool, and otherwise 0.</summary>
     public int DataShards { get; init; }
@@ -202,14 +320,27 @@ public sealed record PoolInfo(
     /// <summary>The stripe unit of an erasure-coded pool, and otherwise 0.</summary>
     public int StripeUnitBytes { get; init; }
 
-    internal static PoolInfo From(Pool pool, OsdMap map) => new(
-        pool.Id, pool.Name, $"{pool.Type}".ToLowerInvariant(), pool.Size, pool.MinSize, pool.PgNum, pool.PgpNum,
-        map.Crush.Rules.GetValueOrDefault(pool.CrushRule)?.Name ?? $"{pool.CrushRule}",
-        string.Join(',', Enum.GetValues<PoolFlags>().Where(f => f != PoolFlags.None && pool.Flags.HasFlag(f))).ToLowerInvariant(),
-        pool.QuotaMaxBytes, pool.QuotaMaxObjects, pool.CreatedIn.Value, pool.Options)
-    {
-        DataShards = pool.DataShards, StripeUnitBytes = pool.StripeUnitBytes,
-    };
+    internal static PoolInfo From(Pool pool, OsdMap map) =>
+        new(
+            pool.Id,
+            pool.Name,
+            $"{pool.Type}".ToLowerInvariant(),
+            pool.Size,
+            pool.MinSize,
+            pool.PgNum,
+            pool.PgpNum,
+            map.Crush.Rules.GetValueOrDefault(pool.CrushRule)?.Name ?? $"{pool.CrushRule}",
+            string.Join(',', Enum.GetValues<PoolFlags>().Where(f => f != PoolFlags.None && pool.Flags.HasFlag(f)))
+                .ToLowerInvariant(),
+            pool.QuotaMaxBytes,
+            pool.QuotaMaxObjects,
+            pool.CreatedIn.Value,
+            pool.Options
+        )
+        {
+            DataShards = pool.DataShards,
+            StripeUnitBytes = pool.StripeUnitBytes,
+        };
 }
 
 /// <summary>What the PG autoscaler plans for a pool.</summary>
@@ -217,7 +348,15 @@ public sealed record PoolInfo(
 /// <param name="Next">The PG count after the next step.</param>
 /// <param name="BlockedBy">The reason why that step is deferred. Empty if it is not, or if no step is needed.</param>
 public sealed record AutoscalePlan(
-    string Pool, [property: JsonIgnore] bool IsEnabled, ulong Bytes, uint PgNum, uint Goal, string Reason, uint Next, string BlockedBy)
+    string Pool,
+    [property: JsonIgnore] bool IsEnabled,
+    ulong Bytes,
+    uint PgNum,
+    uint Goal,
+    string Reason,
+    uint Next,
+    string BlockedBy
+)
 {
     /// <summary>The pool's pg_autoscale_mode setting.</summary>
     public string Mode => IsEnabled ? "on" : "off";

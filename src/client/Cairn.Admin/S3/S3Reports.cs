@@ -1,19 +1,33 @@
 namespace Cairn.Admin.S3;
 
-/// <summary>Limits on all versions together, including delete markers and the parts of open uploads. Null means no limit.</summary>
+/// <summary>
+/// Limits on all versions together, including delete markers and the parts of open uploads. Null means no limit.
+/// </summary>
 public sealed record S3Quota(long? MaxBytes = null, long? MaxObjects = null);
 
 /// <summary>A user of the S3 gateway.</summary>
 /// <param name="Buckets">The number of buckets that the user owns.</param>
 /// <param name="AccessKeys">The IDs of the user's access keys.</param>
 public sealed record S3User(
-    string Name, string DisplayName, string Email, bool IsSuspended, int Buckets, int MaxBuckets, S3Quota Quota,
-    IReadOnlyList<string> AccessKeys);
+    string Name,
+    string DisplayName,
+    string Email,
+    bool IsSuspended,
+    int Buckets,
+    int MaxBuckets,
+    S3Quota Quota,
+    IReadOnlyList<string> AccessKeys
+);
 
 /// <summary>The attributes of a user to set. Null leaves one as it is.</summary>
 /// <param name="Email">An address by which ACLs can refer to the user.</param>
 /// <param name="IsSuspended">Whether the user's keys and buckets are blocked.</param>
-public sealed record S3UserSettings(string? DisplayName = null, string? Email = null, int? MaxBuckets = null, bool? IsSuspended = null);
+public sealed record S3UserSettings(
+    string? DisplayName = null,
+    string? Email = null,
+    int? MaxBuckets = null,
+    bool? IsSuspended = null
+);
 
 /// <summary>An access key with its secret.</summary>
 public sealed record S3Credentials(string User, string AccessKey, string SecretKey);
@@ -21,7 +35,14 @@ public sealed record S3Credentials(string User, string AccessKey, string SecretK
 /// <summary>A bucket and its usage, counted as for <see cref="S3Quota"/>.</summary>
 /// <param name="Versioning">"unversioned", "enabled" or "suspended".</param>
 public sealed record S3BucketInfo(
-    string Name, string Owner, DateTimeOffset Created, string Versioning, long Objects, long Bytes, S3Quota Quota);
+    string Name,
+    string Owner,
+    DateTimeOffset Created,
+    string Versioning,
+    long Objects,
+    long Bytes,
+    S3Quota Quota
+);
 
 /// <summary>An object, or a common prefix, which has only a key.</summary>
 public sealed record S3ObjectInfo(string Key, long? Bytes, DateTimeOffset? Modified, string? Etag);
@@ -33,7 +54,14 @@ public sealed record S3ObjectPage(IReadOnlyList<S3ObjectInfo> Objects, bool IsTr
 public sealed record S3UserUsage(string User, int Buckets, long Objects, long Bytes, S3Quota Quota);
 
 /// <summary>A multipart upload that has been neither completed nor aborted.</summary>
-public sealed record S3UploadInfo(string Key, string Id, string Initiator, DateTimeOffset Started, int Parts, long Bytes);
+public sealed record S3UploadInfo(
+    string Key,
+    string Id,
+    string Initiator,
+    DateTimeOffset Started,
+    int Parts,
+    long Bytes
+);
 
 /// <summary>The result of setting up S3.</summary>
 /// <param name="Client">The client that all gateways authenticate as.</param>

@@ -31,7 +31,9 @@ public sealed class ClusterAdmin
     public async Task<ClusterHealth> GetHealthAsync(bool detail = false, CancellationToken cancellationToken = default)
     {
         HealthRequest request = new() { Detail = detail, CertificateExpiryUnixMs = _monitors.Identity.ExpiresUnixMs };
-        return ClusterHealth.From(await _monitors.CallAsync((m, call) => m.HealthAsync(request, call), cancellationToken));
+        return ClusterHealth.From(
+            await _monitors.CallAsync((m, call) => m.HealthAsync(request, call), cancellationToken)
+        );
     }
 
     /// <summary>Shows a service's problems in the cluster's health for a minute, or until its next report.</summary>
@@ -43,7 +45,9 @@ public sealed class ClusterAdmin
         return _monitors.CallAsync((monitor, call) => monitor.ReportProblemsAsync(report, call), cancellationToken);
     }
 
-    /// <summary>Adds an s3, backup or scrub command to the cluster log. The client must be allowed to make the change.</summary>
+    /// <summary>
+    /// Adds an s3, backup or scrub command to the cluster log. The client must be allowed to make the change.
+    /// </summary>
     /// <param name="commandLine">The equivalent command, such as "s3 user rm bob".</param>
     public Task AuditAsync(string commandLine, CancellationToken cancellationToken = default) =>
         _monitors.ApplyAsync(new() { AuditRecord = new() { CommandLine = commandLine } }, cancellationToken);
@@ -52,9 +56,23 @@ public sealed class ClusterAdmin
     /// <param name="duration">Zero means no time limit.</param>
     /// <param name="sticky">Whether the check stays muted even if it gets worse, or clears and recurs.</param>
     public Task<CommandOutcome> MuteAsync(
-        string code, TimeSpan duration = default, bool sticky = false, CancellationToken cancellationToken = default) =>
-            _monitors.ApplyAsync(
-        new() { HealthMute = new() { Code = code, DurationMs = (ulong)duration.TotalMilliseconds, Sticky = sticky } }, cancellationToken);
+        string code,
+        TimeSpan duration = default,
+        bool sticky = false,
+        CancellationToken cancellationToken = default
+    ) =>
+        _monitors.ApplyAsync(
+            new()
+            {
+                HealthMute = new()
+                {
+                    Code = code,
+                    DurationMs = (ulong)duration.TotalMilliseconds,
+                    Sticky = sticky,
+                },
+            },
+            cancellationToken
+        );
 
     /// <summary>Unmutes a health check.</summary>
     public Task<CommandOutcome> UnmuteAsync(string code, CancellationToken cancellationToken = default) =>
@@ -64,37 +82,62 @@ public sealed class ClusterAdmin
     public async Task<SpaceUsage> GetSpaceUsageAsync(CancellationToken cancellationToken = default)
     {
         DfReply reply = await _monitors.GetDfAsync(cancellationToken);
-        IEnumerable<PoolUsage> pools = reply.Pools.Select(
-            static p => new PoolUsage(p.Id, p.Name, p.Pgs, p.Objects, p.Bytes, p.SnapshotBytes, p.UsedBytes, p.AvailableBytes)
-            {
-                StripeBytes = p.StripeBytes,
-            });
+        IEnumerable<PoolUsage> pools = reply.Pools.Select(static p => new PoolUsage(
+            p.Id,
+            p.Name,
+            p.Pgs,
+            p.Objects,
+            p.Bytes,
+            p.SnapshotBytes,
+            p.UsedBytes,
+            p.AvailableBytes
+        )
+        {
+            StripeBytes = p.StripeBytes,
+        });
         return new SpaceUsage(reply.CapacityBytes, reply.UsedBytes, reply.AvailableBytes, [.. pools]);
     }
 
     /// <summary>Gets the busiest pools, clients and OSDs.</summary>
     /// <param name="rows">The maximum number of clients and of OSDs, from 1 to 1000.</param>
     public async Task<ClusterLoad> GetLoadAsync(int rows = 10, CancellationToken cancellationToken = default) =>
-        ClusterLoad.From(await _monitors.CallAsync((m, call) => m.LoadAsync(new() { Rows = (uint)rows }, call), cancellationToken));
+        ClusterLoad.From(
+            await _monitors.CallAsync((m, call) => m.LoadAsync(new() { Rows = (uint)rows }, call), cancellationToken)
+        );
 
     /// <summary>Gets the release of each daemon.</summary>
     public async Task<ClusterVersions> GetVersionsAsync(CancellationToken cancellationToken = default)
     {
-        VersionsReply reply = await _monitors.CallAsync(static (m, call) => m.VersionsAsync(new(), call), cancellationToken);
+        VersionsReply reply = await _monitors.CallAsync(
+            static (m, call) => m.VersionsAsync(new(), call),
+            cancellationToken
+        );
         return new ClusterVersions(
-            [.. reply.Daemons.Select(static d => new DaemonVersion(d.Name, d.Version, d.FeatureLevel))], reply.FeatureLevel,
-            reply.OsdFeatureLevel, [.. reply.Waiting]);
+            [.. reply.Daemons.Select(static d => new DaemonVersion(d.Name, d.Version, d.FeatureLevel))],
+            reply.FeatureLevel,
+            reply.OsdFeatureLevel,
+            [.. reply.Waiting]
+        );
     }
 
     /// <summary>Reads the cluster log, oldest record first.</summary>
-    /// <param name="follow">Whether to return new records as they arrive, until canceled, even if the monitors restart.</param>
+    /// <param name="follow">
+    /// Whether to return new records as they arrive, until canceled, even if the monitors restart.
+    /// </param>
     public async IAsyncEnumerable<LogRecord> ReadLogAsync(
-        LogFilter filter, bool follow = false, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        LogFilter filter,
+        bool follow = false,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
     {
         RecordFilter request = new()
         {
-            SinceUnixMs = filter.Since?.ToUnixTimeMilliseconds() ?? 0, UntilUnixMs = filter.Until?.ToUnixTimeMilliseconds() ?? 0,
-            Sender = filter.Entity, Kind = (RecordKind)filter.Type, Text = filter.Text, Last = filter.Last,
+            SinceUnixMs = filter.Since?.ToUnixTimeMilliseconds() ?? 0,
+            UntilUnixMs = filter.Until?.ToUnixTimeMilliseconds() ?? 0,
+            Sender = filter.Entity,
+            Kind = (RecordKind)filter.Type,
+            Text = filter.Text,
+            Last = filter.Last,
         };
         do
         {
@@ -115,13 +158,18 @@ public sealed class ClusterAdmin
             }
 
             await Task.Delay(follow ? LogPollInterval : TimeSpan.Zero, _monitors.Time, cancellationToken);
-        }
-        while (follow);
+        } while (follow);
     }
 
-    /// <summary>Reports each cluster event once, until canceled. Fails over to another monitor if the connection is lost.</summary>
+    /// <summary>
+    /// Reports each cluster event once, until canceled. Fails over to another monitor if the connection is lost.
+    /// </summary>
     /// <param name="recent">The number of past events to report first.</param>
-    public async Task WatchAsync(Action<EventInfo> onEvent, uint recent = 10, CancellationToken cancellationToken = default)
+    public async Task WatchAsync(
+        Action<EventInfo> onEvent,
+        uint recent = 10,
+        CancellationToken cancellationToken = default
+    )
     {
         // After a reconnect, any events missed in the meantime are among the last hundred.
         for (EventDeduplicator shown = new(); ; recent = 100)
@@ -129,17 +177,36 @@ public sealed class ClusterAdmin
             shown.StartNewStream();
             try
             {
-                (_, AsyncServerStreamingCall<ClusterEvent> opened) =
-                    await _monitors.OpenStreamAsync((m, call) => m.Watch(new() { ReplayCount = recent }, call), cancellationToken);
+                (_, AsyncServerStreamingCall<ClusterEvent> opened) = await _monitors.OpenStreamAsync(
+                    (m, call) => m.Watch(new() { ReplayCount = recent }, call),
+                    cancellationToken
+                );
                 using AsyncServerStreamingCall<ClusterEvent> stream = opened;
-                await foreach (ClusterEvent e in stream.ResponseStream.ReadAllAsync(cancellationToken).Where(shown.TryAdd))
+                await foreach (
+                    ClusterEvent e in stream.ResponseStream.ReadAllAsync(cancellationToken).Where(shown.TryAdd)
+                )
                 {
-                    onEvent(new(e.UnixMs, $"{e.Kind}", ClusterHealth.ToStatus(e.Severity), e.Message, e.Epoch, e.Osd < 0 ? null : e.Osd,
-                        e.Code));
+                    onEvent(
+                        new(
+                            e.UnixMs,
+                            $"{e.Kind}",
+                            ClusterHealth.ToStatus(e.Severity),
+                            e.Message,
+                            e.Epoch,
+                            e.Osd < 0 ? null : e.Osd,
+                            e.Code
+                        )
+                    );
                 }
             }
-            catch (Exception e) when (e is AdminException { Reason: ErrorCode.MonitorUnreachable }
-                or RpcException { StatusCode: StatusCode.Unavailable or StatusCode.Internal or StatusCode.Cancelled })
+            catch (Exception e)
+                when (e
+                        is AdminException { Reason: ErrorCode.MonitorUnreachable }
+                            or RpcException
+                            {
+                                StatusCode: StatusCode.Unavailable or StatusCode.Internal or StatusCode.Cancelled
+                            }
+                )
             {
                 cancellationToken.ThrowIfCancellationRequested();
                 _monitors.Notify("lost the connection to the monitor; trying another monitor");
@@ -155,88 +222,136 @@ public sealed class ClusterAdmin
 
     /// <summary>Lists the crash reports, oldest first.</summary>
     public async Task<IReadOnlyList<CrashInfo>> ListCrashesAsync(CancellationToken cancellationToken = default) =>
-    [
-        .. (await _monitors.ReadStreamAsync(static (m, call) => m.ReadCrashes(new(), call), cancellationToken)).Select(
-            static r => new CrashInfo(r.Id, r.Daemon, r.UnixMs, r.Version, r.CrashCount, r.Archived, r.Reason, r.Stack, [.. r.Log])),
-    ];
+        [
+            .. (
+                await _monitors.ReadStreamAsync(static (m, call) => m.ReadCrashes(new(), call), cancellationToken)
+            ).Select(static r => new CrashInfo(
+                r.Id,
+                r.Daemon,
+                r.UnixMs,
+                r.Version,
+                r.CrashCount,
+                r.Archived,
+                r.Reason,
+                r.Stack,
+                [.. r.Log]
+            )),
+        ];
 
     /// <summary>Archives crash reports, so that they no longer raise a health warning.</summary>
     /// <param name="ids">The reports, or none for all of them.</param>
-    public Task<CommandOutcome> ArchiveCrashesAsync(IEnumerable<string> ids, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { CrashArchive = new() { Ids = { ids } } }, cancellationToken);
+    public Task<CommandOutcome> ArchiveCrashesAsync(
+        IEnumerable<string> ids,
+        CancellationToken cancellationToken = default
+    ) => _monitors.ApplyAsync(new() { CrashArchive = new() { Ids = { ids } } }, cancellationToken);
 
     /// <summary>Waits until all PGs are active+clean, with no undersized or remapped PGs.</summary>
     /// <returns>The time waited.</returns>
     /// <exception cref="AdminException">The wait timed out. The message gives the reason.</exception>
-    public Task<TimeSpan> WaitUntilCleanAsync(TimeSpan timeout, CancellationToken cancellationToken = default) => WaitAsync(
-        async token => CleanStateChecker.GetUncleanReason(
-            await _monitors.GetMapAsync(token), await _monitors.GetPgStatsAsync(new(), token)),
-        timeout,
-        cancellationToken);
-
-    /// <summary>Waits until the cluster's health is <see cref="HealthStatus.Ok"/> and all PGs have reported their state.</summary>
-    /// <inheritdoc cref="WaitUntilCleanAsync"/>
-    public Task<TimeSpan> WaitUntilHealthyAsync(TimeSpan timeout, CancellationToken cancellationToken = default) => WaitAsync(
-        async token =>
-        {
-            StatusReply status = await _monitors.CallAsync(static (m, call) => m.StatusAsync(new(), call), token);
-
-            // A newly elected leader does not warn about unknown PGs for a while.
-            long unreported = status.PgStates.Where(static s => PgStateNames.Parse(s.State).HasFlag(PgStates.Unknown))
-                .Sum(static s => s.Pgs);
-            return status.Health.Status != HealthSeverity.HealthOk
-                ? string.Join("; ", status.Health.Checks.Where(static c => !c.Muted).Select(static c => c.Summary))
-                : unreported == 0 ? null : $"{unreported} PG(s) have not reported their state yet";
-        },
-        timeout,
-        cancellationToken);
+    public Task<TimeSpan> WaitUntilCleanAsync(TimeSpan timeout, CancellationToken cancellationToken = default) =>
+        WaitAsync(
+            async token =>
+                CleanStateChecker.GetUncleanReason(
+                    await _monitors.GetMapAsync(token),
+                    await _monitors.GetPgStatsAsync(new(), token)
+                ),
+            timeout,
+            cancellationToken
+        );
 
     /// <summary>
-    /// Waits until the monitors use the highest feature level that all of them support. The leader enables it a moment after the last
-    /// monitor has been upgraded. There is nothing to wait for while a monitor is unreachable.
+    /// Waits until the cluster's health is <see cref="HealthStatus.Ok"/> and all PGs have reported their state.
     /// </summary>
     /// <inheritdoc cref="WaitUntilCleanAsync"/>
-    public Task<TimeSpan> WaitForFeatureLevelAsync(TimeSpan timeout, CancellationToken cancellationToken = default) => WaitAsync(
-        async token =>
-        {
-            ClusterVersions versions = await GetVersionsAsync(token);
-            uint supported = versions.Daemons.Where(static d => EntityName.Parse(d.Name).Type == EntityType.Monitor)
-                .Min(static d => d.FeatureLevel);
-            return versions.FeatureLevel < supported ? $"the monitors use feature level {versions.FeatureLevel} of {supported}" : null;
-        },
-        timeout,
-        cancellationToken);
+    public Task<TimeSpan> WaitUntilHealthyAsync(TimeSpan timeout, CancellationToken cancellationToken = default) =>
+        WaitAsync(
+            async token =>
+            {
+                StatusReply status = await _monitors.CallAsync(static (m, call) => m.StatusAsync(new(), call), token);
+
+                // A newly elected leader does not warn about unknown PGs for a while.
+                long unreported = status
+                    .PgStates.Where(static s => PgStateNames.Parse(s.State).HasFlag(PgStates.Unknown))
+                    .Sum(static s => s.Pgs);
+                return status.Health.Status != HealthSeverity.HealthOk
+                        ? string.Join(
+                            "; ",
+                            status.Health.Checks.Where(static c => !c.Muted).Select(static c => c.Summary)
+                        )
+                    : unreported == 0 ? null
+                    : $"{unreported} PG(s) have not reported their state yet";
+            },
+            timeout,
+            cancellationToken
+        );
+
+    /// <summary>
+    /// Waits until the monitors use the highest feature level that all of them support. The leader enables it a moment
+    /// after the last monitor has been upgraded. There is nothing to wait for while a monitor is unreachable.
+    /// </summary>
+    /// <inheritdoc cref="WaitUntilCleanAsync"/>
+    public Task<TimeSpan> WaitForFeatureLevelAsync(TimeSpan timeout, CancellationToken cancellationToken = default) =>
+        WaitAsync(
+            async token =>
+            {
+                ClusterVersions versions = await GetVersionsAsync(token);
+                uint supported = versions
+                    .Daemons.Where(static d => EntityName.Parse(d.Name).Type == EntityType.Monitor)
+                    .Min(static d => d.FeatureLevel);
+                return versions.FeatureLevel < supported
+                    ? $"the monitors use feature level {versions.FeatureLevel} of {supported}"
+                    : null;
+            },
+            timeout,
+            cancellationToken
+        );
 
     /// <summary>Waits until an OSD is in the given states. A null state is ignored.</summary>
     /// <inheritdoc cref="WaitUntilCleanAsync"/>
-    public Task<TimeSpan> WaitForOsdAsync(int osd, bool? isUp, bool? isIn, TimeSpan timeout, CancellationToken cancellationToken =
-        default) =>
+    public Task<TimeSpan> WaitForOsdAsync(
+        int osd,
+        bool? isUp,
+        bool? isIn,
+        TimeSpan timeout,
+        CancellationToken cancellationToken = default
+    ) =>
         WaitAsync(
-            async token => (await _monitors.GetMapAsync(token)).GetOsd(new OsdId(osd)) is not { } state
-                ? throw new AdminException(ErrorCode.OsdNotFound, $"osd.{osd} does not exist")
+            async token =>
+                (await _monitors.GetMapAsync(token)).GetOsd(new OsdId(osd)) is not { } state
+                    ? throw new AdminException(ErrorCode.OsdNotFound, $"osd.{osd} does not exist")
                 : (isUp ?? state.Up, isIn ?? state.In) == (state.Up, state.In) ? null
                 : $"osd.{osd} is {(state.Up ? "up" : "down")} and {(state.In ? "in" : "out")}",
             timeout,
-            cancellationToken);
+            cancellationToken
+        );
 
     /// <param name="getBlocker">Returns the reason to keep waiting, or null when the state is reached.</param>
     private async Task<TimeSpan> WaitAsync(
-        Func<CancellationToken, Task<string?>> getBlocker, TimeSpan timeout, CancellationToken cancellationToken)
+        Func<CancellationToken, Task<string?>> getBlocker,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
         long started = _monitors.Time.GetTimestamp();
 
-        // A query to unreachable monitors would outlast a short timeout. The last query still gets enough time to be answered.
+        // A query to unreachable monitors would outlast a short timeout. The last query still gets enough time to be
+        // answered.
         async Task<string?> QueryAsync()
         {
             double remaining = (timeout - _monitors.Time.GetElapsedTime(started)).TotalSeconds;
-            using CancellationTokenSource limit = new(TimeSpan.FromSeconds(Math.Clamp(remaining, 5, 86_400)), _monitors.Time);
+            using CancellationTokenSource limit = new(
+                TimeSpan.FromSeconds(Math.Clamp(remaining, 5, 86_400)),
+                _monitors.Time
+            );
             using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
             try
             {
                 return await getBlocker(either.Token);
             }
-            catch (Exception e) when (!cancellationToken.IsCancellationRequested
-                && (limit.IsCancellationRequested || e is AdminException { Reason: ErrorCode.MonitorUnreachable }))
+            catch (Exception e)
+                when (!cancellationToken.IsCancellationRequested
+                    && (limit.IsCancellationRequested || e is AdminException { Reason: ErrorCode.MonitorUnreachable })
+                )
             {
                 return "the monitors are not responding";
             }
@@ -246,7 +361,10 @@ public sealed class ClusterAdmin
         {
             if (_monitors.Time.GetElapsedTime(started) > timeout)
             {
-                throw new AdminException(ErrorCode.TimedOut, $"timed out after {UnitFormatter.FormatDuration(timeout)}: {blocker}");
+                throw new AdminException(
+                    ErrorCode.TimedOut,
+                    $"timed out after {UnitFormatter.FormatDuration(timeout)}: {blocker}"
+                );
             }
 
             await Task.Delay(WaitInterval, _monitors.Time, cancellationToken);

@@ -25,21 +25,38 @@ public enum HealthStatus
 /// <param name="Checks">The failed checks, most severe first.</param>
 public sealed record ClusterHealth(HealthStatus Status, IReadOnlyList<FailedHealthCheck> Checks)
 {
-    internal static ClusterHealth From(HealthReport report) => new(
-        ToStatus(report.Status),
-        [.. report.Checks.Select(
-            c => new FailedHealthCheck(c.Code, ToStatus(c.Severity), c.Summary, [.. c.Detail], c.Muted, c.SinceUnixMs))]);
+    internal static ClusterHealth From(HealthReport report) =>
+        new(
+            ToStatus(report.Status),
+            [
+                .. report.Checks.Select(c => new FailedHealthCheck(
+                    c.Code,
+                    ToStatus(c.Severity),
+                    c.Summary,
+                    [.. c.Detail],
+                    c.Muted,
+                    c.SinceUnixMs
+                )),
+            ]
+        );
 
-    internal static HealthStatus ToStatus(HealthSeverity severity) => severity switch
-    {
-        HealthSeverity.HealthOk => HealthStatus.Ok,
-        HealthSeverity.HealthWarn => HealthStatus.Warning,
-        _ => HealthStatus.Error,
-    };
+    internal static HealthStatus ToStatus(HealthSeverity severity) =>
+        severity switch
+        {
+            HealthSeverity.HealthOk => HealthStatus.Ok,
+            HealthSeverity.HealthWarn => HealthStatus.Warning,
+            _ => HealthStatus.Error,
+        };
 }
 
 /// <summary>A health check that has failed.</summary>
 /// <param name="Code">The stable code, such as OSD_DOWN. The codes are listed in docs/health.md.</param>
 /// <param name="SinceUnixMs">When the check began to fail, or 0 if that is unknown.</param>
 public sealed record FailedHealthCheck(
-    string Code, HealthStatus Severity, string Summary, IReadOnlyList<string> Detail, bool Muted, long SinceUnixMs);
+    string Code,
+    HealthStatus Severity,
+    string Summary,
+    IReadOnlyList<string> Detail,
+    bool Muted,
+    long SinceUnixMs
+);

@@ -4,18 +4,34 @@ using Cairn.Messaging.Wire;
 namespace Cairn.Admin.Status;
 
 /// <summary>The sources of load. Each list is sorted with the busiest entry first.</summary>
-public sealed record ClusterLoad(IReadOnlyList<LoadRow> Pools, IReadOnlyList<ClientLoadRow> Clients, IReadOnlyList<LoadRow> Osds)
+public sealed record ClusterLoad(
+    IReadOnlyList<LoadRow> Pools,
+    IReadOnlyList<ClientLoadRow> Clients,
+    IReadOnlyList<LoadRow> Osds
+)
 {
-    /// <summary>The open volumes, as POOL/NAME. Their clients measure the latency, so it includes the network and any waiting.</summary>
+    /// <summary>
+    /// The open volumes, as POOL/NAME. Their clients measure the latency, so it includes the network and any waiting.
+    /// </summary>
     public IReadOnlyList<LoadRow> Volumes { get; init; } = [];
 
-    internal static ClusterLoad From(LoadReply reply) => new(
-        [.. reply.Pools.Select(ToRow)],
-        [.. reply.Clients.Select(static r => new ClientLoadRow(r.Load.Client, r.Load.Host, r.Name, GetReads(r.Load), GetWrites(r.Load)))],
-        [.. reply.Osds.Select(ToRow)])
-    {
-        Volumes = [.. reply.Volumes.Select(ToRow)],
-    };
+    internal static ClusterLoad From(LoadReply reply) =>
+        new(
+            [.. reply.Pools.Select(ToRow)],
+            [
+                .. reply.Clients.Select(static r => new ClientLoadRow(
+                    r.Load.Client,
+                    r.Load.Host,
+                    r.Name,
+                    GetReads(r.Load),
+                    GetWrites(r.Load)
+                )),
+            ],
+            [.. reply.Osds.Select(ToRow)]
+        )
+        {
+            Volumes = [.. reply.Volumes.Select(ToRow)],
+        };
 
     private static LoadRow ToRow(LoadReply.Types.Row row) => new(row.Name, GetReads(row.Load), GetWrites(row.Load));
 
@@ -23,7 +39,8 @@ public sealed record ClusterLoad(IReadOnlyList<LoadRow> Pools, IReadOnlyList<Cli
 
     private static IoStats GetWrites(ClientLoad load) => ToStats(load.WriteOps, load.WriteBytes, load.WriteSeconds);
 
-    private static IoStats ToStats(double ops, double bytes, double seconds) => new(ops, bytes, ops > 0 ? 1000 * seconds / ops : 0);
+    private static IoStats ToStats(double ops, double bytes, double seconds) =>
+        new(ops, bytes, ops > 0 ? 1000 * seconds / ops : 0);
 }
 
 /// <summary>The reads or the writes of the last few seconds.</summary>

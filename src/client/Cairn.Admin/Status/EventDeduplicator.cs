@@ -3,8 +3,9 @@ using Cairn.Messaging.Wire;
 namespace Cairn.Admin.Status;
 
 /// <summary>
-/// Tracks which events have been shown. A stream from another monitor starts with past events, so it overlaps the previous stream. The
-/// overlap is detected by epoch, because each leader has its own clock. A single stream contains no duplicates.
+/// Tracks which events have been shown. A stream from another monitor starts with past events, so it overlaps the
+/// previous stream. The overlap is detected by epoch, because each leader has its own clock. A single stream contains
+/// no duplicates.
 /// </summary>
 internal sealed class EventDeduplicator
 {
@@ -19,9 +20,10 @@ internal sealed class EventDeduplicator
     public bool TryAdd(ClusterEvent clusterEvent)
     {
         // Leader and health events have no epoch, so they are compared by time.
-        int order = clusterEvent.Epoch > 0
-            ? clusterEvent.Epoch.CompareTo(_overlapEnd.Epoch)
-            : clusterEvent.UnixMs.CompareTo(_overlapEnd.UnixMs);
+        int order =
+            clusterEvent.Epoch > 0
+                ? clusterEvent.Epoch.CompareTo(_overlapEnd.Epoch)
+                : clusterEvent.UnixMs.CompareTo(_overlapEnd.UnixMs);
         if (order < 0 || (order == 0 && _newest.Contains(clusterEvent)))
         {
             return false;
@@ -33,8 +35,10 @@ internal sealed class EventDeduplicator
         }
 
         _newest.Add(clusterEvent);
-        _shown = (Math.Max(_shown.Epoch, clusterEvent.Epoch),
-            clusterEvent.Epoch > 0 ? _shown.UnixMs : Math.Max(_shown.UnixMs, clusterEvent.UnixMs));
+        _shown = (
+            Math.Max(_shown.Epoch, clusterEvent.Epoch),
+            clusterEvent.Epoch > 0 ? _shown.UnixMs : Math.Max(_shown.UnixMs, clusterEvent.UnixMs)
+        );
         return true;
     }
 }

@@ -5,24 +5,36 @@ using Cairn.Maps.Records;
 
 namespace Cairn.Admin.Status;
 
-/// <summary>One record of the cluster log. At most one of its parts is set; none is if a newer release wrote the record.</summary>
+/// <summary>
+/// One record of the cluster log. At most one of its parts is set; none is if a newer release wrote the record.
+/// </summary>
 /// <param name="Number">The position in the log, which never decreases.</param>
 public sealed record LogRecord(
     ulong Number,
     long UnixMs,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LoggedCommand? Command,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LoggedHealthChange? Health,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LoggedOsdChange? Osd)
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LoggedOsdChange? Osd
+)
 {
-    internal static LogRecord From(ClusterRecord record) => new(
-        record.Number,
-        record.UnixMs,
-        record.Command is { } c ? new LoggedCommand(c.Entity, c.Address, c.CommandLine, c.Epoch, c.Via) : null,
-        record.Health is { } h
-            ? new(
-                h.Code, ClusterHealth.ToStatus(h.Severity), h.Summary, h.SinceUnixMs, h.IsFlapping, h.OmittedEpisodes, h.OmittedSinceUnixMs)
-            : null,
-        record.Osd is { } o ? new LoggedOsdChange(o.Osd, (OsdChangeKind)o.Change, o.Host, o.Reason, o.Epoch) : null);
+    internal static LogRecord From(ClusterRecord record) =>
+        new(
+            record.Number,
+            record.UnixMs,
+            record.Command is { } c ? new LoggedCommand(c.Entity, c.Address, c.CommandLine, c.Epoch, c.Via) : null,
+            record.Health is { } h
+                ? new(
+                    h.Code,
+                    ClusterHealth.ToStatus(h.Severity),
+                    h.Summary,
+                    h.SinceUnixMs,
+                    h.IsFlapping,
+                    h.OmittedEpisodes,
+                    h.OmittedSinceUnixMs
+                )
+                : null,
+            record.Osd is { } o ? new LoggedOsdChange(o.Osd, (OsdChangeKind)o.Change, o.Host, o.Reason, o.Epoch) : null
+        );
 }
 
 /// <summary>A change of an OSD's state.</summary>
@@ -70,12 +82,19 @@ public sealed record LoggedCommand(string Entity, string Address, string Command
 /// <param name="Severity"><see cref="HealthStatus.Ok"/> means that the check has cleared.</param>
 /// <param name="Flapping">Whether the check changes so often that not every occurrence is logged.</param>
 /// <param name="OmittedEpisodes">
-/// The number of short episodes that were not logged since the check's previous record. If it is not 0 and the severity is
-/// <see cref="HealthStatus.Ok"/>, the record only marks that gap.
+/// The number of short episodes that were not logged since the check's previous record. If it is not 0 and the severity
+/// is <see cref="HealthStatus.Ok"/>, the record only marks that gap.
 /// </param>
 /// <param name="OmittedSinceUnixMs">When the first of those episodes began.</param>
 public sealed record LoggedHealthChange(
-    string Code, HealthStatus Severity, string Summary, long SinceUnixMs, bool Flapping, uint OmittedEpisodes, long OmittedSinceUnixMs);
+    string Code,
+    HealthStatus Severity,
+    string Summary,
+    long SinceUnixMs,
+    bool Flapping,
+    uint OmittedEpisodes,
+    long OmittedSinceUnixMs
+);
 
 /// <summary>The types of cluster log records.</summary>
 public enum LogRecordType
@@ -98,17 +117,38 @@ public enum LogRecordType
 /// <param name="Entity">The client or the address that sent the command.</param>
 /// <param name="Last">The maximum number of records, counted from the newest, or 0 for no limit.</param>
 public sealed record LogFilter(
-    string Text = "", DateTimeOffset? Since = null, DateTimeOffset? Until = null, string Entity = "",
-    LogRecordType Type = LogRecordType.Any, uint Last = 0);
+    string Text = "",
+    DateTimeOffset? Since = null,
+    DateTimeOffset? Until = null,
+    string Entity = "",
+    LogRecordType Type = LogRecordType.Any,
+    uint Last = 0
+);
 
 /// <summary>Something that has just happened in the cluster.</summary>
 /// <param name="Epoch">The map epoch that contains the change, or 0 for health and leadership events.</param>
 /// <param name="Code">The health code, for a health event.</param>
-public sealed record EventInfo(long UnixMs, string Kind, HealthStatus Severity, string Message, uint Epoch, int? Osd, string Code);
+public sealed record EventInfo(
+    long UnixMs,
+    string Kind,
+    HealthStatus Severity,
+    string Message,
+    uint Epoch,
+    int? Osd,
+    string Code
+);
 
 /// <summary>The report of a daemon's crash.</summary>
 /// <param name="Times">The number of crashes with this cause. The other values describe the latest.</param>
 /// <param name="Log">The daemon's last log lines, if it could save them.</param>
 public sealed record CrashInfo(
-    string Id, string Daemon, long UnixMs, string Version, uint Times, bool Archived, string Reason, string Stack,
-    IReadOnlyList<string> Log);
+    string Id,
+    string Daemon,
+    long UnixMs,
+    string Version,
+    uint Times,
+    bool Archived,
+    string Reason,
+    string Stack,
+    IReadOnlyList<string> Log
+);

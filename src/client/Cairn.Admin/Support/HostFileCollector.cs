@@ -8,18 +8,25 @@ using Cairn.Hosting;
 
 namespace Cairn.Admin.Support;
 
-/// <summary>Collects the local host's part of a support bundle: its configuration and its daemons' recent log lines.</summary>
+/// <summary>
+/// Collects the local host's part of a support bundle: its configuration and its daemons' recent log lines.
+/// </summary>
 internal static class HostFileCollector
 {
     private const int MaxLines = 20_000;
 
     public static async Task CollectAsync(
-        SupportBundleWriter bundle, CairnConfig config, TimeProvider time, CancellationToken cancellationToken)
+        SupportBundleWriter bundle,
+        CairnConfig config,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
     {
         bundle.Add(
             "host/about.txt",
             $"created {Timestamp.Format(time.GetLocalNow())} on {Environment.MachineName} by cairn {ReleaseVersion.Text}\n"
-            + $"{RuntimeInformation.OSDescription}, kernel {Environment.OSVersion.Version}, {Environment.ProcessorCount} CPUs\n");
+                + $"{RuntimeInformation.OSDescription}, kernel {Environment.OSVersion.Version}, {Environment.ProcessorCount} CPUs\n"
+        );
         if (config.Path is not null)
         {
             AddFileTail(bundle, "host/cairn.conf", config.Path);
@@ -43,7 +50,8 @@ internal static class HostFileCollector
         {
             bundle.Add(name, string.Concat(File.ReadLines(path).TakeLast(MaxLines).Select(static line => line + "\n")));
         }
-        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException or UnauthorizedAccessException)
+        catch (Exception e)
+            when (e is FileNotFoundException or DirectoryNotFoundException or UnauthorizedAccessException)
         {
             bundle.RecordMissing(name, e.Message);
         }
@@ -52,7 +60,10 @@ internal static class HostFileCollector
     private static async Task AddJournalAsync(SupportBundleWriter bundle, CancellationToken cancellationToken)
     {
         const string Name = "host/journal.log";
-        ProcessStartInfo start = new("journalctl", ["--no-pager", "--output=short-iso-precise", $"--lines={MaxLines}", "--unit=cairn*"])
+        ProcessStartInfo start = new(
+            "journalctl",
+            ["--no-pager", "--output=short-iso-precise", $"--lines={MaxLines}", "--unit=cairn*"]
+        )
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,

@@ -11,22 +11,28 @@ using Grpc.Core;
 
 namespace Cairn.Admin.Support;
 
-/// <summary>Collects the contents of a support bundle, in parallel, because without a quorum each query is slow to fail.</summary>
+/// <summary>
+/// Collects the contents of a support bundle, in parallel, because without a quorum each query is slow to fail.
+/// </summary>
 internal static class SupportBundleCollector
 {
     private const int MaxConcurrentOsds = 32;
 
     public static async Task<SupportBundle> WriteAsync(
-        MonitorConnection monitors, string path, IReadOnlyDictionary<string, Func<Task<string>>> reports,
-        CancellationToken cancellationToken)
+        MonitorConnection monitors,
+        string path,
+        IReadOnlyDictionary<string, Func<Task<string>>> reports,
+        CancellationToken cancellationToken
+    )
     {
         CairnConfig config = monitors.Config;
         using SupportBundleWriter bundle = new(path);
         try
         {
-            await Task.WhenAll(
-            [
-                .. reports.Select(report => CollectAsync(bundle, report.Key, async text => text.Write(await report.Value()))),
+            await Task.WhenAll([
+                .. reports.Select(report =>
+                    CollectAsync(bundle, report.Key, async text => text.Write(await report.Value()))
+                ),
                 CollectAsync(bundle, "daemons", _ => CollectDaemonsAsync(monitors, bundle, cancellationToken)),
                 HostFileCollector.CollectAsync(bundle, config, monitors.Time, cancellationToken),
             ]);
@@ -60,24 +66,36 @@ internal static class SupportBundleCollector
         }
     }
 
-    private static async Task CollectDaemonsAsync(MonitorConnection monitors, SupportBundleWriter bundle,
-        CancellationToken cancellationToken)
+    private static async Task CollectDaemonsAsync(
+        MonitorConnection monitors,
+        SupportBundleWriter bundle,
+        CancellationToken cancellationToken
+    )
     {
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
-        Task members = Task.WhenAll(map.Monitors.Members.Select(m => CollectAsync(bundle, $"config-show-mon.{m.Name}.txt", async text =>
-        {
-            foreach (EffectiveOption option in await new ConfigAdmin(monitors)
-                .GetEffectiveAsync(m.Name, cancellationToken: cancellationToken))
-            {
-                text.WriteLine($"{option.Name} = {option.Value} ({option.Origin})");
-            }
-        })));
+        Task members = Task.WhenAll(
+            map.Monitors.Members.Select(m => CollectAsync(bundle, $"config-show-mon.{m.Name}.txt", async text =>
+                {
+                    foreach (
+                        EffectiveOption option in await new ConfigAdmin(monitors).GetEffectiveAsync(
+                            m.Name,
+                            cancellationToken: cancellationToken
+                        )
+                    )
+                    {
+                        text.WriteLine($"{option.Name} = {option.Value} ({option.Origin})");
+                    }
+                }))
+        );
         foreach (OsdId[] ids in map.GetOsdIds().Chunk(MaxConcurrentOsds))
         {
             using OsdAdminClients admins = new(monitors);
             CallOptions call = new(deadline: admins.Deadline, cancellationToken: cancellationToken);
             await Task.WhenAll(
-                ids.Select(id => CollectAsync(bundle, $"osds/{id}.txt", text => WriteOsdAsync(text, admins.GetClient(map, id), call))));
+                ids.Select(id =>
+                    CollectAsync(bundle, $"osds/{id}.txt", text => WriteOsdAsync(text, admins.GetClient(map, id), call))
+                )
+            );
         }
 
         await members;

@@ -5,7 +5,8 @@ using System.Text;
 namespace Cairn.Admin.Support;
 
 /// <summary>
-/// The archive of a support bundle. All content is added through <see cref="Add"/>, which redacts secrets and is thread-safe.
+/// The archive of a support bundle. All content is added through <see cref="Add"/>, which redacts secrets and is
+/// thread-safe.
 /// </summary>
 internal sealed class SupportBundleWriter : IDisposable
 {
@@ -20,7 +21,9 @@ internal sealed class SupportBundleWriter : IDisposable
     {
         FileStreamOptions options = new()
         {
-            Mode = FileMode.CreateNew, Access = FileAccess.Write, UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
+            Mode = FileMode.CreateNew,
+            Access = FileAccess.Write,
+            UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
         };
         _tar = new TarWriter(new GZipStream(new FileStream(path, options), CompressionLevel.Optimal));
     }
@@ -42,14 +45,16 @@ internal sealed class SupportBundleWriter : IDisposable
     }
 
     /// <summary>
-    /// Records an item that could not be collected. This is not an error, because bundles are created when things are broken.
+    /// Records an item that could not be collected. This is not an error, because bundles are created when things are
+    /// broken.
     /// </summary>
     public void RecordMissing(string name, string reason)
     {
         lock (_lock)
         {
             _missing.Add(
-                $"{name}: {(string.IsNullOrWhiteSpace(reason) ? "it failed without a message" : reason.Trim().ReplaceLineEndings(" "))}");
+                $"{name}: {(string.IsNullOrWhiteSpace(reason) ? "it failed without a message" : reason.Trim().ReplaceLineEndings(" "))}"
+            );
         }
     }
 

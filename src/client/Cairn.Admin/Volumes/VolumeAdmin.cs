@@ -10,7 +10,8 @@ using Cairn.Volumes;
 namespace Cairn.Admin.Volumes;
 
 /// <summary>
-/// The volume workflows that involve several pools, the cluster's state or local files. All others are methods of <see cref="VolumePool"/>.
+/// The volume workflows that involve several pools, the cluster's state or local files. All others are methods of
+/// <see cref="VolumePool"/>.
 /// </summary>
 public sealed class VolumeAdmin
 {
@@ -37,20 +38,29 @@ public sealed class VolumeAdmin
         return await VolumePool.OpenAsync(client, client.OpenPool(pool).PoolName, cancellationToken);
     }
 
-    /// <summary>Attaches a volume to this host. If there is a passphrase and the volume is empty, it gets a LUKS header first.</summary>
+    /// <summary>
+    /// Attaches a volume to this host. If there is a passphrase and the volume is empty, it gets a LUKS header first.
+    /// </summary>
     /// <remarks>Only that step connects to the cluster from this process.</remarks>
     public async Task<VolumeAttachment> AttachAsync(
-        VolumePath path, VolumeAttachOptions options, CancellationToken cancellationToken = default)
+        VolumePath path,
+        VolumeAttachOptions options,
+        CancellationToken cancellationToken = default
+    )
     {
         VolumeAttacher attacher = new();
         try
         {
             return await attacher.AttachAsync($"{path}", options, cancellationToken);
         }
-        catch (VolumeException e) when (e.Code == ErrorCode.NotEncrypted.GetName() && !options.IsReadOnly && path.Snapshot is null)
+        catch (VolumeException e)
+            when (e.Code == ErrorCode.NotEncrypted.GetName() && !options.IsReadOnly && path.Snapshot is null)
         {
             VolumePool pool = await OpenPoolAsync(path.Pool, cancellationToken);
-            await using Volume volume = await pool.OpenAsync(path.Name.Replace(":shared", ""), cancellationToken: cancellationToken);
+            await using Volume volume = await pool.OpenAsync(
+                path.Name.Replace(":shared", ""),
+                cancellationToken: cancellationToken
+            );
             if (await volume.FormatLuksAsync(options.Passphrase, cancellationToken))
             {
                 _monitors.Notify($"volume {path} was empty, and is now encrypted with this key");
@@ -62,20 +72,36 @@ public sealed class VolumeAdmin
 
     /// <summary>Lists volumes by pool and name.</summary>
     /// <param name="pool">The pool, or null for all pools that this client can access.</param>
-    public async Task<IReadOnlyList<VolumeReport>> ListAsync(string? pool = null, CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<VolumeReport>> ListAsync(
+        string? pool = null,
+        CancellationToken cancellationToken = default
+    )
     {
         OsdMap map = (await _monitors.GetClientAsync(cancellationToken)).Map;
         List<VolumeReport> all = [];
-        foreach (string name in pool is null ? map.Pools.Values.Select(static p => p.Name).Order(StringComparer.Ordinal)
-            : (IEnumerable<string>)[pool])
+        foreach (
+            string name in pool is null
+                ? map.Pools.Values.Select(static p => p.Name).Order(StringComparer.Ordinal)
+                : (IEnumerable<string>)[pool]
+        )
         {
             VolumePool volumes = await OpenPoolAsync(name, cancellationToken);
-            Lazy<string?> problem = new(() => GetPoolProblem(map, name)); // It maps every PG, and many pools have no volumes.
+
+            // It maps every PG, and many pools have no volumes.
+            Lazy<string?> problem = new(() => GetPoolProblem(map, name));
             try
             {
                 List<VolumeInfo> found = await LimitDuringOutageAsync(
-                    name, problem, volumes.ListAsync(cancellationToken).ToListAsync(cancellationToken).AsTask(), cancellationToken);
-                all.AddRange(found.OrderBy(static v => v.Name, StringComparer.Ordinal).Select(v => new VolumeReport(v, problem.Value)));
+                    name,
+                    problem,
+                    volumes.ListAsync(cancellationToken).ToListAsync(cancellationToken).AsTask(),
+                    cancellationToken
+                );
+                all.AddRange(
+                    found
+                        .OrderBy(static v => v.Name, StringComparer.Ordinal)
+                        .Select(v => new VolumeReport(v, problem.Value))
+                );
             }
             catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied && pool is null)
             {
@@ -87,35 +113,70 @@ public sealed class VolumeAdmin
     }
 
     /// <summary>Gets a volume with its lock owners, snapshots and schedule.</summary>
-    /// <param name="countSpace">Whether to count used space, which needs the OSDs. If that fails, only a notice is sent.</param>
-    public async Task<VolumeReport> GetAsync(VolumePath path, bool countSpace = false, CancellationToken cancellationToken = default)
+    /// <param name="countSpace">
+    /// Whether to count used space, which needs the OSDs. If that fails, only a notice is sent.
+    /// </param>
+    public async Task<VolumeReport> GetAsync(
+        VolumePath path,
+        bool countSpace = false,
+        CancellationToken cancellationToken = default
+    )
     {
         VolumePool volumes = await OpenPoolAsync(path.Pool, cancellationToken);
         string? problem = GetPoolProblem((await _monitors.GetClientAsync(cancellationToken)).Map, path.Pool);
-        VolumeInfo volume =
-            await LimitDuringOutageAsync(path.Pool, new(problem), volumes.GetAsync(path.Name, cancellationToken), cancellationToken);
+        VolumeInfo volume = await LimitDuringOutageAsync(
+            path.Pool,
+            new(problem),
+            volumes.GetAsync(path.Name, cancellationToken),
+            cancellationToken
+        );
         VolumeReport report = new(volume, problem) { LockOwners = [.. volumes.GetLockOwners(volume)] };
         TimeSpan timeout = problem is null ? UsageTimeout : OutageTimeout;
-        IReadOnlyList<SnapshotUsage>? usage = !countSpace ? null : await TryCountAsync(
-            "snapshots", timeout, token => volumes.Snapshots.GetUsageAsync(volume, token).WaitAsync(token), cancellationToken);
+        IReadOnlyList<SnapshotUsage>? usage = !countSpace
+            ? null
+            : await TryCountAsync(
+                "snapshots",
+                timeout,
+                token => volumes.Snapshots.GetUsageAsync(volume, token).WaitAsync(token),
+                cancellationToken
+            );
         return report with
         {
-            AllocatedBytes = countSpace && report.IsReadable
-                ? await TryCountAsync("volume", timeout, token => GetAllocatedBytesAsync(volumes, volume, token), cancellationToken)
-                : null,
+            AllocatedBytes =
+                countSpace && report.IsReadable
+                    ? await TryCountAsync(
+                        "volume",
+                        timeout,
+                        token => GetAllocatedBytesAsync(volumes, volume, token),
+                        cancellationToken
+                    )
+                    : null,
             Schedule = await volumes.Snapshots.GetRulesAsync(volume, cancellationToken),
             Snapshots = usage is not null
                 ? [.. usage.Select(static u => (u.Snapshot, (long?)u.ExclusiveBytes))]
-                : [.. (await volumes.Snapshots.ListAsync(volume, cancellationToken)).Select(static s => (s, (long?)null))],
+                :
+                [
+                    .. (await volumes.Snapshots.ListAsync(volume, cancellationToken)).Select(static s =>
+                        (s, (long?)null)
+                    ),
+                ],
         };
     }
 
     /// <summary>Creates a snapshot of volumes atomically, even across pools.</summary>
     /// <param name="name">The name of the snapshots, or null to identify them by number.</param>
-    /// <param name="freeze">Whether to flush and briefly freeze the file systems that this host has mounted from the volumes.</param>
-    /// <exception cref="AdminException">The freeze timed out. The snapshots exist, but are only crash-consistent.</exception>
+    /// <param name="freeze">
+    /// Whether to flush and briefly freeze the file systems that this host has mounted from the volumes.
+    /// </param>
+    /// <exception cref="AdminException">
+    /// The freeze timed out. The snapshots exist, but are only crash-consistent.
+    /// </exception>
     public async Task<IReadOnlyList<VolumeSnapshot>> CreateSnapshotsAsync(
-        IReadOnlyCollection<VolumePath> volumes, string? name, bool freeze = false, CancellationToken cancellationToken = default)
+        IReadOnlyCollection<VolumePath> volumes,
+        string? name,
+        bool freeze = false,
+        CancellationToken cancellationToken = default
+    )
     {
         Dictionary<string, VolumePool> pools = [];
         foreach (string pool in volumes.Select(static v => v.Pool).Distinct())
@@ -124,19 +185,29 @@ public sealed class VolumeAdmin
         }
 
         IReadOnlyList<VolumeSnapshot> created = [];
-        async Task CreateAsync() => created = await VolumeSnapshots.CreateGroupAsync(
-            [.. volumes.Select(v => (pools[v.Pool], VolumeReference.FromName(v.Name)))], name, cancellationToken);
+        async Task CreateAsync() =>
+            created = await VolumeSnapshots.CreateGroupAsync(
+                [.. volumes.Select(v => (pools[v.Pool], VolumeReference.FromName(v.Name)))],
+                name,
+                cancellationToken
+            );
         if (!freeze)
         {
             await CreateAsync();
         }
-        else if (!await new VolumeAttacher().RunWhileFrozenAsync(
-            volumes.Select(static v => $"{v.Volume}"), () => Task.Run(CreateAsync, cancellationToken), cancellationToken))
+        else if (
+            !await new VolumeAttacher().RunWhileFrozenAsync(
+                volumes.Select(static v => $"{v.Volume}"),
+                () => Task.Run(CreateAsync, cancellationToken),
+                cancellationToken
+            )
+        )
         {
             throw new AdminException(
                 ErrorCode.TimedOut,
                 "the snapshot was created, but the freeze timed out and the file systems were thawed early; "
-                + "the snapshot is only crash-consistent, as if it had been taken without --freeze");
+                    + "the snapshot is only crash-consistent, as if it had been taken without --freeze"
+            );
         }
 
         return created;
@@ -144,17 +215,23 @@ public sealed class VolumeAdmin
 
     /// <summary>Lists the extents that changed between a snapshot and a later one.</summary>
     /// <param name="to">The later snapshot of the same volume, or null for its current contents.</param>
-    public async Task<IReadOnlyList<VolumeExtent>> ListChangesAsync(VolumePath from, string? to, CancellationToken cancellationToken =
-        default)
+    public async Task<IReadOnlyList<VolumeExtent>> ListChangesAsync(
+        VolumePath from,
+        string? to,
+        CancellationToken cancellationToken = default
+    )
     {
         VolumePool volumes = await OpenPoolAsync(from.Pool, cancellationToken);
         VolumeSnapshot since = await volumes.Snapshots.GetAsync(from.Name, from.Snapshot!, cancellationToken);
-        VolumeSnapshot? until = to is null ? null : await volumes.Snapshots.GetAsync(since.Volume, to, cancellationToken);
+        VolumeSnapshot? until = to is null
+            ? null
+            : await volumes.Snapshots.GetAsync(since.Volume, to, cancellationToken);
         if (since.Id > until?.Id)
         {
             throw new AdminException(
                 ErrorCode.Usage,
-                $"snapshot {since} is newer than {until}; specify the earlier one first: 'cairn volume diff {until} {since}'");
+                $"snapshot {since} is newer than {until}; specify the earlier one first: 'cairn volume diff {until} {since}'"
+            );
         }
 
         if (since.Id == until?.Id)
@@ -168,14 +245,22 @@ public sealed class VolumeAdmin
         return await volume.MapChangesAsync(since.Id, 0, volume.Size, cancellationToken).ToListAsync(cancellationToken);
     }
 
-    /// <summary>Exports a volume or snapshot to a file, device or stream. A file is replaced only when the export is complete.</summary>
+    /// <summary>
+    /// Exports a volume or snapshot to a file, device or stream. A file is replaced only when the export is complete.
+    /// </summary>
     /// <param name="path">The file or device, which is used if there is no stream.</param>
     /// <param name="isDiff">Whether to write a diff instead of a raw image.</param>
     /// <param name="since">The snapshot that the diff starts from, or null for the entire volume.</param>
     /// <returns>What was exported, and whether an existing file was replaced.</returns>
     public async Task<(VolumeInfo Volume, bool Replaced)> ExportAsync(
-        VolumePath source, string path, Stream? stream, bool isDiff, string? since, TransferCounter count,
-        CancellationToken cancellationToken = default)
+        VolumePath source,
+        string path,
+        Stream? stream,
+        bool isDiff,
+        string? since,
+        TransferCounter count,
+        CancellationToken cancellationToken = default
+    )
     {
         VolumePool volumes = await OpenPoolAsync(source.Pool, cancellationToken);
         VolumeInfo volume = source.Snapshot is null
@@ -184,39 +269,71 @@ public sealed class VolumeAdmin
         string? snapshot = source.Snapshot is null ? null : $"{volume.SnapshotId}";
         count.TotalBytes = isDiff ? null : volume.Size;
         await using ExportFileStream? file = stream is null ? ExportFileStream.Open(path, count.TotalBytes ?? 0) : null;
-        await (isDiff
-            ? volumes.Transfer.ExportDiffAsync(volume, stream ?? file!, since, snapshot, count, cancellationToken)
-            : (Task)volumes.Transfer.ExportAsync(volume, stream ?? file!, snapshot, count, cancellationToken));
+        await (
+            isDiff
+                ? volumes.Transfer.ExportDiffAsync(volume, stream ?? file!, since, snapshot, count, cancellationToken)
+                : (Task)volumes.Transfer.ExportAsync(volume, stream ?? file!, snapshot, count, cancellationToken)
+        );
         return (volume, file?.Commit() == true);
     }
 
     /// <summary>Creates a volume from a raw image. The size of a block device is detected.</summary>
     public async Task<VolumeInfo> ImportAsync(
-        VolumePath path, Stream input, VolumeImportOptions options, TransferCounter count, CancellationToken cancellationToken = default)
+        VolumePath path,
+        Stream input,
+        VolumeImportOptions options,
+        TransferCounter count,
+        CancellationToken cancellationToken = default
+    )
     {
-        options = options with { Size = options.Size ?? (input is FileStream disk ? ExportFileStream.GetDiskSize(disk) : null) };
+        options = options with
+        {
+            Size = options.Size ?? (input is FileStream disk ? ExportFileStream.GetDiskSize(disk) : null),
+        };
         count.TotalBytes = input is { CanSeek: true, Length: > 0 } ? input.Length : options.Size;
-        return await (await OpenPoolAsync(path.Pool, cancellationToken))
-            .Transfer.ImportAsync(path.Name, input, options, count, cancellationToken);
+        return await (await OpenPoolAsync(path.Pool, cancellationToken)).Transfer.ImportAsync(
+            path.Name,
+            input,
+            options,
+            count,
+            cancellationToken
+        );
     }
 
-    /// <summary>Copies a snapshot, or one instant of a volume, to a new volume that does not depend on it. Holes stay holes.</summary>
-    /// <remarks>An interrupted copy cannot be opened until it is repeated. Snapshots, labels and limits are not copied.</remarks>
+    /// <summary>
+    /// Copies a snapshot, or one instant of a volume, to a new volume that does not depend on it. Holes stay holes.
+    /// </summary>
+    /// <remarks>
+    /// An interrupted copy cannot be opened until it is repeated. Snapshots, labels and limits are not copied.
+    /// </remarks>
     public async Task<VolumeInfo> CopyAsync(
-        VolumePath from, VolumePath to, TransferCounter count, CancellationToken cancellationToken = default)
+        VolumePath from,
+        VolumePath to,
+        TransferCounter count,
+        CancellationToken cancellationToken = default
+    )
     {
         VolumePool volumes = await OpenPoolAsync(from.Pool, cancellationToken);
         VolumePool destination = await OpenPoolAsync(to.Pool, cancellationToken);
-        await using Volume source = await (from.Snapshot is null
-            ? volumes.Snapshots.OpenTemporaryAsync(from.Name, cancellationToken)
-            : volumes.Snapshots.OpenAsync(from.Name, from.Snapshot, cancellationToken));
+        await using Volume source = await (
+            from.Snapshot is null
+                ? volumes.Snapshots.OpenTemporaryAsync(from.Name, cancellationToken)
+                : volumes.Snapshots.OpenAsync(from.Name, from.Snapshot, cancellationToken)
+        );
         return await destination.Transfer.CopyAsync(to.Name, source, count, cancellationToken);
     }
 
     /// <summary>Moves a volume to another pool. See <see cref="VolumePool.MoveAsync"/>.</summary>
-    /// <exception cref="AdminException">The volume does not fit, or Kubernetes refers to it by its pool and ID.</exception>
+    /// <exception cref="AdminException">
+    /// The volume does not fit, or Kubernetes refers to it by its pool and ID.
+    /// </exception>
     public async Task<VolumeInfo> MoveAsync(
-        VolumePath from, VolumePath to, bool force, TransferCounter count, CancellationToken cancellationToken = default)
+        VolumePath from,
+        VolumePath to,
+        bool force,
+        TransferCounter count,
+        CancellationToken cancellationToken = default
+    )
     {
         VolumePool destination = await OpenPoolAsync(to.Pool, cancellationToken);
         VolumeReport source = await GetAsync(from, countSpace: true, cancellationToken);
@@ -229,17 +346,28 @@ public sealed class VolumeAdmin
                 ? new AdminException(
                     ErrorCode.QuotaExceeded,
                     $"cannot move volume {from}: it needs {UnitFormatter.FormatBytes(needed)}, but pool '{to.Pool}' has room for "
-                    + $"{UnitFormatter.FormatBytes(available)}; raise its quota, add disks, or remove what an interrupted move has left")
-                : new AdminException(ErrorCode.VolumeInUse, $"cannot move volume {from}: Kubernetes manages it; clone its claim instead");
+                        + $"{UnitFormatter.FormatBytes(available)}; raise its quota, add disks, or remove what an interrupted move has left"
+                )
+                : new AdminException(
+                    ErrorCode.VolumeInUse,
+                    $"cannot move volume {from}: Kubernetes manages it; clone its claim instead"
+                );
         }
 
         VolumeMoveOptions options = new()
         {
-            NewName = to.Name, Force = force, Progress = count, Notices = new NoticeForwarder(_monitors),
+            NewName = to.Name,
+            Force = force,
+            Progress = count,
+            Notices = new NoticeForwarder(_monitors),
             QuotaDelay = quota > 0 ? QuotaDelay : TimeSpan.Zero,
         };
-        VolumeInfo moved =
-            await (await OpenPoolAsync(from.Pool, cancellationToken)).MoveAsync(source.Volume, destination, options, cancellationToken);
+        VolumeInfo moved = await (await OpenPoolAsync(from.Pool, cancellationToken)).MoveAsync(
+            source.Volume,
+            destination,
+            options,
+            cancellationToken
+        );
         await new BackupAdmin(_monitors).FollowMoveAsync(source.Volume, moved, cancellationToken);
         return moved;
     }
@@ -247,24 +375,37 @@ public sealed class VolumeAdmin
     private static string? GetPoolProblem(OsdMap map, string name)
     {
         Pool? pool = map.FindPool(name);
-        int unavailablePgs = pool is null ? 0 : TakeoverProtocol.GetBarrierPgs(map, pool.Id).Select(pg => map.MapPg(pg))
-            .Count(m => !m.ActingPrimary.IsValid || m.Acting.Count(static o => o.IsValid) < pool.MinSize);
+        int unavailablePgs = pool is null
+            ? 0
+            : TakeoverProtocol
+                .GetBarrierPgs(map, pool.Id)
+                .Select(pg => map.MapPg(pg))
+                .Count(m => !m.ActingPrimary.IsValid || m.Acting.Count(static o => o.IsValid) < pool.MinSize);
         return map.Flags.HasFlag(OsdMapFlags.Pause) ? "I/O blocked: the cluster is paused"
-            : unavailablePgs > 0 ? $"I/O blocked: {unavailablePgs} of {pool!.PgNum} PGs are below min_size (see 'cairn health detail')"
+            : unavailablePgs > 0
+                ? $"I/O blocked: {unavailablePgs} of {pool!.PgNum} PGs are below min_size (see 'cairn health detail')"
             : pool?.Flags.HasFlag(PoolFlags.Full) == true ? "writes blocked: the pool is full"
             : map.Flags.HasFlag(OsdMapFlags.Full) ? "writes blocked: the cluster is full"
             : null;
     }
 
-    private static async Task<long?> GetAllocatedBytesAsync(VolumePool volumes, VolumeInfo info, CancellationToken cancellationToken)
+    private static async Task<long?> GetAllocatedBytesAsync(
+        VolumePool volumes,
+        VolumeInfo info,
+        CancellationToken cancellationToken
+    )
     {
         await using Volume volume = await volumes.OpenAsync(info, readOnly: true, cancellationToken);
-        return await volume.MapAsync(0, volume.Size, cancellationToken)
+        return await volume
+            .MapAsync(0, volume.Size, cancellationToken)
             .AggregateAsync(0L, static (sum, extent) => sum + (extent.IsData ? extent.Length : 0), cancellationToken)
-            .AsTask().WaitAsync(cancellationToken);
+            .AsTask()
+            .WaitAsync(cancellationToken);
     }
 
-    /// <summary>The free space is reported as 0 while it is unknown. A pool that is really full makes the move wait.</summary>
+    /// <summary>
+    /// The free space is reported as 0 while it is unknown. A pool that is really full makes the move wait.
+    /// </summary>
     private async Task<long> GetAvailableBytesAsync(string pool, ulong quota, CancellationToken cancellationToken)
     {
         (ulong used, ulong available) = (0, long.MaxValue);
@@ -285,23 +426,36 @@ public sealed class VolumeAdmin
 
     /// <returns>Null if counting failed or timed out. Everything else is worth reporting without it.</returns>
     private async Task<T?> TryCountAsync<T>(
-        string subject, TimeSpan timeout, Func<CancellationToken, Task<T>> count, CancellationToken cancellationToken)
+        string subject,
+        TimeSpan timeout,
+        Func<CancellationToken, Task<T>> count,
+        CancellationToken cancellationToken
+    )
     {
         using TimeoutSource limit = new(timeout, _monitors.Time, cancellationToken);
         try
         {
             return await count(limit.Token);
         }
-        catch (Exception e) when (e is CairnException or OperationCanceledException && !cancellationToken.IsCancellationRequested)
+        catch (Exception e)
+            when (e is CairnException or OperationCanceledException && !cancellationToken.IsCancellationRequested)
         {
-            string reason = e is CairnException ? e.Message : $"timed out after {UnitFormatter.FormatDuration(timeout)}";
+            string reason =
+                e is CairnException ? e.Message : $"timed out after {UnitFormatter.FormatDuration(timeout)}";
             _monitors.Notify($"cannot calculate the space used by the {subject}: {reason}");
             return default;
         }
     }
 
-    /// <summary>Awaits a read from a pool. During an outage the wait has a timeout, so that the user finds out what is wrong.</summary>
-    private async Task<T> LimitDuringOutageAsync<T>(string pool, Lazy<string?> problem, Task<T> reading, CancellationToken token)
+    /// <summary>
+    /// Awaits a read from a pool. During an outage the wait has a timeout, so that the user finds out what is wrong.
+    /// </summary>
+    private async Task<T> LimitDuringOutageAsync<T>(
+        string pool,
+        Lazy<string?> problem,
+        Task<T> reading,
+        CancellationToken token
+    )
     {
         try
         {
@@ -309,8 +463,12 @@ public sealed class VolumeAdmin
         }
         catch (TimeoutException)
         {
-            return problem.Value is null ? await reading.WaitAsync(token)
-                : throw new AdminException(ErrorCode.PgUnavailable, $"cannot list the volumes in pool '{pool}': {problem.Value}");
+            return problem.Value is null
+                ? await reading.WaitAsync(token)
+                : throw new AdminException(
+                    ErrorCode.PgUnavailable,
+                    $"cannot list the volumes in pool '{pool}': {problem.Value}"
+                );
         }
     }
 

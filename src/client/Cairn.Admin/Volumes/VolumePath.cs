@@ -12,7 +12,7 @@ public sealed record VolumePath(string Pool, string Name, string? Snapshot = nul
     /// <summary>Parses a path, and returns null if it is invalid.</summary>
     public static VolumePath? Parse(string text) =>
         text.Split('@', 2) is ([_] or [_, { Length: > 0 }]) and var parts
-            && parts[0].Split('/') is [{ Length: > 0 } pool, { Length: > 0 } name]
+        && parts[0].Split('/') is [{ Length: > 0 } pool, { Length: > 0 } name]
             ? new VolumePath(pool, name, parts.ElementAtOrDefault(1))
             : null;
 

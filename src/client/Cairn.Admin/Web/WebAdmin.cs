@@ -7,7 +7,9 @@ using Cairn.Maps.Auth;
 
 namespace Cairn.Admin.Web;
 
-/// <summary>Sets up the web console, and controls who can log in. The console is a gateway: see <see cref="CairnAdmin.ActAs"/>.</summary>
+/// <summary>
+/// Sets up the web console, and controls who can log in. The console is a gateway: see <see cref="CairnAdmin.ActAs"/>.
+/// </summary>
 public sealed class WebAdmin
 {
     /// <summary>The client that the console authenticates as.</summary>
@@ -22,47 +24,82 @@ public sealed class WebAdmin
 
     internal WebAdmin(MonitorConnection monitors) => _monitors = monitors;
 
-    /// <summary>Creates the console's client unless it exists, and issues a certificate that the console can use for HTTPS too.</summary>
+    /// <summary>
+    /// Creates the console's client unless it exists, and issues a certificate that the console can use for HTTPS too.
+    /// </summary>
     /// <param name="hosts">The names and addresses under which browsers reach it, or none for this host's name.</param>
     /// <param name="tlsDirectory">The directory for the certificate, or null for the configured one.</param>
     public async Task<IssuedCertificate> SetUpAsync(
-        IReadOnlyList<string> hosts, string? tlsDirectory = null, CancellationToken cancellationToken = default)
+        IReadOnlyList<string> hosts,
+        string? tlsDirectory = null,
+        CancellationToken cancellationToken = default
+    )
     {
-        await EditAsync(static mon => mon.Length > 0 ? mon.Union(["allow r"]) : ["allow r", GetGrant(Wildcard)], cancellationToken);
+        await EditAsync(
+            static mon => mon.Length > 0 ? mon.Union(["allow r"]) : ["allow r", GetGrant(Wildcard)],
+            cancellationToken
+        );
         return await new AuthAdmin(_monitors).IssueForServiceAsync(
-            Client, tlsDirectory, cancellationToken, ifNeeded: hosts.Count == 0, hosts.Count > 0 ? hosts : [Dns.GetHostName()]);
+            Client,
+            tlsDirectory,
+            cancellationToken,
+            ifNeeded: hosts.Count == 0,
+            hosts.Count > 0 ? hosts : [Dns.GetHostName()]
+        );
     }
 
     /// <summary>Allows a client to log in, or ends that and its sessions.</summary>
-    /// <remarks>A client named client.web-NAME can log in without this, unless it has the mon capability <c>allow *</c>.</remarks>
-    /// <exception cref="AdminException">The client or the console's client does not exist, or a wildcard still admits it.</exception>
+    /// <remarks>
+    /// A client named client.web-NAME can log in without this, unless it has the mon capability <c>allow *</c>.
+    /// </remarks>
+    /// <exception cref="AdminException">
+    /// The client or the console's client does not exist, or a wildcard still admits it.
+    /// </exception>
     public async Task SetAllowedAsync(string user, bool isAllowed, CancellationToken cancellationToken = default)
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
         RequireSetUp(map);
         if (isAllowed && !ClientCaps.Exists(map, user))
         {
-            throw new AdminException(ErrorCode.ClientNotFound, $"{user} does not exist; create it with 'cairn auth add'");
+            throw new AdminException(
+                ErrorCode.ClientNotFound,
+                $"{user} does not exist; create it with 'cairn auth add'"
+            );
         }
 
-        await EditAsync(mon => isAllowed ? mon.Union([GetGrant(user)]) : mon.Except([GetGrant(user)]), cancellationToken);
+        await EditAsync(
+            mon => isAllowed ? mon.Union([GetGrant(user)]) : mon.Except([GetGrant(user)]),
+            cancellationToken
+        );
         if (!isAllowed && WebGate.GetDenial(await _monitors.GetMapAsync(cancellationToken), user) is null)
         {
             throw new AdminException(
-                ErrorCode.Refused, $"{user} can still log in, because its name matches a wildcard; remove it with 'cairn auth rm {user}'");
+                ErrorCode.Refused,
+                $"{user} can still log in, because its name matches a wildcard; remove it with 'cairn auth rm {user}'"
+            );
         }
     }
 
-    /// <summary>Creates a link that logs in once, within ten minutes. It is signed with this client's key, and is a secret.</summary>
+    /// <summary>
+    /// Creates a link that logs in once, within ten minutes. It is signed with this client's key, and is a secret.
+    /// </summary>
     /// <param name="url">The console's address, or null for that of the dev cluster or this host.</param>
-    /// <param name="user">The client to log in as, or null for this one. Naming another requires the mon capability <c>allow *</c>.</param>
+    /// <param name="user">
+    /// The client to log in as, or null for this one. Naming another requires the mon capability <c>allow *</c>.
+    /// </param>
     /// <exception cref="AdminException">The console would refuse the link.</exception>
     public async Task<LoginLink> CreateLoginLinkAsync(
-        string? url = null, string? user = null, CancellationToken cancellationToken = default)
+        string? url = null,
+        string? user = null,
+        CancellationToken cancellationToken = default
+    )
     {
         _monitors.ThrowIfActingForUser("create a login link");
         url ??= Dev.DevServices.FindWebUrl(_monitors.Config) ?? $"https://{Dns.GetHostName()}:{DefaultPort}";
-        if (!Uri.TryCreate(url, UriKind.Absolute, out Uri? address) || address is not { Scheme: "http" or "https", PathAndQuery: "/" })
+        if (
+            !Uri.TryCreate(url, UriKind.Absolute, out Uri? address)
+            || address is not { Scheme: "http" or "https", PathAndQuery: "/" }
+        )
         {
             throw new AdminException(ErrorCode.InvalidArgument, $"invalid address '{url}': expected https://HOST:PORT");
         }
@@ -72,10 +109,15 @@ public sealed class WebAdmin
         user ??= _monitors.Identity.Name.ToString();
         return WebGate.GetDenial(map, user, _monitors.Identity.Credential) is { } denial
             ? throw new AdminException(ErrorCode.PermissionDenied, denial)
-            : new(user, $"{address.GetLeftPart(UriPartial.Authority)}/#login={LoginToken.Create(_monitors.Identity, user, map)}");
+            : new(
+                user,
+                $"{address.GetLeftPart(UriPartial.Authority)}/#login={LoginToken.Create(_monitors.Identity, user, map)}"
+            );
     }
 
-    /// <summary>Starts to follow the cluster's maps, for the console's own process. Call it once, as <see cref="Client"/>.</summary>
+    /// <summary>
+    /// Starts to follow the cluster's maps, for the console's own process. Call it once, as <see cref="Client"/>.
+    /// </summary>
     public WebGate OpenGate()
     {
         WebGate gate = new(_monitors.Identity);
@@ -83,14 +125,19 @@ public sealed class WebAdmin
         return gate;
     }
 
-    private static string GetGrant(string user) => EntityName.TryParse(user, out _) || user == Wildcard ? $"profile gateway user={user}"
-        : throw new AdminException(ErrorCode.InvalidName, $"invalid client name '{user}': expected client.NAME");
+    private static string GetGrant(string user) =>
+        EntityName.TryParse(user, out _) || user == Wildcard
+            ? $"profile gateway user={user}"
+            : throw new AdminException(ErrorCode.InvalidName, $"invalid client name '{user}': expected client.NAME");
 
     private static void RequireSetUp(OsdMap map)
     {
         if (!map.Auth.ContainsKey(Client))
         {
-            throw new AdminException(ErrorCode.ClientNotFound, "the console has not been set up; see 'cairn web setup --help'");
+            throw new AdminException(
+                ErrorCode.ClientNotFound,
+                "the console has not been set up; see 'cairn web setup --help'"
+            );
         }
     }
 

@@ -5,7 +5,9 @@ using ZstdSharp;
 
 namespace Cairn.Backups.Format;
 
-/// <summary>Compresses an object, and encrypts or checksums it together with its path, so that no other can replace it.</summary>
+/// <summary>
+/// Compresses an object, and encrypts or checksums it together with its path, so that no other can replace it.
+/// </summary>
 /// <remarks>Each encryption has a key of its own, so the constant nonce is never used twice.</remarks>
 internal sealed class BackupObjectCodec(byte[]? key)
 {
@@ -16,15 +18,21 @@ internal sealed class BackupObjectCodec(byte[]? key)
     private readonly int _saltBytes = key is null ? 0 : 32;
 
     /// <summary>Identifies the key without revealing it.</summary>
-    public string KeyCheck { get; } = key is null ? "unencrypted"
-        : key.Length is >= 32 and <= 1024 ? Convert.ToHexStringLower(HKDF.DeriveKey(HashAlgorithmName.SHA256, key, 16, [], [.. "check"u8]))
+    public string KeyCheck { get; } =
+        key is null ? "unencrypted"
+        : key.Length is >= 32 and <= 1024
+            ? Convert.ToHexStringLower(HKDF.DeriveKey(HashAlgorithmName.SHA256, key, 16, [], [.. "check"u8]))
         : throw new BackupException(
-            ErrorCode.InvalidArgument, $"the key has {key.Length} bytes, but needs 32 to 1,024; create one with 'openssl rand -hex 32'");
+            ErrorCode.InvalidArgument,
+            $"the key has {key.Length} bytes, but needs 32 to 1,024; create one with 'openssl rand -hex 32'"
+        );
 
     public ArraySegment<byte> Encode(string path, ReadOnlySpan<byte> content)
     {
         using Compressor zstd = new(level: 3);
-        byte[] stored = GC.AllocateUninitializedArray<byte>(_saltBytes + Compressor.GetCompressBound(content.Length) + TagBytes);
+        byte[] stored = GC.AllocateUninitializedArray<byte>(
+            _saltBytes + Compressor.GetCompressBound(content.Length) + TagBytes
+        );
         Span<byte> frame = stored.AsSpan(_saltBytes, zstd.Wrap(content, stored.AsSpan(_saltBytes)));
         Span<byte> tag = stored.AsSpan(_saltBytes + frame.Length, TagBytes);
         if (key is null)
@@ -50,12 +58,16 @@ internal sealed class BackupObjectCodec(byte[]? key)
             return null;
         }
 
-        Span<byte> frame = stored.AsSpan(_saltBytes..^TagBytes), tag = stored.AsSpan(^TagBytes);
+        Span<byte> frame = stored.AsSpan(_saltBytes..^TagBytes),
+            tag = stored.AsSpan(^TagBytes);
         try
         {
             using AesGcm? cipher = key is null ? null : CreateCipher(path, stored);
             cipher?.Decrypt(Nonce, frame, tag, frame);
-            if ((key is null && !tag.SequenceEqual(Hash(path, frame))) || Decompressor.GetDecompressedSize(frame) > (ulong)maxBytes)
+            if (
+                (key is null && !tag.SequenceEqual(Hash(path, frame)))
+                || Decompressor.GetDecompressedSize(frame) > (ulong)maxBytes
+            )
             {
                 return null;
             }
@@ -79,5 +91,8 @@ internal sealed class BackupObjectCodec(byte[]? key)
     }
 
     private AesGcm CreateCipher(string path, byte[] stored) =>
-        new(HKDF.DeriveKey(HashAlgorithmName.SHA256, key!, 32, stored[.._saltBytes], Encoding.UTF8.GetBytes(path)), TagBytes);
+        new(
+            HKDF.DeriveKey(HashAlgorithmName.SHA256, key!, 32, stored[.._saltBytes], Encoding.UTF8.GetBytes(path)),
+            TagBytes
+        );
 }

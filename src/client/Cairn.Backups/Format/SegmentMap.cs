@@ -3,11 +3,13 @@ using Pack = Cairn.Backups.Records.SegmentIndex.Types.Pack;
 
 namespace Cairn.Backups.Format;
 
-/// <summary>Maps the blocks of a segment to the packs that store them, and decides what the next backup stores, without I/O.</summary>
+/// <summary>
+/// Maps the blocks of a segment to the packs that store them, and decides what the next backup stores, without I/O.
+/// </summary>
 /// <remarks>
-/// A pack can be deleted only when no backup needs any of its blocks. Each increment therefore also stores some unchanged blocks again,
-/// those of the emptiest packs, like the cleaner of a log-structured store. It reads them from the snapshot, so nothing in the target is
-/// ever rewritten, and a chain never needs another full backup.
+/// A pack can be deleted only when no backup needs any of its blocks. Each increment therefore also stores some
+/// unchanged blocks again, those of the emptiest packs, like the cleaner of a log-structured store. It reads them from
+/// the snapshot, so nothing in the target is ever rewritten, and a chain never needs another full backup.
 /// </remarks>
 internal sealed class SegmentMap
 {
@@ -17,14 +19,18 @@ internal sealed class SegmentMap
     public const int Blocks = PackBlocks * PacksPerBackup;
     public const int Bytes = Blocks * BlockBytes;
 
-    /// <summary>Bounds the requests of a restore. It costs an increment at most about 1/128 of the segment for each new pack.</summary>
+    /// <summary>
+    /// Bounds the requests of a restore. It costs an increment at most about 1/128 of the segment for each new pack.
+    /// </summary>
     public const int MaxPacks = 128;
 
     private const int Zero = -1;
 
     private readonly List<Pack> _packs = [];
 
-    /// <summary>For each block, <see cref="PackBlocks"/> times the position of its pack, plus its position in that pack.</summary>
+    /// <summary>
+    /// For each block, <see cref="PackBlocks"/> times the position of its pack, plus its position in that pack.
+    /// </summary>
     private readonly int[] _places = new int[Blocks];
 
     /// <param name="index">Must be valid.</param>
@@ -45,9 +51,14 @@ internal sealed class SegmentMap
     public static bool IsValid(SegmentIndex index, long blocks) =>
         index.Packs.Count <= MaxPacks
         && index.Packs.All(static p => p is { Blocks: > 0 and <= PackBlocks, Number: >= 0 and < PacksPerBackup })
-        && index.Extents.All(e => e is { Block: >= 0, Count: > 0, Pack: >= 0, PackBlock: >= 0 } && e.Pack < index.Packs.Count
-            && e.Count <= Math.Min(Math.Min(blocks, Blocks) - e.Block, index.Packs[e.Pack].Blocks - e.PackBlock))
-        && index.Extents.Zip(index.Extents.Skip(1)).All(static pair => pair.First.Block + pair.First.Count <= pair.Second.Block);
+        && index.Extents.All(e =>
+            e is { Block: >= 0, Count: > 0, Pack: >= 0, PackBlock: >= 0 }
+            && e.Pack < index.Packs.Count
+            && e.Count <= Math.Min(Math.Min(blocks, Blocks) - e.Block, index.Packs[e.Pack].Blocks - e.PackBlock)
+        )
+        && index
+            .Extents.Zip(index.Extents.Skip(1))
+            .All(static pair => pair.First.Block + pair.First.Count <= pair.Second.Block);
 
     /// <summary>Groups ascending block numbers into runs of consecutive ones.</summary>
     /// <returns>For each run, its position in the list and its length.</returns>
@@ -88,13 +99,20 @@ internal sealed class SegmentMap
             budget -= blocks.Length;
         }
 
-        while (packs.Count + Math.Min(PacksPerBackup, (stored.Count + Math.Max(budget, 0) + PackBlocks - 1) / PackBlocks) > MaxPacks)
+        while (
+            packs.Count + Math.Min(PacksPerBackup, (stored.Count + Math.Max(budget, 0) + PackBlocks - 1) / PackBlocks)
+            > MaxPacks
+        )
         {
             Move(packs[^1].Live);
             packs.RemoveAt(packs.Count - 1);
         }
 
-        foreach ((_, int[] live) in packs.Where(static p => 2 * p.Live.Length < p.Size).OrderBy(static p => (double)p.Live.Length / p.Size))
+        foreach (
+            (_, int[] live) in packs
+                .Where(static p => 2 * p.Live.Length < p.Size)
+                .OrderBy(static p => (double)p.Live.Length / p.Size)
+        )
         {
             Move(live.AsSpan(0, Math.Clamp(budget, 0, live.Length)));
         }
@@ -118,7 +136,7 @@ internal sealed class SegmentMap
     {
         SegmentIndex index = new();
         Dictionary<int, int> positions = [];
-        for (int block = FindStored(0); block < Blocks;)
+        for (int block = FindStored(0); block < Blocks; )
         {
             int place = _places[block];
             int count = CountRun(block);
@@ -128,18 +146,28 @@ internal sealed class SegmentMap
             }
 
             (int pack, int packBlock) = Math.DivRem(place, PackBlocks);
-            index.Extents.Add(new Extent { Block = block, Count = count, Pack = positions[pack], PackBlock = packBlock });
+            index.Extents.Add(
+                new Extent
+                {
+                    Block = block,
+                    Count = count,
+                    Pack = positions[pack],
+                    PackBlock = packBlock,
+                }
+            );
             block = FindStored(block + count);
         }
 
         return index;
     }
 
-    /// <summary>Lists the packs that are in use, with the blocks that they store. Those with the most blocks come first.</summary>
+    /// <summary>
+    /// Lists the packs that are in use, with the blocks that they store. Those with the most blocks come first.
+    /// </summary>
     private List<(int Size, int[] Live)> ListLivePacks()
     {
         OrderedDictionary<int, List<int>> live = [];
-        for (int block = FindStored(0); block < Blocks;)
+        for (int block = FindStored(0); block < Blocks; )
         {
             int pack = _places[block] / PackBlocks;
             if (!live.TryGetValue(pack, out List<int>? blocks))
@@ -153,7 +181,11 @@ internal sealed class SegmentMap
             block = FindStored(block + count);
         }
 
-        return [.. live.OrderByDescending(static pack => pack.Value.Count).Select(pack => (_packs[pack.Key].Blocks, pack.Value.ToArray()))];
+        return
+        [
+            .. live.OrderByDescending(static pack => pack.Value.Count)
+                .Select(pack => (_packs[pack.Key].Blocks, pack.Value.ToArray())),
+        ];
     }
 
     /// <summary>Returns the first block from this one on that is not zero, or the end of the segment.</summary>

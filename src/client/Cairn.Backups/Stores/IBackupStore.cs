@@ -1,6 +1,8 @@
 namespace Cairn.Backups.Stores;
 
-/// <summary>The objects of a target, by relative path. Every failure is a <see cref="BackupException"/>. Thread-safe.</summary>
+/// <summary>
+/// The objects of a target, by relative path. Every failure is a <see cref="BackupException"/>. Thread-safe.
+/// </summary>
 internal interface IBackupStore : IDisposable
 {
     /// <summary>A larger object is read as an empty one, which is never valid.</summary>

@@ -1,6 +1,8 @@
 namespace Cairn.Buckets.Catalog;
 
-/// <summary>Reads and changes entries of the catalog. The changes are applied only if nothing that was read has changed.</summary>
+/// <summary>
+/// Reads and changes entries of the catalog. The changes are applied only if nothing that was read has changed.
+/// </summary>
 internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken token)
 {
     /// <summary>Stays below the limit on the omap entries in one operation, which is 224 KiB.</summary>
@@ -18,7 +20,8 @@ internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken to
         return S3Catalog.Parse<T>(raw);
     }
 
-    public async Task<UserRecord> GetUserAsync(string name) => await GetAsync<UserRecord>(S3Catalog.Users + name)
+    public async Task<UserRecord> GetUserAsync(string name) =>
+        await GetAsync<UserRecord>(S3Catalog.Users + name)
         ?? throw new S3Exception(S3Error.NoSuchUser, $"The user '{name}' does not exist.");
 
     /// <summary>Gets the current record of a bucket, unless the name now belongs to another.</summary>
@@ -35,7 +38,10 @@ internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken to
         {
             null => Operation.RemoveOmapKeys([name]),
             { Length: <= MaxRecordBytes } raw => Operation.SetOmap([new(name, raw)]),
-            _ => throw new S3Exception(S3Error.MaxMessageLengthExceeded, "All configurations of a bucket together are limited to 200 KiB."),
+            _ => throw new S3Exception(
+                S3Error.MaxMessageLengthExceeded,
+                "All configurations of a bucket together are limited to 200 KiB."
+            ),
         };
     }
 }

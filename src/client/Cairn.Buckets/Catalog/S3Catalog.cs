@@ -3,8 +3,8 @@ using System.Runtime.CompilerServices;
 namespace Cairn.Buckets.Catalog;
 
 /// <summary>
-/// The users, access keys and buckets. They are the omap of one object, so any change to them is one atomic operation, and that object's
-/// version shows a gateway whether its cache is current.
+/// The users, access keys and buckets. They are the omap of one object, so any change to them is one atomic operation,
+/// and that object's version shows a gateway whether its cache is current.
 /// </summary>
 public sealed class S3Catalog
 {
@@ -27,9 +27,12 @@ public sealed class S3Catalog
 
     internal S3Catalog(PoolContext pool) => _pool = pool;
 
-    public static S3Exception CreateNoSuchBucket(string name) => new(S3Error.NoSuchBucket, $"The bucket '{name}' does not exist.");
+    public static S3Exception CreateNoSuchBucket(string name) =>
+        new(S3Error.NoSuchBucket, $"The bucket '{name}' does not exist.");
 
-    /// <summary>Returns a view that includes every change that completed before this call. Concurrent callers share one read.</summary>
+    /// <summary>
+    /// Returns a view that includes every change that completed before this call. Concurrent callers share one read.
+    /// </summary>
     public Task<S3CatalogView> GetViewAsync()
     {
         lock (_gate)
@@ -38,7 +41,9 @@ public sealed class S3Catalog
         }
     }
 
-    /// <summary>Creates the catalog if necessary, and returns the ID of the pool for new buckets, or 0 if there is none yet.</summary>
+    /// <summary>
+    /// Creates the catalog if necessary, and returns the ID of the pool for new buckets, or 0 if there is none yet.
+    /// </summary>
     public async Task<long> InitializeAsync(CancellationToken token)
     {
         await _pool.CreateAsync(BucketMaintenance.ObjectName, exclusive: false, token);
@@ -46,19 +51,23 @@ public sealed class S3Catalog
         return Parse<SettingsRecord>(await ReadAsync(Settings, token))?.DataPool ?? 0;
     }
 
-    public Task<SettingsRecord> ConfigureAsync(Action<SettingsRecord> change, CancellationToken token) => UpdateAsync(
-        async transaction =>
-        {
-            SettingsRecord settings = await transaction.GetAsync<SettingsRecord>(Settings) ?? new();
-            change(settings);
-            transaction.Set(Settings, settings);
-            return settings;
-        },
-        token);
+    public Task<SettingsRecord> ConfigureAsync(Action<SettingsRecord> change, CancellationToken token) =>
+        UpdateAsync(
+            async transaction =>
+            {
+                SettingsRecord settings = await transaction.GetAsync<SettingsRecord>(Settings) ?? new();
+                change(settings);
+                transaction.Set(Settings, settings);
+                return settings;
+            },
+            token
+        );
 
-    public IAsyncEnumerable<UserRecord> ListUsersAsync(CancellationToken token) => ListAsync<UserRecord>(Users, "", token);
+    public IAsyncEnumerable<UserRecord> ListUsersAsync(CancellationToken token) =>
+        ListAsync<UserRecord>(Users, "", token);
 
-    public IAsyncEnumerable<BucketRecord> ListBucketsAsync(CancellationToken token) => ListAsync<BucketRecord>(Buckets, "", token);
+    public IAsyncEnumerable<BucketRecord> ListBucketsAsync(CancellationToken token) =>
+        ListAsync<BucketRecord>(Buckets, "", token);
 
     /// <summary>Lists the buckets of a user whose names come after a given one.</summary>
     public IAsyncEnumerable<ReferenceRecord> ListOwnedAsync(string user, string after, CancellationToken token) =>
@@ -66,19 +75,26 @@ public sealed class S3Catalog
 
     /// <summary>Changes the current record of a bucket.</summary>
     /// <param name="change">Can be called several times.</param>
-    public Task<BucketRecord> UpdateBucketAsync(BucketRecord bucket, Action<BucketRecord> change, CancellationToken token) => UpdateAsync(
-        async transaction =>
-        {
-            BucketRecord old = await transaction.GetBucketAsync(bucket), next = old.Clone();
-            change(next);
-            if (!next.Equals(old))
+    public Task<BucketRecord> UpdateBucketAsync(
+        BucketRecord bucket,
+        Action<BucketRecord> change,
+        CancellationToken token
+    ) =>
+        UpdateAsync(
+            async transaction =>
             {
-                transaction.Set(Buckets + next.Name, next);
-            }
+                BucketRecord old = await transaction.GetBucketAsync(bucket),
+                    next = old.Clone();
+                change(next);
+                if (!next.Equals(old))
+                {
+                    transaction.Set(Buckets + next.Name, next);
+                }
 
-            return next;
-        },
-        token);
+                return next;
+            },
+            token
+        );
 
     internal static T? Parse<T>(byte[]? raw)
         where T : class, IMessage, new()
@@ -91,10 +107,20 @@ public sealed class S3Catalog
     internal async Task<byte[]?> ReadAsync(string name, CancellationToken token) =>
         (await _pool.GetOmapAsync(ObjectName, [name], token)).GetValueOrDefault(name);
 
-    internal async IAsyncEnumerable<T> ListAsync<T>(string prefix, string after, [EnumeratorCancellation] CancellationToken token)
+    internal async IAsyncEnumerable<T> ListAsync<T>(
+        string prefix,
+        string after,
+        [EnumeratorCancellation] CancellationToken token
+    )
         where T : class, IMessage, new()
     {
-        await foreach ((_, byte[] raw) in _pool.EnumerateOmapAsync(ObjectName, new() { Prefix = prefix, After = prefix + after }, token))
+        await foreach (
+            (_, byte[] raw) in _pool.EnumerateOmapAsync(
+                ObjectName,
+                new() { Prefix = prefix, After = prefix + after },
+                token
+            )
+        )
         {
             yield return Parse<T>(raw)!;
         }
@@ -108,7 +134,11 @@ public sealed class S3Catalog
             T result = await decide(transaction);
             try
             {
-                await (transaction.HasChanges ? _pool.OperateAsync(ObjectName, transaction.Operation, token) : Task.CompletedTask);
+                await (
+                    transaction.HasChanges
+                        ? _pool.OperateAsync(ObjectName, transaction.Operation, token)
+                        : Task.CompletedTask
+                );
                 return result;
             }
             catch (ConditionFailedException)
@@ -121,7 +151,10 @@ public sealed class S3Catalog
     private async Task<S3CatalogView> RefreshAsync(Task previous)
     {
         await previous.ConfigureAwait(
-            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            ConfigureAwaitOptions.SuppressThrowing
+                | ConfigureAwaitOptions.ForceYielding
+                | ConfigureAwaitOptions.ContinueOnCapturedContext
+        );
         lock (_gate)
         {
             (_running, _queued) = (_queued, null);

@@ -4,8 +4,8 @@ using Cairn.Common;
 namespace Cairn.Buckets.Data;
 
 /// <summary>
-/// The large buffers that all transfers share. Nobody waits for one: a transfer that gets none uses a single small buffer, so slow clients
-/// can slow others down but never block them.
+/// The large buffers that all transfers share. Nobody waits for one: a transfer that gets none uses a single small
+/// buffer, so slow clients can slow others down but never block them.
 /// </summary>
 internal sealed class BufferBudget(int buffers)
 {
@@ -29,7 +29,8 @@ internal sealed class BufferBudget(int buffers)
 
     public void Release() => Interlocked.Increment(ref _available);
 
-    public byte[]? TryRent() => !TryReserve() ? null
+    public byte[]? TryRent() =>
+        !TryReserve() ? null
         : _free.TryPop(out byte[]? buffer) ? buffer
         : GC.AllocateUninitializedArray<byte>(LargeBytes, pinned: true);
 

@@ -23,16 +23,26 @@ public readonly record struct BucketUsage(long Objects, long Bytes, long Weight 
     public static BucketUsage operator -(BucketUsage a, BucketUsage b) =>
         new(a.Objects - b.Objects, a.Bytes - b.Bytes, a.Weight - b.Weight);
 
-    internal static BucketUsage Of(string name, int length, IndexEntry? entry) => entry is null ? default : new(
-        entry.Object is null ? 0 : 1,
-        entry.Object?.Size ?? (entry.Part is { } part ? Math.Max(part.Blob.Size, length) : entry.Upload?.Template?.CalculateSize() ?? 0),
-        name.Length + length + EntryOverhead);
+    internal static BucketUsage Of(string name, int length, IndexEntry? entry) =>
+        entry is null
+            ? default
+            : new(
+                entry.Object is null ? 0 : 1,
+                entry.Object?.Size
+                    ?? (
+                        entry.Part is { } part
+                            ? Math.Max(part.Blob.Size, length)
+                            : entry.Upload?.Template?.CalculateSize() ?? 0
+                    ),
+                name.Length + length + EntryOverhead
+            );
 
     internal static BucketUsage Parse(StepOutput counters, string[] names)
     {
-        long Get(int i) => counters.Entries.FirstOrDefault(e => e.Key == names[i]).Value is { Length: > 0 } value
-            ? BinaryPrimitives.ReadInt64LittleEndian(value.Span)
-            : 0;
+        long Get(int i) =>
+            counters.Entries.FirstOrDefault(e => e.Key == names[i]).Value is { Length: > 0 } value
+                ? BinaryPrimitives.ReadInt64LittleEndian(value.Span)
+                : 0;
         return new(Get(0), Get(1), Get(2));
     }
 

@@ -9,7 +9,8 @@ internal sealed class IndexItem
         Entry = IndexEntry.Parser.ParseFrom(stored.Value.Span);
         Usage = BucketUsage.Of(stored.Key, stored.Value.Length, Entry);
 
-        // A version keeps its position when it becomes or ceases to be the latest, so a listing neither repeats nor skips it.
+        // A version keeps its position when it becomes or ceases to be the latest, so a listing neither repeats nor
+        // skips it.
         Position = IsLatest ? stored.Key[1..] + Entry.Object.Id : stored.Key[1..];
         Key = IndexNames.GetKey(Position);
     }
@@ -50,7 +51,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
 
     public async ValueTask<IndexItem?> NextAsync(CancellationToken token)
     {
-        for (int empty = 0; _items.Count == 0 && _key is not null;)
+        for (int empty = 0; _items.Count == 0 && _key is not null; )
         {
             IndexShard shard = await map.ReadAsync(_key, read => AddSteps(read, _batch), token);
             Accept(shard);
@@ -87,7 +88,10 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
         {
             // The omap key of the latest version lacks its ID.
             string from = space is Space.Current or Space.Marker ? IndexNames.GetKey(_after) : _after;
-            read.GetOmapRange(new OmapQuery { Prefix = $"{(char)space}{prefix}", After = $"{(char)space}{from}" }, count);
+            read.GetOmapRange(
+                new OmapQuery { Prefix = $"{(char)space}{prefix}", After = $"{(char)space}{from}" },
+                count
+            );
         }
     }
 
@@ -98,14 +102,21 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
         foreach (StepOutput page in shard.Steps.Take(spaces.Length))
         {
             items.AddRange(page.Entries.Select(static entry => new IndexItem(entry)));
-            if (page.More && shard.EndsAfter(items[^1].Key) && (limit is null || IndexNames.Compare(items[^1].Position, limit) < 0))
+            if (
+                page.More
+                && shard.EndsAfter(items[^1].Key)
+                && (limit is null || IndexNames.Compare(items[^1].Position, limit) < 0)
+            )
             {
                 limit = items[^1].Position;
             }
         }
 
-        items.RemoveAll(item => IndexNames.Compare(item.Position, _after) <= 0 || !shard.EndsAfter(item.Key)
-            || (limit is not null && IndexNames.Compare(item.Position, limit) > 0));
+        items.RemoveAll(item =>
+            IndexNames.Compare(item.Position, _after) <= 0
+            || !shard.EndsAfter(item.Key)
+            || (limit is not null && IndexNames.Compare(item.Position, limit) > 0)
+        );
         if (spaces.Length > 1)
         {
             items.Sort(static (a, b) => IndexNames.Compare(a.Position, b.Position));
@@ -114,19 +125,29 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
         items.ForEach(_items.Enqueue);
         (_after, _used) = (limit ?? items.LastOrDefault()?.Position ?? _after, 0);
         _batch = Math.Min(2 * _batch, MaxBatch);
-        _key = limit is not null ? IndexNames.Max(_key!, IndexNames.GetKey(limit))
+        _key =
+            limit is not null ? IndexNames.Max(_key!, IndexNames.GetKey(limit))
             : !shard.IsLast && shard.Header.High.StartsWith(prefix, StringComparison.Ordinal) ? shard.Header.High
             : null;
     }
 
-    /// <summary>Reads the following shards concurrently. Millions of delete markers can fill hundreds of them.</summary>
+    /// <summary>
+    /// Reads the following shards concurrently. Millions of delete markers can fill hundreds of them.
+    /// </summary>
     private async Task SkipEmptyShardsAsync(IndexShard last, CancellationToken token)
     {
         string[] ids = await map.GetHintsAsync(last.Header.Low, LookAhead, token);
-        foreach (IndexShard? shard in await Task.WhenAll(ids.Select(id => map.TryReadAsync(id, read => AddSteps(read, 1), token))))
+        foreach (
+            IndexShard? shard in await Task.WhenAll(
+                ids.Select(id => map.TryReadAsync(id, read => AddSteps(read, 1), token))
+            )
+        )
         {
-            if (shard is not { Header.State: ShardState.Active } || shard.Header.Low != _key
-                || shard.Steps.Any(static s => s.Entries.Count > 0))
+            if (
+                shard is not { Header.State: ShardState.Active }
+                || shard.Header.Low != _key
+                || shard.Steps.Any(static s => s.Entries.Count > 0)
+            )
             {
                 return;
             }

@@ -1,6 +1,8 @@
 namespace Cairn.Buckets.Index;
 
-/// <summary>The kinds of entries. Each has its own range of omap keys, so that a listing never reads the others.</summary>
+/// <summary>
+/// The kinds of entries. Each has its own range of omap keys, so that a listing never reads the others.
+/// </summary>
 internal enum Space
 {
     /// <summary>The latest version of a key, unless that is a delete marker.</summary>
@@ -15,7 +17,9 @@ internal enum Space
     Garbage = 'g',
 }
 
-/// <summary>The omap keys of a shard: a space, an object key, a NUL and a suffix. Without the space, that is a position.</summary>
+/// <summary>
+/// The omap keys of a shard: a space, an object key, a NUL and a suffix. Without the space, that is a position.
+/// </summary>
 internal static class IndexNames
 {
     /// <summary>The greatest code point.</summary>
@@ -25,14 +29,15 @@ internal static class IndexNames
 
     public static string Format(Space space, string key, string suffix = "") => $"{(char)space}{key}\0{suffix}";
 
-    public static string GetKey(string position) => position.IndexOf('\0', StringComparison.Ordinal) is >= 0 and var end
-        ? position[..end]
-        : position;
+    public static string GetKey(string position) =>
+        position.IndexOf('\0', StringComparison.Ordinal) is >= 0 and var end ? position[..end] : position;
 
     /// <summary>Returns a position after all entries of a key, and before those of any later key.</summary>
     public static string After(string key) => $"{key}\0{Last}";
 
-    /// <summary>Compares in the order of UTF-8 bytes, as S3 and omap do. In UTF-16, surrogates sort before U+E000.</summary>
+    /// <summary>
+    /// Compares in the order of UTF-8 bytes, as S3 and omap do. In UTF-16, surrogates sort before U+E000.
+    /// </summary>
     public static int Compare(string a, string b)
     {
         int i = a.AsSpan().CommonPrefixLength(b);

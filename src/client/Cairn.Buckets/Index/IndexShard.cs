@@ -3,7 +3,12 @@ namespace Cairn.Buckets.Index;
 /// <summary>One object of a bucket's index, as of one read.</summary>
 /// <param name="Id">Empty for the first shard, which is also the root.</param>
 /// <param name="Steps">The results of the caller's steps in that read.</param>
-internal sealed record IndexShard(string Id, ReadOnlyMemory<byte> RawHeader, ObjectVersion Version, IReadOnlyList<StepOutput> Steps)
+internal sealed record IndexShard(
+    string Id,
+    ReadOnlyMemory<byte> RawHeader,
+    ObjectVersion Version,
+    IReadOnlyList<StepOutput> Steps
+)
 {
     public const string HeaderName = "shard";
 
@@ -13,7 +18,8 @@ internal sealed record IndexShard(string Id, ReadOnlyMemory<byte> RawHeader, Obj
 
     public bool EndsAfter(string key) => IsLast || IndexNames.Compare(key, Header.High) < 0;
 
-    public bool IsFrozen(string key) => Header.State == ShardState.Splitting && IndexNames.Compare(key, Header.Boundary) >= 0;
+    public bool IsFrozen(string key) =>
+        Header.State == ShardState.Splitting && IndexNames.Compare(key, Header.Boundary) >= 0;
 
     /// <summary>Starts an operation that fails if the header has changed.</summary>
     public ObjectOperation Guard() => new ObjectOperation().CompareXattr(HeaderName, ValueComparison.Equal, RawHeader);

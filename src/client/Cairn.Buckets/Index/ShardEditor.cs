@@ -3,8 +3,8 @@ using OmapEntry = System.Collections.Generic.KeyValuePair<string, System.ReadOnl
 namespace Cairn.Buckets.Index;
 
 /// <summary>
-/// Splits shards, and merges empty ones into their predecessors. Each step is recorded in the header and guarded by it, so any number of
-/// gateways can work on the same change, and any of them can finish what a dead one began.
+/// Splits shards, and merges empty ones into their predecessors. Each step is recorded in the header and guarded by it,
+/// so any number of gateways can work on the same change, and any of them can finish what a dead one began.
 /// </summary>
 internal readonly struct ShardEditor(ShardMap map)
 {
@@ -47,7 +47,7 @@ internal readonly struct ShardEditor(ShardMap map)
         // Ascending keys all go to the end of the last shard. The fewer entries move, the shorter their writers wait.
         long eighth = map.Options.ShardWeight / 8;
         long GetTarget() => eighth * (item is not null && IndexNames.Compare(item.Key, key) < 0 ? 7 : 4);
-        for (long weight = 0; weight < GetTarget() && (item = await cursor.NextAsync(token)) is not null;)
+        for (long weight = 0; weight < GetTarget() && (item = await cursor.NextAsync(token)) is not null; )
         {
             weight += item.Usage.Weight;
         }
@@ -56,20 +56,27 @@ internal readonly struct ShardEditor(ShardMap map)
         if (item is not null && await cursor.NextAsync(token) is { Key: var boundary } && shard.EndsAfter(boundary))
         {
             await map.TryAsync(
-                shard.Header.Spare, new ObjectOperation().Create(exclusive: true).SetXattr(IndexShard.HeaderName, Filling), token);
+                shard.Header.Spare,
+                new ObjectOperation().Create(exclusive: true).SetXattr(IndexShard.HeaderName, Filling),
+                token
+            );
             await ApplyAsync(shard, shard.Change(h => (h.State, h.Boundary) = (ShardState.Splitting, boundary)), token);
         }
     }
 
     /// <summary>Gives the range of a shard to its predecessor if the shard is empty.</summary>
     public Task RetireAsync(IndexShard shard, CancellationToken token) =>
-        ApplyAsync(shard, RequireZero(shard.Change(static h => h.State = ShardState.Retired), BucketUsage.WeightName), token);
+        ApplyAsync(
+            shard,
+            RequireZero(shard.Change(static h => h.State = ShardState.Retired), BucketUsage.WeightName),
+            token
+        );
 
     /// <summary>Seals every shard, so that no object can be added without the catalog's knowledge.</summary>
     /// <returns>False if a shard contains an object.</returns>
     public async Task<bool> TrySealAsync(CancellationToken token)
     {
-        for (string key = ""; ;)
+        for (string key = ""; ; )
         {
             IndexShard shard = await ReadActiveAsync(key, token);
             if (ShardMap.GetUsage(shard).Objects != 0)
@@ -77,9 +84,15 @@ internal readonly struct ShardEditor(ShardMap map)
                 return false;
             }
 
-            if (await map.TryAsync(
-                shard.Id, RequireZero(shard.Change(static h => h.IsSealed = true), BucketUsage.ObjectsName), token) is not null
-                && (key = shard.Header.High).Length == 0)
+            if (
+                await map.TryAsync(
+                    shard.Id,
+                    RequireZero(shard.Change(static h => h.IsSealed = true), BucketUsage.ObjectsName),
+                    token
+                )
+                    is not null
+                && (key = shard.Header.High).Length == 0
+            )
             {
                 return true;
             }
@@ -90,7 +103,9 @@ internal readonly struct ShardEditor(ShardMap map)
     public async Task<IndexShard> ReadActiveAsync(string key, CancellationToken token, bool isBefore = false)
     {
         IndexShard shard;
-        while ((shard = await map.ReadAsync(key, ShardMap.ReadUsage, token, isBefore)).Header.State != ShardState.Active)
+        while (
+            (shard = await map.ReadAsync(key, ShardMap.ReadUsage, token, isBefore)).Header.State != ShardState.Active
+        )
         {
             await FinishAsync(shard, token);
         }
@@ -103,14 +118,19 @@ internal readonly struct ShardEditor(ShardMap map)
     {
         for (; shard is { Header.State: not ShardState.Active }; shard = await map.TryReadAsync(shard.Id, null, token))
         {
-            await (shard.Header.State switch
-            {
-                ShardState.Splitting => CopyAsync(shard, token),
-                ShardState.Trimming => TrimAsync(shard, token),
-                ShardState.Retired => MergeAsync(shard, token),
-                ShardState.Merging => RemoveMergedAsync(shard, token),
-                _ => throw new CairnException(CairnStatus.IoError, $"the index shard {shard.Id} is in the state {shard.Header.State}"),
-            });
+            await (
+                shard.Header.State switch
+                {
+                    ShardState.Splitting => CopyAsync(shard, token),
+                    ShardState.Trimming => TrimAsync(shard, token),
+                    ShardState.Retired => MergeAsync(shard, token),
+                    ShardState.Merging => RemoveMergedAsync(shard, token),
+                    _ => throw new CairnException(
+                        CairnStatus.IoError,
+                        $"the index shard {shard.Id} is in the state {shard.Header.State}"
+                    ),
+                }
+            );
         }
     }
 
@@ -128,16 +148,38 @@ internal readonly struct ShardEditor(ShardMap map)
 
     private async Task ApplyAsync(IndexShard shard, ObjectOperation change, CancellationToken token) =>
         await FinishAsync(
-            await map.TryAsync(shard.Id, change, token) is null ? null : await map.TryReadAsync(shard.Id, null, token), token);
+            await map.TryAsync(shard.Id, change, token) is null ? null : await map.TryReadAsync(shard.Id, null, token),
+            token
+        );
 
-    private Task RemoveAsync(string id, CancellationToken token) => map.TryAsync(id, new ObjectOperation().Remove(), token);
+    private Task RemoveAsync(string id, CancellationToken token) =>
+        map.TryAsync(id, new ObjectOperation().Remove(), token);
 
     /// <returns>Null if the header has changed.</returns>
-    private async Task<StepOutput?> ReadPageAsync(IndexShard shard, Space space, string after, bool keysOnly, CancellationToken token) =>
-        (await map.TryAsync(
-            shard.Id,
-            shard.Guard().GetOmapRange(new OmapQuery { Prefix = $"{(char)space}", After = after, KeysOnly = keysOnly }, PageEntries),
-            token))?.Steps[1];
+    private async Task<StepOutput?> ReadPageAsync(
+        IndexShard shard,
+        Space space,
+        string after,
+        bool keysOnly,
+        CancellationToken token
+    ) =>
+        (
+            await map.TryAsync(
+                shard.Id,
+                shard
+                    .Guard()
+                    .GetOmapRange(
+                        new OmapQuery
+                        {
+                            Prefix = $"{(char)space}",
+                            After = after,
+                            KeysOnly = keysOnly,
+                        },
+                        PageEntries
+                    ),
+                token
+            )
+        )?.Steps[1];
 
     private async Task CopyAsync(IndexShard shard, CancellationToken token)
     {
@@ -145,7 +187,7 @@ internal readonly struct ShardEditor(ShardMap map)
         BucketUsage copied = default;
         foreach (Space space in IndexNames.AllSpaces)
         {
-            for (string? after = $"{(char)space}{header.Boundary}"; after is not null;)
+            for (string? after = $"{(char)space}{header.Boundary}"; after is not null; )
             {
                 if (await ReadPageAsync(shard, space, after, keysOnly: false, token) is not { } page)
                 {
@@ -158,24 +200,38 @@ internal readonly struct ShardEditor(ShardMap map)
             }
         }
 
-        ShardHeader target = new() { Low = header.Boundary, High = header.High, Next = header.Next };
+        ShardHeader target = new()
+        {
+            Low = header.Boundary,
+            High = header.High,
+            Next = header.Next,
+        };
         await map.TryAsync(header.Spare, Activate(WhileFilling(), target, copied), token);
         if (await map.TryReadAsync(header.Spare, null, token) is not { Header.State: not ShardState.Filling })
         {
             // Unless the split was finished long ago, the only copy of the entries is the one that would be trimmed.
             _ = await map.TryAsync(shard.Id, shard.Guard(), token) is null
                 ? 0
-                : throw new CairnException(CairnStatus.IoError, $"the index shard {header.Spare}, the target of a split, is missing");
+                : throw new CairnException(
+                    CairnStatus.IoError,
+                    $"the index shard {header.Spare}, the target of a split, is missing"
+                );
             return;
         }
 
         string spare = map.Options.NewId();
-        ObjectOperation link = shard.Change(h => (h.State, h.High, h.Next, h.Spare) = (ShardState.Trimming, h.Boundary, h.Spare, spare));
+        ObjectOperation link = shard.Change(h =>
+            (h.State, h.High, h.Next, h.Spare) = (ShardState.Trimming, h.Boundary, h.Spare, spare)
+        );
         await map.TryAsync(shard.Id, (default(BucketUsage) - copied).AddTo(link), token);
     }
 
     private async Task WritePageAsync(
-        string target, IReadOnlyList<OmapEntry> entries, Func<List<OmapEntry>, ObjectOperation> createWrite, CancellationToken token)
+        string target,
+        IReadOnlyList<OmapEntry> entries,
+        Func<List<OmapEntry>, ObjectOperation> createWrite,
+        CancellationToken token
+    )
     {
         List<List<OmapEntry>> batches = [];
         long room = 0;
@@ -206,7 +262,11 @@ internal readonly struct ShardEditor(ShardMap map)
             while (await ReadPageAsync(shard, space, from, keysOnly: true, token) is { Entries.Count: > 0 } page)
             {
                 await WritePageAsync(
-                    shard.Id, page.Entries, batch => shard.Guard().RemoveOmapKeys(batch.Select(static entry => entry.Key)), token);
+                    shard.Id,
+                    page.Entries,
+                    batch => shard.Guard().RemoveOmapKeys(batch.Select(static entry => entry.Key)),
+                    token
+                );
             }
         }
 
@@ -217,11 +277,24 @@ internal readonly struct ShardEditor(ShardMap map)
     {
         ShardHeader header = retired.Header;
         IndexShard previous = await ReadActiveAsync(header.Low, token, isBefore: true);
-        await (previous.Header.Next != retired.Id ? RemoveAsync(retired.Id, token) : ApplyAsync(
-            previous,
-            previous.Change(h => (h.State, h.High, h.Next, h.Boundary, h.Merged, h.MergedSpare) =
-                (ShardState.Merging, header.High, header.Next, header.Low, retired.Id, header.Spare)),
-            token));
+        await (
+            previous.Header.Next != retired.Id
+                ? RemoveAsync(retired.Id, token)
+                : ApplyAsync(
+                    previous,
+                    previous.Change(h =>
+                        (h.State, h.High, h.Next, h.Boundary, h.Merged, h.MergedSpare) = (
+                            ShardState.Merging,
+                            header.High,
+                            header.Next,
+                            header.Low,
+                            retired.Id,
+                            header.Spare
+                        )
+                    ),
+                    token
+                )
+        );
     }
 
     private async Task RemoveMergedAsync(IndexShard shard, CancellationToken token)
@@ -230,6 +303,9 @@ internal readonly struct ShardEditor(ShardMap map)
         await RemoveAsync(shard.Header.MergedSpare, token);
         await RemoveAsync(shard.Header.Merged, token);
         await map.TryAsync(
-            shard.Id, shard.Change(static h => (h.State, h.Boundary, h.Merged, h.MergedSpare) = (ShardState.Active, "", "", "")), token);
+            shard.Id,
+            shard.Change(static h => (h.State, h.Boundary, h.Merged, h.MergedSpare) = (ShardState.Active, "", "", "")),
+            token
+        );
     }
 }

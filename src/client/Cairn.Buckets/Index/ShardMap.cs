@@ -1,9 +1,9 @@
 namespace Cairn.Buckets.Index;
 
 /// <summary>
-/// Finds the shard that owns a key. The shards form a linked list in which each header states the shard's range, and only those headers
-/// are authoritative. The root's hints and this object's cache merely shorten the search, and are repaired by any gateway that finds them
-/// wrong.
+/// Finds the shard that owns a key. The shards form a linked list in which each header states the shard's range, and
+/// only those headers are authoritative. The root's hints and this object's cache merely shorten the search, and are
+/// repaired by any gateway that finds them wrong.
 /// </summary>
 /// <remarks>Source: Lehman and Yao, "Efficient Locking for Concurrent Operations on B-Trees" (1981).</remarks>
 internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions options)
@@ -13,7 +13,9 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
 
     private static readonly string[] TotalNames = ["#total.objects", "#total.bytes", ""];
 
-    private static readonly Comparer<CachedRange> ByLow = Comparer<CachedRange>.Create(static (a, b) => IndexNames.Compare(a.Low, b.Low));
+    private static readonly Comparer<CachedRange> ByLow = Comparer<CachedRange>.Create(
+        static (a, b) => IndexNames.Compare(a.Low, b.Low)
+    );
 
     private readonly List<CachedRange> _cached = [];
     private readonly System.Collections.Concurrent.ConcurrentDictionary<string, bool> _editing = [];
@@ -30,11 +32,16 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     /// <summary>Reads the shard that owns a key.</summary>
     /// <param name="isBefore">Whether to read the shard that owns the keys just before it instead.</param>
     /// <exception cref="S3Exception">The index has been removed.</exception>
-    public async Task<IndexShard> ReadAsync(string key, Action<ObjectOperation>? addSteps, CancellationToken token, bool isBefore = false)
+    public async Task<IndexShard> ReadAsync(
+        string key,
+        Action<ObjectOperation>? addSteps,
+        CancellationToken token,
+        bool isBefore = false
+    )
     {
         string? id = isBefore ? null : FindCached(key);
         (string Id, long Generation) brokenLink = default;
-        for (IndexShard? previous = null; ;)
+        for (IndexShard? previous = null; ; )
         {
             string? hinted = null;
             if (id is null)
@@ -49,15 +56,21 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
                 if (shard is null && previous is not null)
                 {
                     // A shard is removed only after the link to it has changed.
-                    brokenLink = brokenLink == (previous.Id, previous.Header.Generation)
-                        ? throw new CairnException(CairnStatus.IoError, $"the index object {GetName(id)} is missing")
-                        : (previous.Id, previous.Header.Generation);
+                    brokenLink =
+                        brokenLink == (previous.Id, previous.Header.Generation)
+                            ? throw new CairnException(
+                                CairnStatus.IoError,
+                                $"the index object {GetName(id)} is missing"
+                            )
+                            : (previous.Id, previous.Header.Generation);
                 }
 
                 Evict(id);
-                await (shard is not null ? Editor.FinishAsync(shard, token)
+                await (
+                    shard is not null ? Editor.FinishAsync(shard, token)
                     : hinted is not null ? RemoveHintAsync(hinted, id, token)
-                    : Task.CompletedTask);
+                    : Task.CompletedTask
+                );
                 id = null;
             }
             else if (shard.EndsAfter(key) || (isBefore && key == shard.Header.High))
@@ -74,7 +87,9 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         }
     }
 
-    /// <summary>Runs a change to a shard, unless this process is already running one. Duplicates would only slow it down.</summary>
+    /// <summary>
+    /// Runs a change to a shard, unless this process is already running one. Duplicates would only slow it down.
+    /// </summary>
     public async Task EditOnceAsync(string id, Func<Task> edit)
     {
         if (_editing.TryAdd(id, true))
@@ -91,9 +106,11 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     }
 
     /// <summary>Reads every shard and its usage, in order.</summary>
-    public async IAsyncEnumerable<IndexShard> WalkAsync([System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken token)
+    public async IAsyncEnumerable<IndexShard> WalkAsync(
+        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken token
+    )
     {
-        for (IndexShard? shard = null; shard is not { IsLast: true };)
+        for (IndexShard? shard = null; shard is not { IsLast: true }; )
         {
             yield return shard = await ReadAsync(shard?.Header.High ?? "", ReadUsage, token);
         }
@@ -105,8 +122,9 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         ObjectOperation read = new();
         addSteps?.Invoke(read);
         return await TryAsync(id, read.GetXattr(IndexShard.HeaderName), token) is { } result
-            ? new IndexShard(id, result.Steps[^1].Data, result.Version, result.Steps)
-            : id.Length > 0 ? null : throw CreateRemovedError();
+                ? new IndexShard(id, result.Steps[^1].Data, result.Version, result.Steps)
+            : id.Length > 0 ? null
+            : throw CreateRemovedError();
     }
 
     /// <returns>Null if a condition failed, or the shard does not exist, or it does and was to be created.</returns>
@@ -116,22 +134,30 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         {
             return await pool.OperateAsync(GetName(id), operation, token);
         }
-        catch (CairnException e) when (e.Status is CairnStatus.CompareFailed or CairnStatus.NotFound or CairnStatus.Exists)
+        catch (CairnException e)
+            when (e.Status is CairnStatus.CompareFailed or CairnStatus.NotFound or CairnStatus.Exists)
         {
             return null;
         }
     }
 
-    /// <summary>Returns the IDs of the shards that probably follow, starting with the one whose first key is after the given one.</summary>
+    /// <summary>
+    /// Returns the IDs of the shards that probably follow, starting with the one whose first key is after the given
+    /// one.
+    /// </summary>
     public async Task<string[]> GetHintsAsync(string after, int count, CancellationToken token) =>
-    [
-        .. (await QueryHintsAsync(new OmapQuery { Prefix = HintSpace, After = HintSpace + after }, count, token))
-            .Select(static hint => ShardHint.Parser.ParseFrom(hint.Value.Span).Id),
-    ];
+        [
+            .. (
+                await QueryHintsAsync(new OmapQuery { Prefix = HintSpace, After = HintSpace + after }, count, token)
+            ).Select(static hint => ShardHint.Parser.ParseFrom(hint.Value.Span).Id),
+        ];
 
     /// <summary>Returns the sum of the usage that the shards have published.</summary>
     public async Task<BucketUsage> GetTotalAsync(CancellationToken token) =>
-        BucketUsage.Parse((await TryReadAsync("", static read => read.GetOmapKeys(TotalNames[..2]), token))!.Steps[0], TotalNames);
+        BucketUsage.Parse(
+            (await TryReadAsync("", static read => read.GetOmapKeys(TotalNames[..2]), token))!.Steps[0],
+            TotalNames
+        );
 
     /// <summary>Brings a shard's hint, and with it the bucket's total, up to date.</summary>
     public async Task PublishAsync(string id, CancellationToken token)
@@ -139,10 +165,20 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         if (await TryReadAsync(id, ReadUsage, token) is { Header.State: not ShardState.Retired } shard)
         {
             (long objects, long bytes, _) = GetUsage(shard);
-            ShardHint next =
-                new() { Id = id, Objects = objects, Bytes = bytes, Epoch = shard.Version.Epoch, Version = shard.Version.Number };
-            bool IsCurrent(ShardHint? old) => old?.Id == id
-                && ((old.Objects, old.Bytes) == (objects, bytes) || new ObjectVersion(old.Epoch, old.Version) > shard.Version);
+            ShardHint next = new()
+            {
+                Id = id,
+                Objects = objects,
+                Bytes = bytes,
+                Epoch = shard.Version.Epoch,
+                Version = shard.Version.Number,
+            };
+            bool IsCurrent(ShardHint? old) =>
+                old?.Id == id
+                && (
+                    (old.Objects, old.Bytes) == (objects, bytes)
+                    || new ObjectVersion(old.Epoch, old.Version) > shard.Version
+                );
             await UpdateHintAsync(shard.Header.Low, old => IsCurrent(old) ? old : next, token).SkipIfFullAsync();
         }
     }
@@ -159,14 +195,26 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         string name = HintSpace + low;
         while (true)
         {
-            ReadOnlyMemory<byte> raw = (await TryReadAsync("", read => read.GetOmapKeys([name]), token))!.Steps[0].Entries
-                .FirstOrDefault().Value;
-            ShardHint? old = raw.IsEmpty ? null : ShardHint.Parser.ParseFrom(raw.Span), next = change(old);
-            ObjectOperation write = new ObjectOperation().AssertExists().CompareOmap(name, ValueComparison.Equal, raw)
+            ReadOnlyMemory<byte> raw = (await TryReadAsync("", read => read.GetOmapKeys([name]), token))!
+                .Steps[0]
+                .Entries.FirstOrDefault()
+                .Value;
+            ShardHint? old = raw.IsEmpty ? null : ShardHint.Parser.ParseFrom(raw.Span),
+                next = change(old);
+            ObjectOperation write = new ObjectOperation()
+                .AssertExists()
+                .CompareOmap(name, ValueComparison.Equal, raw)
                 .AddOmap(TotalNames[0], (next?.Objects ?? 0) - (old?.Objects ?? 0))
                 .AddOmap(TotalNames[1], (next?.Bytes ?? 0) - (old?.Bytes ?? 0));
-            if (ReferenceEquals(old, next) || await TryAsync(
-                "", next is null ? write.RemoveOmapKeys([name]) : write.SetOmap([new(name, next.ToByteArray())]), token) is not null)
+            if (
+                ReferenceEquals(old, next)
+                || await TryAsync(
+                    "",
+                    next is null ? write.RemoveOmapKeys([name]) : write.SetOmap([new(name, next.ToByteArray())]),
+                    token
+                )
+                    is not null
+            )
             {
                 return;
             }
@@ -175,21 +223,36 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
 
     private async Task<(string Low, string Id)> FindHintAsync(string key, bool isBefore, CancellationToken token) =>
         await QueryHintsAsync(
-            new OmapQuery { Prefix = HintSpace, After = HintSpace + key + (isBefore ? "" : "\0"), Reverse = true }, 1, token)
+            new OmapQuery
+            {
+                Prefix = HintSpace,
+                After = HintSpace + key + (isBefore ? "" : "\0"),
+                Reverse = true,
+            },
+            1,
+            token
+        )
             is [var hint]
             ? (hint.Key[HintSpace.Length..], ShardHint.Parser.ParseFrom(hint.Value.Span).Id)
             : ("", "");
 
     private async Task<IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>>> QueryHintsAsync(
-        OmapQuery query, int count, CancellationToken token) =>
-        (await TryReadAsync("", read => read.GetOmapRange(query, count), token))!.Steps[0].Entries;
+        OmapQuery query,
+        int count,
+        CancellationToken token
+    ) => (await TryReadAsync("", read => read.GetOmapRange(query, count), token))!.Steps[0].Entries;
 
     private string? FindCached(string key)
     {
         lock (_cached)
         {
-            int found = _cached.BinarySearch(new(key, "", ""), ByLow), index = found >= 0 ? found : ~found - 1;
-            return index >= 0 && _cached[index] is var range && (range.High == "" || IndexNames.Compare(key, range.High) < 0) ? range.Id
+            int found = _cached.BinarySearch(new(key, "", ""), ByLow),
+                index = found >= 0 ? found : ~found - 1;
+            return
+                index >= 0
+                && _cached[index] is var range
+                && (range.High == "" || IndexNames.Compare(key, range.High) < 0)
+                ? range.Id
                 : null;
         }
     }

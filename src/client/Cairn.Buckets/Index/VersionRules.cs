@@ -20,11 +20,13 @@ public static class VersionRules
     public static bool IsRetained(this ObjectRecord version, long nowMs, bool bypassGovernance) =>
         version.RetainUntilMs > nowMs && !(bypassGovernance && version.RetentionMode == Governance);
 
-    internal static string[] GetNames(string key, string? versionId = null) => versionId is null or NullId
-        ? [IndexNames.Format(Space.Current, key), IndexNames.Format(Space.Marker, key)]
-        : [.. GetNames(key), IndexNames.Format(Space.Noncurrent, key, versionId)];
+    internal static string[] GetNames(string key, string? versionId = null) =>
+        versionId is null or NullId
+            ? [IndexNames.Format(Space.Current, key), IndexNames.Format(Space.Marker, key)]
+            : [.. GetNames(key), IndexNames.Format(Space.Noncurrent, key, versionId)];
 
-    internal static ObjectRecord? GetLatest(this KeyTransaction key) => (key.Get(Space.Current) ?? key.Get(Space.Marker))?.Object;
+    internal static ObjectRecord? GetLatest(this KeyTransaction key) =>
+        (key.Get(Space.Current) ?? key.Get(Space.Marker))?.Object;
 
     /// <param name="versionId">Null for the latest version.</param>
     internal static ObjectRecord? Find(this KeyTransaction key, string? versionId)
@@ -38,9 +40,16 @@ public static class VersionRules
 
     /// <summary>Adds a version or a delete marker. Without versioning, it replaces the null version.</summary>
     /// <param name="random">At least 16 random hexadecimal digits.</param>
-    internal static ObjectRecord Add(this KeyTransaction key, ObjectRecord added, bool isVersioned, long nowMs, string random)
+    internal static ObjectRecord Add(
+        this KeyTransaction key,
+        ObjectRecord added,
+        bool isVersioned,
+        long nowMs,
+        string random
+    )
     {
-        ObjectRecord? latest = key.GetLatest(), replaced = isVersioned ? null : key.Find(NullId);
+        ObjectRecord? latest = key.GetLatest(),
+            replaced = isVersioned ? null : key.Find(NullId);
         if (replaced is not null)
         {
             key.Destroy(replaced, nowMs, bypassGovernance: false);
@@ -54,10 +63,16 @@ public static class VersionRules
         }
 
         // The order of the versions is that of their commits, however wrong a clock is.
-        ulong sequence = latest is null ? 0 : ~ulong.Parse(latest.Id.AsSpan(0, 16), NumberStyles.HexNumber, CultureInfo.InvariantCulture);
+        ulong sequence = latest is null
+            ? 0
+            : ~ulong.Parse(latest.Id.AsSpan(0, 16), NumberStyles.HexNumber, CultureInfo.InvariantCulture);
         ObjectRecord next = added.Clone();
         next.Id = $"{~Math.Max((ulong)Math.Max(nowMs, 0), sequence + 1):x16}{random[..16]}";
-        (next.IsNull, next.NullId, next.ModifiedMs) = (!isVersioned, isVersioned ? latest?.NullId ?? "" : next.Id, nowMs);
+        (next.IsNull, next.NullId, next.ModifiedMs) = (
+            !isVersioned,
+            isVersioned ? latest?.NullId ?? "" : next.Id,
+            nowMs
+        );
         key.SetLatest(next);
         return next;
     }

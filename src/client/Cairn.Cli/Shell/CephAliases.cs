@@ -1,13 +1,13 @@
 namespace Cairn.Cli.Shell;
 
 /// <summary>
-/// Handles the Ceph commands that users type out of habit. Commands with the same meaning in Cairn are translated and run. If the meaning
-/// or the argument order differs, nothing is run and a hint names the Cairn command.
+/// Handles the Ceph commands that users type out of habit. Commands with the same meaning in Cairn are translated and
+/// run. If the meaning or the argument order differs, nothing is run and a hint names the Cairn command.
 /// </summary>
 /// <remarks>
-/// In a pattern, <c>_</c> matches any single word that is not an option, and <c>$1</c> refers to the first such match. A pattern matches
-/// the start of a command line, and the remainder is passed through. The longest match in either table wins. No pattern may match a native
-/// Cairn command.
+/// In a pattern, <c>_</c> matches any single word that is not an option, and <c>$1</c> refers to the first such match.
+/// A pattern matches the start of a command line, and the remainder is passed through. The longest match in either
+/// table wins. No pattern may match a native Cairn command.
 /// </remarks>
 internal static class CephAliases
 {
@@ -16,7 +16,8 @@ internal static class CephAliases
         + "the daemons are managed by systemd. See 'cairn host --help'";
 
     private const string ErasureHint = "use 'cairn pool create NAME --erasure K+M'; Cairn has no named profiles";
-    private const string PoolRemovalHint = "use 'cairn pool rm NAME NAME --yes-i-really-mean-it' to remove a pool and all its objects";
+    private const string PoolRemovalHint =
+        "use 'cairn pool rm NAME NAME --yes-i-really-mean-it' to remove a pool and all its objects";
 
     private const string ForcedMaintenanceHint =
         "use 'cairn host maintenance enter HOST --force', which proceeds even if PGs would become inactive or quorum would be lost";
@@ -132,15 +133,19 @@ internal static class CephAliases
 
     internal static readonly IReadOnlyDictionary<string, string> Hints = new Dictionary<string, string>
     {
-        ["auth get-or-create"] = "use 'cairn auth add' to add a client, and 'cairn auth issue' to create its certificate",
+        ["auth get-or-create"] =
+            "use 'cairn auth add' to add a client, and 'cairn auth issue' to create its certificate",
         ["config reset"] =
             "use 'cairn log config' to see the history of changes, and 'cairn config set' or 'cairn config rm' to revert one",
-        ["mgr"] = "Cairn has no manager daemon: the monitors run the balancer and serve metrics. See 'cairn balancer status'",
+        ["mgr"] =
+            "Cairn has no manager daemon: the monitors run the balancer and serve metrics. See 'cairn balancer status'",
         ["osd find"] = "use 'cairn osd tree' for the location of each OSD, and 'cairn osd dump' for its address",
         ["osd metadata"] = "use 'cairn host disks' to list OSD devices, and 'cairn versions' to list daemon versions",
-        ["osd getmap"] = "use 'cairn osd dump' to show the OSD map, and 'cairn osd getcrushmap' to export the CRUSH map",
+        ["osd getmap"] =
+            "use 'cairn osd dump' to show the OSD map, and 'cairn osd getcrushmap' to export the CRUSH map",
         ["osd ls"] = "use 'cairn osd tree' to list the OSDs",
-        ["osd reweight-by-utilization"] = "the balancer evens out OSD utilization; see 'cairn balancer status' and 'cairn osd balance'",
+        ["osd reweight-by-utilization"] =
+            "the balancer evens out OSD utilization; see 'cairn balancer status' and 'cairn osd balance'",
         ["osd pool delete"] = PoolRemovalHint,
         ["osd pool rm"] = PoolRemovalHint,
         ["osd pool application"] = "Cairn pools do not need an application tag",
@@ -150,12 +155,14 @@ internal static class CephAliases
         ["osd pool create _ _ _ erasure"] = ErasureHint,
         ["pg dump_stuck"] =
             "use 'cairn health detail' to list unhealthy PGs, or 'cairn pg dump --state peering' to filter by state",
-        ["tell"] = "use 'cairn osd ops' and 'cairn config show' to query a daemon, and 'cairn config set' to configure it",
+        ["tell"] =
+            "use 'cairn osd ops' and 'cairn config show' to query a daemon, and 'cairn config set' to configure it",
         ["tell _ config set"] =
             "use 'cairn config set osd.3 NAME VALUE', which takes effect immediately and persists until you run 'cairn config rm'",
         ["tell _ injectargs"] =
             "use 'cairn config set osd.3 NAME VALUE', which takes effect immediately and persists until you run 'cairn config rm'",
-        ["tell _ bench"] = "use 'cairn bench write' to benchmark a pool, or 'cairn-osd store bench' to benchmark the disk of a stopped OSD",
+        ["tell _ bench"] =
+            "use 'cairn bench write' to benchmark a pool, or 'cairn-osd store bench' to benchmark the disk of a stopped OSD",
         ["orch"] = NoOrchestratorHint,
         ["cephadm"] = NoOrchestratorHint,
         ["orch host rm"] = "use 'cairn host rm HOST' to drain and remove all OSDs of a host",
@@ -168,15 +175,18 @@ internal static class CephAliases
         ["rados"] =
             "use 'cairn put', 'cairn get', 'cairn ls', 'cairn stat' and 'cairn rm' for objects; note that put takes the file name first",
         ["rados bench"] = "use 'cairn bench write -p POOL' to benchmark a pool",
-        ["rbd create"] = "use 'cairn volume create POOL/NAME 20G' to create a volume; a size without a unit is in bytes",
-        ["rbd resize"] = "use 'cairn volume resize POOL/NAME 30G' to resize a volume; a size without a unit is in bytes",
+        ["rbd create"] =
+            "use 'cairn volume create POOL/NAME 20G' to create a volume; a size without a unit is in bytes",
+        ["rbd resize"] =
+            "use 'cairn volume resize POOL/NAME 30G' to resize a volume; a size without a unit is in bytes",
         ["rbd pool init"] = "pools do not need to be initialized for volumes; run 'cairn volume create' directly",
         ["rbd snap purge"] = "use 'cairn volume snapshot rm' to remove snapshots by name",
         ["rbd lock rm"] = "use 'cairn volume break-lock POOL/NAME' to break the exclusive lock and fence its owner",
         ["rbd snap protect"] = "snapshots do not need to be protected; run 'cairn volume clone' directly",
         ["rbd trash mv"] =
             "use 'cairn volume rm POOL/NAME', which keeps the volume in the trash for a week (see --retention) before deleting it",
-        ["rbd export"] = "use 'cairn volume export POOL/NAME FILE'; note that this command overwrites FILE if it exists",
+        ["rbd export"] =
+            "use 'cairn volume export POOL/NAME FILE'; note that this command overwrites FILE if it exists",
         ["rbd export-diff"] = "use 'cairn volume export-diff POOL/NAME@NEW --from OLD FILE' to export a diff",
         ["rbd import-diff"] = "use 'cairn volume import-diff FILE POOL/NAME' to apply a diff",
     };
@@ -192,20 +202,29 @@ internal static class CephAliases
 
         string[] parts = pattern.Split(' ');
         string[] given = [.. words.Where((_, at) => at < parts.Length && parts[at] == "_")];
-        return [.. globals, .. translation.Split(' ').Select(word => word[0] == '$' ? given[word[1] - '1'] : word),
-            .. words[parts.Length..]];
+        return
+        [
+            .. globals,
+            .. translation.Split(' ').Select(word => word[0] == '$' ? given[word[1] - '1'] : word),
+            .. words[parts.Length..],
+        ];
     }
 
     /// <returns>A hint for a Ceph command line that has no translation, or null for any other command line.</returns>
     public static string? FindHint(string[] args) =>
         FindPattern(SplitGlobalOptions(args).Arguments) is { } pattern ? Hints.GetValueOrDefault(pattern) : null;
 
-    /// <summary>Splits the leading global options from the command, and maps Ceph's "daemon" prefix to its remote equivalent.</summary>
+    /// <summary>
+    /// Splits the leading global options from the command, and maps Ceph's "daemon" prefix to its remote equivalent.
+    /// </summary>
     private static (string[] Globals, string[] Arguments) SplitGlobalOptions(string[] args)
     {
         int at = 0;
-        while (at < args.Length && args[at].Split('=')[0] is var name
-            && GlobalOptions.All.Any(o => o.Name == name || o.Aliases.Contains(name)))
+        while (
+            at < args.Length
+            && args[at].Split('=')[0] is var name
+            && GlobalOptions.All.Any(o => o.Name == name || o.Aliases.Contains(name))
+        )
         {
             at = Math.Min(at + (name == args[at] ? 2 : 1), args.Length);
         }
@@ -213,9 +232,20 @@ internal static class CephAliases
         return (args[..at], args[at..] is ["daemon", .. var rest] ? ["tell", .. rest] : args[at..]);
     }
 
-    /// <summary>Finds the longest matching pattern. Of two equally long patterns, the one with fewer wildcards wins.</summary>
-    private static string? FindPattern(string[] words) => Translations.Keys.Concat(Hints.Keys)
-        .Where(pattern => pattern.Split(' ') is var parts && parts.Length <= words.Length
-            && parts.Zip(words).All(static pair => pair.First == "_" ? !pair.Second.StartsWith('-') : pair.First == pair.Second))
-        .MaxBy(static pattern => (pattern.Split(' ').Length, -pattern.Split(' ').Count(static part => part == "_")));
+    /// <summary>
+    /// Finds the longest matching pattern. Of two equally long patterns, the one with fewer wildcards wins.
+    /// </summary>
+    private static string? FindPattern(string[] words) =>
+        Translations
+            .Keys.Concat(Hints.Keys)
+            .Where(pattern =>
+                pattern.Split(' ') is var parts
+                && parts.Length <= words.Length
+                && parts
+                    .Zip(words)
+                    .All(static pair => pair.First == "_" ? !pair.Second.StartsWith('-') : pair.First == pair.Second)
+            )
+            .MaxBy(static pattern =>
+                (pattern.Split(' ').Length, -pattern.Split(' ').Count(static part => part == "_"))
+            );
 }

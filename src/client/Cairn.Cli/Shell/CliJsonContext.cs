@@ -23,9 +23,13 @@ using Cairn.Cli.Volumes;
 
 namespace Cairn.Cli.Shell;
 
-/// <summary>The types that are printed as JSON, including the elements of lists. Property names use snake_case, as in Ceph.</summary>
+/// <summary>
+/// The types that are printed as JSON, including the elements of lists. Property names use snake_case, as in Ceph.
+/// </summary>
 [JsonSourceGenerationOptions(
-    PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower, GenerationMode = JsonSourceGenerationMode.Metadata)]
+    PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower,
+    GenerationMode = JsonSourceGenerationMode.Metadata
+)]
 [JsonSerializable(typeof(BackupTarget))]
 [JsonSerializable(typeof(BalanceResult))]
 [JsonSerializable(typeof(BalancerStatus))]

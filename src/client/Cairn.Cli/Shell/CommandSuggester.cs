@@ -30,9 +30,15 @@ internal static class CommandSuggester
         }
 
         string[] candidates =
-            [.. FindCandidates(parsed.RootCommandResult.Command, group, path, unknown).Select(static m => $"'cairn {m}'")];
+        [
+            .. FindCandidates(parsed.RootCommandResult.Command, group, path, unknown)
+                .Select(static m => $"'cairn {m}'"),
+        ];
         string suggestion = candidates.Length == 0 ? "" : $"; did you mean {string.Join(" or ", candidates)}?";
-        return ($"unknown command '{string.Join(' ', [.. path, unknown])}'{suggestion}", string.Join(' ', ["cairn", .. path]));
+        return (
+            $"unknown command '{string.Join(' ', [.. path, unknown])}'{suggestion}",
+            string.Join(' ', ["cairn", .. path])
+        );
     }
 
     private static Command? FindSubcommand(Command group, string word) =>
@@ -41,17 +47,23 @@ internal static class CommandSuggester
     private static IEnumerable<string> FindCandidates(Command root, Command group, List<string> path, string unknown)
     {
         int maxDistance = unknown.Length < 4 ? 1 : 2; // Two swapped letters count as two edits.
-        string[] near = [.. group.Subcommands.Select(static c => c.Name).Where(n => GetEditDistance(n, unknown) <= maxDistance)];
+        string[] near =
+        [
+            .. group.Subcommands.Select(static c => c.Name).Where(n => GetEditDistance(n, unknown) <= maxDistance),
+        ];
         return near.Length > 0
             ? near.OrderBy(n => GetEditDistance(n, unknown)).Take(2).Select(n => string.Join(' ', [.. path, n]))
             : EnumerateCommandPaths(root, "").Where(p => p.EndsWith($" {unknown}", StringComparison.Ordinal)).Take(3);
     }
 
     private static IEnumerable<string> EnumerateCommandPaths(Command group, string path) =>
-        group.Subcommands.SelectMany(c => EnumerateCommandPaths(c, $"{path} {c.Name}".TrimStart()).Prepend($"{path} {c.Name}".TrimStart()));
+        group.Subcommands.SelectMany(c =>
+            EnumerateCommandPaths(c, $"{path} {c.Name}".TrimStart()).Prepend($"{path} {c.Name}".TrimStart())
+        );
 
     /// <summary>
-    /// Computes the edit distance: the number of insertions, deletions and substitutions that turn one word into the other.
+    /// Computes the edit distance: the number of insertions, deletions and substitutions that turn one word into the
+    /// other.
     /// </summary>
     internal static int GetEditDistance(string from, string to)
     {

@@ -9,7 +9,10 @@ internal static class ErrorPrinter
     public static int Write(Exception exception, TextWriter error, bool isJson, CancellationToken interrupted)
     {
         Exception cause = exception is AggregateException { InnerExceptions: [var only] } ? only : exception;
-        if (interrupted.IsCancellationRequested && (cause is OperationCanceledException || AdminException.From(cause).IsCancellation))
+        if (
+            interrupted.IsCancellationRequested
+            && (cause is OperationCanceledException || AdminException.From(cause).IsCancellation)
+        )
         {
             return Write(ErrorCode.Interrupted, "interrupted", error, isJson);
         }
@@ -32,8 +35,13 @@ internal static class ErrorPrinter
     /// <summary>Prints an error with its code, and returns the exit status for it.</summary>
     public static int Write(ErrorCode code, string message, TextWriter error, bool isJson)
     {
-        string text = string.Join(Environment.NewLine, message.Split(Environment.NewLine).Select(PrintableText.Sanitize));
-        error.WriteLine(isJson ? Invocation.ToJson(new ErrorView(code.GetName(), text)) : code.Format($"cairn: {text}"));
+        string text = string.Join(
+            Environment.NewLine,
+            message.Split(Environment.NewLine).Select(PrintableText.Sanitize)
+        );
+        error.WriteLine(
+            isJson ? Invocation.ToJson(new ErrorView(code.GetName(), text)) : code.Format($"cairn: {text}")
+        );
         return ExitCode.FromErrorCode(code);
     }
 }

@@ -12,14 +12,16 @@ internal static class ExitCode
     public const int Interrupted = 130;
 
     /// <summary>
-    /// The code that a shell reports for a process terminated by SIGPIPE, because the reader of its output has gone away.
+    /// The code that a shell reports for a process terminated by SIGPIPE, because the reader of its output has gone
+    /// away.
     /// </summary>
     public const int BrokenPipe = 141;
 
-    public static int FromErrorCode(ErrorCode code) => code switch
-    {
-        ErrorCode.Usage => Usage,
-        ErrorCode.Interrupted => Interrupted,
-        _ => Failed,
-    };
+    public static int FromErrorCode(ErrorCode code) =>
+        code switch
+        {
+            ErrorCode.Usage => Usage,
+            ErrorCode.Interrupted => Interrupted,
+            _ => Failed,
+        };
 }

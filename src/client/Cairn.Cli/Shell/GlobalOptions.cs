@@ -5,7 +5,8 @@ internal static class GlobalOptions
 {
     public static readonly Option<string?> Conf = new("--conf", "-c")
     {
-        Description = "Cluster configuration file. Default: $CAIRN_CONF, then a running dev cluster, then /etc/cairn/cairn.conf.",
+        Description =
+            "Cluster configuration file. Default: $CAIRN_CONF, then a running dev cluster, then /etc/cairn/cairn.conf.",
         HelpName = "FILE",
         Recursive = true,
     };
@@ -15,24 +16,29 @@ internal static class GlobalOptions
         Description = "Output format.",
         HelpName = "plain|json",
         Recursive = true,
-        CustomParser = result => result.Tokens is [{ Value: var text }]
+        CustomParser = result =>
+            result.Tokens is [{ Value: var text }]
             && Enum.TryParse(text == "json-pretty" ? "json" : text, ignoreCase: true, out OutputFormat format)
             && !int.TryParse(text, out _)
-            ? format
-            : AddError(
-                result, $"invalid value '{string.Join(' ', result.Tokens.Select(t => t.Value))}' for --format: expected 'plain' or 'json'"),
+                ? format
+                : AddError(
+                    result,
+                    $"invalid value '{string.Join(' ', result.Tokens.Select(t => t.Value))}' for --format: expected 'plain' or 'json'"
+                ),
     };
 
     public static readonly Option<string?> Id = new("--id")
     {
-        Description = "Authenticate with the certificate of client.ID. Default: $CAIRN_ID, then admin, then this host's name.",
+        Description =
+            "Authenticate with the certificate of client.ID. Default: $CAIRN_ID, then admin, then this host's name.",
         HelpName = "ID",
         Recursive = true,
     };
 
     public static readonly Option<string?> As = new("--as")
     {
-        Description = "Act for this client, with its capabilities. Requires the mon capability 'profile gateway user=CLIENT'.",
+        Description =
+            "Act for this client, with its capabilities. Requires the mon capability 'profile gateway user=CLIENT'.",
         HelpName = "CLIENT",
         Recursive = true,
     };

@@ -10,9 +10,14 @@ namespace Cairn.Cli.Shell;
 /// <summary>A single run of a command: its arguments, its cluster and its output streams.</summary>
 internal sealed class Invocation(ParseResult parsed, CancellationToken cancellationToken) : IAsyncDisposable
 {
-    // Object names may contain any character. They are not escaped, because the output is read by people and is not embedded in web pages.
+    // Object names may contain any character. They are not escaped, because the output is read by people and is not
+    // embedded in web pages.
     private static readonly CliJsonContext Json = new(
-        new JsonSerializerOptions(CliJsonContext.Default.Options) { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping });
+        new JsonSerializerOptions(CliJsonContext.Default.Options)
+        {
+            Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+        }
+    );
 
     private CairnAdmin? _admin;
     private CairnAdmin? _userAdmin;
@@ -39,12 +44,18 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
     public int ExitStatus { get; set; } = ExitCode.Success;
 
     /// <summary>The file given with --conf, if any.</summary>
-    public string? ConfOption => parsed.GetValue(GlobalOptions.Conf) is { } path ? KernelPath.ResolveParents(path) : null;
+    public string? ConfOption =>
+        parsed.GetValue(GlobalOptions.Conf) is { } path ? KernelPath.ResolveParents(path) : null;
 
     public string ConfigFile => ConfOption ?? ClusterDiscovery.FindConfigFile();
 
-    public string ClientId => parsed.GetValue(GlobalOptions.Id)
-        ?? (Environment.GetEnvironmentVariable("CAIRN_ID") is { Length: > 0 } id ? id : ClusterDiscovery.FindClientId(ConfigFile));
+    public string ClientId =>
+        parsed.GetValue(GlobalOptions.Id)
+        ?? (
+            Environment.GetEnvironmentVariable("CAIRN_ID") is { Length: > 0 } id
+                ? id
+                : ClusterDiscovery.FindClientId(ConfigFile)
+        );
 
     public string[] Settings => parsed.GetValue(GlobalOptions.Set) ?? [];
 
@@ -52,18 +63,22 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
 
     public CairnAdmin Admin => User is null ? OwnAdmin : _userAdmin ??= OwnAdmin.ActAs(User);
 
-    private CairnAdmin OwnAdmin => (parsed.InvocationConfiguration as Configuration)?.Admin ?? (_admin ??= CreateAdmin(Notify));
+    private CairnAdmin OwnAdmin =>
+        (parsed.InvocationConfiguration as Configuration)?.Admin ?? (_admin ??= CreateAdmin(Notify));
 
-    public CairnAdmin CreateAdmin(Action<string>? notify) => new(
-        new CairnClientOptions
-        {
-            Entity = $"client.{ClientId}",
-            ConfigFile = ConfigFile,
-            Settings = ParseSettings(Settings).Reverse().DistinctBy(static s => s.Key).ToDictionary(),
-        },
-        notify);
+    public CairnAdmin CreateAdmin(Action<string>? notify) =>
+        new(
+            new CairnClientOptions
+            {
+                Entity = $"client.{ClientId}",
+                ConfigFile = ConfigFile,
+                Settings = ParseSettings(Settings).Reverse().DistinctBy(static s => s.Key).ToDictionary(),
+            },
+            notify
+        );
 
-    public static string ToJson<T>(T result) => JsonSerializer.Serialize(result, (JsonTypeInfo<T>)Json.GetTypeInfo(typeof(T))!);
+    public static string ToJson<T>(T result) =>
+        JsonSerializer.Serialize(result, (JsonTypeInfo<T>)Json.GetTypeInfo(typeof(T))!);
 
     /// <summary>Returns the name that an enum value has in JSON.</summary>
     public static string GetName<T>(T value)
@@ -73,7 +88,9 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
 
     public void Notify(string message) => Error.WriteLine($"cairn: {message}");
 
-    /// <summary>Prints a result as one line of JSON if that format was requested, and otherwise as lines of text.</summary>
+    /// <summary>
+    /// Prints a result as one line of JSON if that format was requested, and otherwise as lines of text.
+    /// </summary>
     /// <returns>A completed task, for commands that do nothing else.</returns>
     public Task Show<T>(T result, Func<T, IEnumerable<string>> format)
     {
@@ -86,11 +103,14 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
     }
 
     /// <inheritdoc cref="Show"/>
-    public async Task ShowAsync<T>(Task<T> result, Func<T, IEnumerable<string>> format) => await Show(await result, format);
+    public async Task ShowAsync<T>(Task<T> result, Func<T, IEnumerable<string>> format) =>
+        await Show(await result, format);
 
     /// <summary>Prints the cluster's response to a change.</summary>
     public Task ShowAsync(Task<CommandOutcome> change) =>
-        ShowAsync(change, static outcome => [outcome.Message.Length > 0 ? outcome.Message : $"applied in epoch {outcome.Epoch}"]);
+        ShowAsync(change, static outcome =>
+            [outcome.Message.Length > 0 ? outcome.Message : $"applied in epoch {outcome.Epoch}"]
+        );
 
     public async ValueTask DisposeAsync()
     {

@@ -11,15 +11,18 @@ internal sealed class Parameter<T>(IReadOnlyList<Symbol> symbols, Func<Invocatio
 {
     public T Get(Invocation cli) => get(cli);
 
-    public Parameter<T> Default(T value) => Configure(a => a.DefaultValueFactory = _ => value, o => o.DefaultValueFactory = _ => value);
+    public Parameter<T> Default(T value) =>
+        Configure(a => a.DefaultValueFactory = _ => value, o => o.DefaultValueFactory = _ => value);
 
     /// <summary>Allows an argument to be omitted.</summary>
-    public Parameter<T?> Optional() => Configure(a => a.Arity = new ArgumentArity(0, a.Arity.MaximumNumberOfValues), null)!;
+    public Parameter<T?> Optional() =>
+        Configure(a => a.Arity = new ArgumentArity(0, a.Arity.MaximumNumberOfValues), null)!;
 
     /// <summary>Requires an option.</summary>
     public Parameter<T> Required() => Configure(null, o => o.Required = true);
 
-    public Parameter<T> OneOf(params string[] values) => Configure(a => a.AcceptOnlyFromAmong(values), o => o.AcceptOnlyFromAmong(values));
+    public Parameter<T> OneOf(params string[] values) =>
+        Configure(a => a.AcceptOnlyFromAmong(values), o => o.AcceptOnlyFromAmong(values));
 
     public Parameter<T> Configure(Action<Argument<T>>? argument, Action<Option<T>>? option)
     {

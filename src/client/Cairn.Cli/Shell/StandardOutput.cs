@@ -5,8 +5,8 @@ using Cairn.Linux;
 namespace Cairn.Cli.Shell;
 
 /// <summary>
-/// A standard output stream that reports a broken pipe. .NET's own stream ignores that error, so a command without an end would run
-/// forever, and a pool listing would run to completion.
+/// A standard output stream that reports a broken pipe. .NET's own stream ignores that error, so a command without an
+/// end would run forever, and a pool listing would run to completion.
 /// </summary>
 internal sealed class StandardOutput : Stream
 {
@@ -33,7 +33,9 @@ internal sealed class StandardOutput : Stream
         set => throw new NotSupportedException();
     }
 
-    /// <summary>The runtime uses the numbers that the caller has left free. Only an inherited descriptor lacks FD_CLOEXEC.</summary>
+    /// <summary>
+    /// The runtime uses the numbers that the caller has left free. Only an inherited descriptor lacks FD_CLOEXEC.
+    /// </summary>
     public static bool IsInherited(int descriptor) => Libc.fcntl(descriptor, GetDescriptorFlags) == 0;
 
     public static bool IsBrokenPipe(Exception e) => e is IOException { HResult: BrokenPipe };
@@ -42,7 +44,8 @@ internal sealed class StandardOutput : Stream
     public static bool IsStandardOutputPath(string path) => path == "-" || FileStatus.IsSameFile(path, "/dev/stdout");
 
     /// <summary>Opens a text writer that flushes after every write.</summary>
-    public static TextWriter OpenText() => new EscapingTextWriter(new StreamWriter(new StandardOutput()) { AutoFlush = true });
+    public static TextWriter OpenText() =>
+        new EscapingTextWriter(new StreamWriter(new StandardOutput()) { AutoFlush = true });
 
     public override unsafe void Write(ReadOnlySpan<byte> buffer)
     {
@@ -67,7 +70,10 @@ internal sealed class StandardOutput : Stream
             }
             else if (error is not 0 and not Interrupted)
             {
-                throw new IOException($"cannot write to standard output: {Marshal.GetPInvokeErrorMessage(error)}", error);
+                throw new IOException(
+                    $"cannot write to standard output: {Marshal.GetPInvokeErrorMessage(error)}",
+                    error
+                );
             }
 
             buffer = buffer[(int)Math.Max(0, written)..];
@@ -76,9 +82,7 @@ internal sealed class StandardOutput : Stream
 
     public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
 
-    public override void Flush()
-    {
-    }
+    public override void Flush() { }
 
     public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
 

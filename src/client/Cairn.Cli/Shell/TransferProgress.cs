@@ -7,8 +7,8 @@ using Spectre.Console;
 namespace Cairn.Cli.Shell;
 
 /// <summary>
-/// Shows a progress bar during a transfer. The bar is drawn only on a terminal, and on standard error so that data can go to standard
-/// output.
+/// Shows a progress bar during a transfer. The bar is drawn only on a terminal, and on standard error so that data can
+/// go to standard output.
 /// </summary>
 internal static class TransferProgress
 {
@@ -33,7 +33,8 @@ internal static class TransferProgress
     private static async Task ShowProgressBarAsync(string title, TransferCounter count, Task running, TimeProvider time)
     {
         IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new StderrConsoleOutput() });
-        Progress progress = console.Progress()
+        Progress progress = console
+            .Progress()
             .AutoClear(true)
             .Columns(
                 new TaskDescriptionColumn(),
@@ -41,14 +42,20 @@ internal static class TransferProgress
                 new PercentageColumn(),
                 new DownloadedColumn(),
                 new TransferSpeedColumn(),
-                new SpinnerColumn());
+                new SpinnerColumn()
+            );
         await progress.StartAsync(async context =>
         {
             ProgressTask bar = context.AddTask(Markup.Escape(title));
             while (!running.IsCompleted)
             {
-                (bar.MaxValue, bar.IsIndeterminate, bar.Value) = (count.TotalBytes ?? 1, count.TotalBytes is null, count.Bytes);
-                bar.Description = count.Files > 0 ? $"{Markup.Escape(title)} ({count.Files} file(s))" : Markup.Escape(title);
+                (bar.MaxValue, bar.IsIndeterminate, bar.Value) = (
+                    count.TotalBytes ?? 1,
+                    count.TotalBytes is null,
+                    count.Bytes
+                );
+                bar.Description =
+                    count.Files > 0 ? $"{Markup.Escape(title)} ({count.Files} file(s))" : Markup.Escape(title);
                 await Task.WhenAny(running, Task.Delay(RefreshInterval, time, CancellationToken.None));
             }
 

@@ -4,13 +4,15 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client;
 
 /// <summary>
-/// The exception thrown when an operation fails. Every exception that the library throws derives from it, except for caller errors and
-/// cancellation.
+/// The exception thrown when an operation fails. Every exception that the library throws derives from it, except for
+/// caller errors and cancellation.
 /// </summary>
 /// <remarks>The message is a single sentence suitable for display to users.</remarks>
 public class CairnException : IOException
 {
-    /// <summary>Creates the exception. Intended for the library itself and for tests of applications that use it.</summary>
+    /// <summary>
+    /// Creates the exception. Intended for the library itself and for tests of applications that use it.
+    /// </summary>
     /// <param name="status">The error code.</param>
     /// <param name="message">The error message.</param>
     /// <param name="inner">The exception that caused this one.</param>
@@ -30,16 +32,14 @@ public class CairnException : IOException
         : this(status, message, inner) => ErrorCode = ErrorCodes.FromName(code) ?? ErrorCode;
 
     internal CairnException(OpStatus status, string message, Exception? inner = null)
-        : this((CairnStatus)status, message, inner)
-    {
-    }
+        : this((CairnStatus)status, message, inner) { }
 
     /// <summary>The error code.</summary>
     public CairnStatus Status { get; }
 
     /// <summary>
-    /// The stable error code, such as <c>POOL_NOT_FOUND</c>. It is more specific than <see cref="Status"/>, and unlike the message it does
-    /// not change between releases. The codes are listed in docs/errors.md.
+    /// The stable error code, such as <c>POOL_NOT_FOUND</c>. It is more specific than <see cref="Status"/>, and unlike
+    /// the message it does not change between releases. The codes are listed in docs/errors.md.
     /// </summary>
     public string Code => ErrorCode.GetName();
 
@@ -48,11 +48,17 @@ public class CairnException : IOException
 
     /// <summary>Whether the same call may succeed later, without any change by the caller.</summary>
     public bool IsTransient =>
-        Status is CairnStatus.TimedOut or CairnStatus.OutcomeUnknown or CairnStatus.Unreachable
-            or CairnStatus.NoSpace or CairnStatus.QuotaExceeded or CairnStatus.IoError;
+        Status
+            is CairnStatus.TimedOut
+                or CairnStatus.OutcomeUnknown
+                or CairnStatus.Unreachable
+                or CairnStatus.NoSpace
+                or CairnStatus.QuotaExceeded
+                or CairnStatus.IoError;
 
     /// <summary>
-    /// Whether the change was applied, may have been applied, or may still be applied. If so, retry it only if it is idempotent.
+    /// Whether the change was applied, may have been applied, or may still be applied. If so, retry it only if it is
+    /// idempotent.
     /// </summary>
     public virtual bool MayBeApplied => Status is CairnStatus.ResultsLost or CairnStatus.OutcomeUnknown;
 

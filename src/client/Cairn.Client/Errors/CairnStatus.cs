@@ -51,14 +51,19 @@ public enum CairnStatus
     /// <summary>No reply arrived in time.</summary>
     TimedOut = 16,
 
-    /// <summary>The operation was applied exactly once, but the results of its reads were lost. Repeat the reads.</summary>
+    /// <summary>
+    /// The operation was applied exactly once, but the results of its reads were lost. Repeat the reads.
+    /// </summary>
     ResultsLost = 17,
 
-    /// <summary>The operation may or may not have been applied, but will not be applied later. Check the object before retrying.</summary>
+    /// <summary>
+    /// The operation may or may not have been applied, but will not be applied later. Check the object before retrying.
+    /// </summary>
     OutcomeUnknown = 18,
 
     /// <summary>
-    /// The object is the first underlying object of a striped object, and the operation would have treated it as the entire striped object.
+    /// The object is the first underlying object of a striped object, and the operation would have treated it as the
+    /// entire striped object.
     /// </summary>
     Striped = 19,
 
@@ -71,7 +76,9 @@ public enum CairnStatus
     /// <summary>Another holder has a conflicting lock on the object.</summary>
     Locked = 22,
 
-    /// <summary>The lock or watch has expired, or was released or broken, or its object was removed. Nothing was changed.</summary>
+    /// <summary>
+    /// The lock or watch has expired, or was released or broken, or its object was removed. Nothing was changed.
+    /// </summary>
     LeaseLost = 23,
 
     /// <summary>No monitor is reachable, or the monitors have no quorum.</summary>

@@ -22,7 +22,12 @@ internal static class LeaseClient
         lease.DurationMs == 0 ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(lease.DurationMs);
 
     /// <returns>The lease, with a new ID and its version.</returns>
-    public static async Task<Lease> AcquireAsync(PoolContext pool, string name, Lease template, CancellationToken cancellationToken)
+    public static async Task<Lease> AcquireAsync(
+        PoolContext pool,
+        string name,
+        Lease template,
+        CancellationToken cancellationToken
+    )
     {
         cancellationToken.ThrowIfCancellationRequested();
         Lease lease = new(template) { Id = pool.Objecter.NextRandom() | 1 };
@@ -30,7 +35,8 @@ internal static class LeaseClient
         {
             try
             {
-                OsdOpReply reply = await pool.ApplyAsync(name, [new AcquireLeaseOp(lease)], cancellationToken).NoContext();
+                OsdOpReply reply = await pool.ApplyAsync(name, [new AcquireLeaseOp(lease)], cancellationToken)
+                    .NoContext();
                 Lease granted = Lease.Parser.ParseFrom(reply.Results[0].Data.Span);
                 return new Lease(lease) { VersionEpoch = granted.VersionEpoch, Version = granted.Version };
             }

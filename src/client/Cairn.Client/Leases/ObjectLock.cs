@@ -5,15 +5,16 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Leases;
 
 /// <summary>
-/// A held lock. Its lease counts from the moment at which the last successful request was submitted, and the OSD's from a later one, so
-/// the holder gives up first.
+/// A held lock. Its lease counts from the moment at which the last successful request was submitted, and the OSD's from
+/// a later one, so the holder gives up first.
 /// </summary>
 internal sealed class ObjectLock : IObjectLock
 {
     private const int RenewalsPerLease = 3;
 
     /// <summary>Each failed attempt is a write, so a waiter backs off.</summary>
-    private const int MinRetryMs = 10, MaxRetryMs = 500;
+    private const int MinRetryMs = 10,
+        MaxRetryMs = 500;
 
     /// <summary>A lock without a lease is checked this often, to notice that it was broken.</summary>
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(10);
@@ -47,7 +48,12 @@ internal sealed class ObjectLock : IObjectLock
 
     /// <inheritdoc cref="TryAcquireAsync"/>
     public static async Task<ObjectLock> AcquireAsync(
-        PoolContext pool, string name, LockOptions options, bool expiresLocally, CancellationToken cancellationToken)
+        PoolContext pool,
+        string name,
+        LockOptions options,
+        bool expiresLocally,
+        CancellationToken cancellationToken
+    )
     {
         for (int delayMs = MinRetryMs; ; delayMs = Math.Min(2 * delayMs, MaxRetryMs))
         {
@@ -61,15 +67,27 @@ internal sealed class ObjectLock : IObjectLock
         }
     }
 
-    /// <param name="expiresLocally">False if the holder relies only on the OSD's answers, and so can wait out any outage.</param>
+    /// <param name="expiresLocally">
+    /// False if the holder relies only on the OSD's answers, and so can wait out any outage.
+    /// </param>
     public static async Task<ObjectLock?> TryAcquireAsync(
-        PoolContext pool, string name, LockOptions options, bool expiresLocally, CancellationToken cancellationToken)
+        PoolContext pool,
+        string name,
+        LockOptions options,
+        bool expiresLocally,
+        CancellationToken cancellationToken
+    )
     {
         Lease request = new()
         {
-            Kind = options.Shared ? LeaseKind.Shared : LeaseKind.Exclusive, Name = options.Name, Tag = options.Tag,
+            Kind = options.Shared ? LeaseKind.Shared : LeaseKind.Exclusive,
+            Name = options.Name,
+            Tag = options.Tag,
             Description = options.Description,
-            DurationMs = options.Lease == Timeout.InfiniteTimeSpan ? 0 : LeaseClient.ToMilliseconds(options.Lease, nameof(options)),
+            DurationMs =
+                options.Lease == Timeout.InfiniteTimeSpan
+                    ? 0
+                    : LeaseClient.ToMilliseconds(options.Lease, nameof(options)),
         };
         while (true)
         {
@@ -77,7 +95,12 @@ internal sealed class ObjectLock : IObjectLock
             ObjectLock? held = null;
             try
             {
-                held = new(pool, name, await LeaseClient.AcquireAsync(pool, name, request, cancellationToken).NoContext(), expiresLocally);
+                held = new(
+                    pool,
+                    name,
+                    await LeaseClient.AcquireAsync(pool, name, request, cancellationToken).NoContext(),
+                    expiresLocally
+                );
                 while (held._expires && pool.Time.GetElapsedTime(submittedAt) > held.RenewalInterval)
                 {
                     submittedAt = pool.Time.GetTimestamp(); // The request has waited for much of the lease.
@@ -153,7 +176,9 @@ internal sealed class ObjectLock : IObjectLock
             _renewedAt = Math.Max(_renewedAt, submittedAt);
             if (_expires)
             {
-                _lost.Restart(TimeSpan.FromTicks(Math.Max(0, (_duration - _pool.Time.GetElapsedTime(_renewedAt)).Ticks)));
+                _lost.Restart(
+                    TimeSpan.FromTicks(Math.Max(0, (_duration - _pool.Time.GetElapsedTime(_renewedAt)).Ticks))
+                );
             }
         }
     }

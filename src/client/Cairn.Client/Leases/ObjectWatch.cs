@@ -7,18 +7,23 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Leases;
 
 /// <summary>
-/// Keeps a poll waiting at the object's primary (see <see cref="PollWatchOp"/>). A poll also carries the acknowledgements, and replaces the
-/// waiting one. The enumerator runs before the next poll is sent, so a quick consumer costs one request per notification.
+/// Keeps a poll waiting at the object's primary (see <see cref="PollWatchOp"/>). A poll also carries the
+/// acknowledgements, and replaces the waiting one. The enumerator runs before the next poll is sent, so a quick
+/// consumer costs one request per notification.
 /// </summary>
 internal sealed class ObjectWatch : IObjectWatch
 {
     /// <summary>Further notifications wait at the OSD.</summary>
     private const int MaxQueued = 256;
 
-    /// <summary>A notification is sent again after a failover. This many are recognized, and get the same reply.</summary>
+    /// <summary>
+    /// A notification is sent again after a failover. This many are recognized, and get the same reply.
+    /// </summary>
     private const int MaxRemembered = 1024;
 
-    /// <summary>A poll is confirmed within two thirds of the timeout. Silence is reported one tick before the watch can expire.</summary>
+    /// <summary>
+    /// A poll is confirmed within two thirds of the timeout. Silence is reported one tick before the watch can expire.
+    /// </summary>
     private const int TicksPerTimeout = 8;
 
     private readonly PoolContext _pool;
@@ -43,11 +48,22 @@ internal sealed class ObjectWatch : IObjectWatch
     private TaskCompletionSource? _waiter;
 
     private ObjectWatch(PoolContext pool, string name, Lease lease, long submittedAt) =>
-        (_pool, _name, _timeout, _current, _confirmedAt) = (pool, name, LeaseClient.GetDuration(lease), new(lease), submittedAt);
+        (_pool, _name, _timeout, _current, _confirmedAt) = (
+            pool,
+            name,
+            LeaseClient.GetDuration(lease),
+            new(lease),
+            submittedAt
+        );
 
     public ulong Id => _current.Lease.Id;
 
-    public static async Task<ObjectWatch> StartAsync(PoolContext pool, string name, uint timeoutMs, CancellationToken cancellationToken)
+    public static async Task<ObjectWatch> StartAsync(
+        PoolContext pool,
+        string name,
+        uint timeoutMs,
+        CancellationToken cancellationToken
+    )
     {
         long submittedAt = pool.Time.GetTimestamp();
         Lease request = new() { Kind = LeaseKind.Watch, DurationMs = timeoutMs };
@@ -74,7 +90,8 @@ internal sealed class ObjectWatch : IObjectWatch
                 }
 
                 _isMissedLast &= _events.Count > 0;
-                arrival = next is not null ? null
+                arrival =
+                    next is not null ? null
                     : _waiter is null ? (_waiter = new()).Task
                     : throw new InvalidOperationException("the watch is already being enumerated");
             }
@@ -110,7 +127,10 @@ internal sealed class ObjectWatch : IObjectWatch
     {
         lock (_lock)
         {
-            if (!_isSilent && _pool.Time.GetElapsedTime(_confirmedAt) >= _timeout * (TicksPerTimeout - 2) / TicksPerTimeout)
+            if (
+                !_isSilent
+                && _pool.Time.GetElapsedTime(_confirmedAt) >= _timeout * (TicksPerTimeout - 2) / TicksPerTimeout
+            )
             {
                 _isSilent = true;
                 EnqueueMissed();
@@ -121,22 +141,36 @@ internal sealed class ObjectWatch : IObjectWatch
         Wake();
     }
 
-    /// <summary>Sends a poll if none is waiting, or if there are acknowledgements and it is not already being replaced.</summary>
+    /// <summary>
+    /// Sends a poll if none is waiting, or if there are acknowledgements and it is not already being replaced.
+    /// </summary>
     private void Poll()
     {
         (Registration registration, PollWatchOp step) = (null!, null!);
         lock (_lock)
         {
             registration = _current;
-            if (_isEnded || registration.IsLost || registration.Polls > (_acknowledgements.Count == 0 ? 0 : _isDisposed ? 2 : 1))
+            if (
+                _isEnded
+                || registration.IsLost
+                || registration.Polls
+                    > (
+                        _acknowledgements.Count == 0 ? 0
+                        : _isDisposed ? 2
+                        : 1
+                    )
+            )
             {
                 return;
             }
 
             int count = Math.Min(_acknowledgements.Count, PollWatchOp.MaxAcknowledgements);
             step = new(
-                registration.Lease.Id, registration.Received, Math.Max(0, MaxQueued - _events.Count),
-                [.. Enumerable.Range(0, count).Select(_ => _acknowledgements.Dequeue())]);
+                registration.Lease.Id,
+                registration.Received,
+                Math.Max(0, MaxQueued - _events.Count),
+                [.. Enumerable.Range(0, count).Select(_ => _acknowledgements.Dequeue())]
+            );
             registration.Polls++;
         }
 
@@ -190,7 +224,10 @@ internal sealed class ObjectWatch : IObjectWatch
             foreach ((string key, ReadOnlyMemory<byte> payload) in reply.Results[0].Values)
             {
                 string[] parts = key.Split('/', 2);
-                if (ulong.Parse(parts[0], CultureInfo.InvariantCulture) is var sequence && sequence > registration.Received.Version)
+                if (
+                    ulong.Parse(parts[0], CultureInfo.InvariantCulture) is var sequence
+                    && sequence > registration.Received.Version
+                )
                 {
                     SkipTo(registration, sequence - 1);
                     registration.Received = registration.Received with { Version = sequence };
@@ -230,9 +267,14 @@ internal sealed class ObjectWatch : IObjectWatch
 
         string[] sender = id.Split('/');
         _isMissedLast = false;
-        _events.Enqueue(new WatchEvent(
-            payload, sender[0], ulong.Parse(sender[1], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture),
-            reply => Acknowledge(id, reply.ToArray())));
+        _events.Enqueue(
+            new WatchEvent(
+                payload,
+                sender[0],
+                ulong.Parse(sender[1], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture),
+                reply => Acknowledge(id, reply.ToArray())
+            )
+        );
     }
 
     private void EnqueueMissed()
@@ -259,7 +301,9 @@ internal sealed class ObjectWatch : IObjectWatch
         Poll();
     }
 
-    /// <summary>The signal follows the registration, so that the application reads again when nothing more can be missed.</summary>
+    /// <summary>
+    /// The signal follows the registration, so that the application reads again when nothing more can be missed.
+    /// </summary>
     private async Task RegisterAgainAsync(Registration lost)
     {
         lock (_lock)
@@ -292,7 +336,8 @@ internal sealed class ObjectWatch : IObjectWatch
             }
             catch (CairnException e) when (e.IsTransient)
             {
-                await Task.Delay(_timeout / TicksPerTimeout, _pool.Time, _stop.Token).NoContext(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(_timeout / TicksPerTimeout, _pool.Time, _stop.Token)
+                    .NoContext(ConfigureAwaitOptions.SuppressThrowing);
             }
             catch (Exception e)
             {
@@ -328,7 +373,9 @@ internal sealed class ObjectWatch : IObjectWatch
     {
         public Lease Lease => lease;
 
-        /// <summary>The interval, and the number of the last notification that has been received or reported as missed.</summary>
+        /// <summary>
+        /// The interval, and the number of the last notification that has been received or reported as missed.
+        /// </summary>
         public Eversion Received { get; set; } = new(new Epoch(lease.VersionEpoch), 0);
 
         /// <summary>The number of polls in flight.</summary>

@@ -1,14 +1,16 @@
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Decides whether consecutive small writes are sent in batches. OSDs then commit them together, which saves CPU on both sides. However, a
-/// write that waits for others gains latency, increasingly so with more OSDs. An occasional trial window therefore uses the opposite
-/// setting. Batching stays on unless it makes writes 25 % slower.
+/// Decides whether consecutive small writes are sent in batches. OSDs then commit them together, which saves CPU on
+/// both sides. However, a write that waits for others gains latency, increasingly so with more OSDs. An occasional
+/// trial window therefore uses the opposite setting. Batching stays on unless it makes writes 25 % slower.
 /// </summary>
 internal sealed class AdaptiveBatchPolicy(long ticksPerSecond)
 {
     private const int MinTrials = 3; // A single trial proves little, because any host stalls occasionally.
-    // The number of windows between trials while the result is uncertain. It also delays the first trial, because connecting takes time.
+
+    // The number of windows between trials while the result is uncertain. It also delays the first trial, because
+    // connecting takes time.
     private const int MinWindows = 16;
     private const int MaxWindows = 64;
     private const int MinReplies = 16;
@@ -30,7 +32,9 @@ internal sealed class AdaptiveBatchPolicy(long ticksPerSecond)
     public bool IsEnabled { get; private set; } = true;
 
     /// <summary>Records the reply to a small write. Must be called for every small write.</summary>
-    /// <param name="submitted">When the write was submitted, in ticks of <see cref="TimeProvider.GetTimestamp"/>.</param>
+    /// <param name="submitted">
+    /// When the write was submitted, in ticks of <see cref="TimeProvider.GetTimestamp"/>.
+    /// </param>
     public void OnReply(long submitted, long now)
     {
         // A write from the previous window may have been sent with the other setting.
@@ -71,7 +75,9 @@ internal sealed class AdaptiveBatchPolicy(long ticksPerSecond)
 
     private void EvaluateTrial(double baseline)
     {
-        bool isAgainst = _isBeneficial ? baseline > MaxSlowdown * _trialLatency : _trialLatency <= MaxSlowdown * baseline;
+        bool isAgainst = _isBeneficial
+            ? baseline > MaxSlowdown * _trialLatency
+            : _trialLatency <= MaxSlowdown * baseline;
         _netVotesAgainst = Math.Max(0, _netVotesAgainst + (isAgainst ? 1 : -1));
         _windowsBetweenTrials = _netVotesAgainst == 0 ? Math.Min(_windowsBetweenTrials * 2, MaxWindows) : MinWindows;
         _windowsUntilTrial = _windowsBetweenTrials;

@@ -4,8 +4,8 @@ using Cairn.Messaging.Tracing;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Creates a span for each operation on the activity source <c>Cairn.Client</c>. Without a listener, the cost is one comparison per
-/// operation.
+/// Creates a span for each operation on the activity source <c>Cairn.Client</c>. Without a listener, the cost is one
+/// comparison per operation.
 /// </summary>
 internal static class ClientTracer
 {
@@ -14,7 +14,9 @@ internal static class ClientTracer
     /// <summary>Starts a span. Called on the application's thread, whose current activity becomes the parent.</summary>
     public static Activity? StartSpan(PendingOp op)
     {
-        Activity? span = Source.HasListeners() ? Source.StartSpan(op.IsWrite ? "write" : "read", ActivityKind.Client) : null;
+        Activity? span = Source.HasListeners()
+            ? Source.StartSpan(op.IsWrite ? "write" : "read", ActivityKind.Client)
+            : null;
         if (span is { IsAllDataRequested: true })
         {
             span.SetTag("cairn.pool", op.Pool);

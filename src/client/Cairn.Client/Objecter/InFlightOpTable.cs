@@ -3,8 +3,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Tracks the operations in flight and those waiting for capacity in the budget. They are admitted first come, first served, which
-/// preserves the order of submission. Guarded by the objecter's lock.
+/// Tracks the operations in flight and those waiting for capacity in the budget. They are admitted first come, first
+/// served, which preserves the order of submission. Guarded by the objecter's lock.
 /// </summary>
 internal sealed class InFlightOpTable(ObjecterOptions options)
 {
@@ -15,8 +15,8 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     private readonly LinkedList<PendingOp> _waiting = [];
 
     /// <summary>
-    /// Abandoned operations whose data has not been sent yet. They still count against the budget, or a caller that keeps canceling could
-    /// queue data without limit.
+    /// Abandoned operations whose data has not been sent yet. They still count against the budget, or a caller that
+    /// keeps canceling could queue data without limit.
     /// </summary>
     private readonly List<PendingOp> _abandoned = [];
     private ulong _nextSequence = 1;
@@ -24,8 +24,8 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     private int _count;
 
     /// <summary>
-    /// The size of recent replies to reads of unknown size, which is what the next such reads reserve. Reserving the maximum object size
-    /// would allow only a few concurrent reads, and most objects are small.
+    /// The size of recent replies to reads of unknown size, which is what the next such reads reserve. Reserving the
+    /// maximum object size would allow only a few concurrent reads, and most objects are small.
     /// </summary>
     private long _replyEstimate = MinReplyEstimate;
 
@@ -47,8 +47,8 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     public bool TryAdmit(PendingOp op)
     {
         op.Sequence = _nextSequence++;
-        // Queue behind earlier operations even if there is capacity. Pause and resume bypass the queue, because the budget may be used up
-        // by writes that are waiting for the pause to end.
+        // Queue behind earlier operations even if there is capacity. Pause and resume bypass the queue, because the
+        // budget may be used up by writes that are waiting for the pause to end.
         if ((_waiting.Count > 0 || !HasCapacity(op)) && op.Steps is not [PauseOp or ResumeOp] && !op.KeepsAlive)
         {
             op.QueueNode = _waiting.AddLast(op);
@@ -89,7 +89,9 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
         }
     }
 
-    /// <summary>Like <see cref="Remove"/>, for an operation without a reply. Its bytes stay charged until they have been sent.</summary>
+    /// <summary>
+    /// Like <see cref="Remove"/>, for an operation without a reply. Its bytes stay charged until they have been sent.
+    /// </summary>
     public void Abandon(PendingOp op)
     {
         if (op.HasUnsentFrames && _inFlight.ContainsKey(op.Sequence))
@@ -135,6 +137,7 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
         }
 
         int count = _count + _abandoned.Count;
-        return count == 0 || (count < options.MaxInFlightOps && _bytes + GetReservationBytes(op) <= options.MaxInFlightBytes);
+        return count == 0
+            || (count < options.MaxInFlightOps && _bytes + GetReservationBytes(op) <= options.MaxInFlightBytes);
     }
 }

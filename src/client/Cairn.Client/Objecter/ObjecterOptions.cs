@@ -12,10 +12,11 @@ internal sealed record ObjecterOptions
     /// <summary>The operation timeout. Zero means that operations wait indefinitely.</summary>
     public TimeSpan OpTimeout { get; init; }
 
-    public static ObjecterOptions From(CairnConfig config) => new()
-    {
-        MaxInFlightOps = config.GetInt("objecter_inflight_ops"),
-        MaxInFlightBytes = config.GetBytes("objecter_inflight_op_bytes"),
-        OpTimeout = config.GetDuration("rados_osd_op_timeout"),
-    };
+    public static ObjecterOptions From(CairnConfig config) =>
+        new()
+        {
+            MaxInFlightOps = config.GetInt("objecter_inflight_ops"),
+            MaxInFlightBytes = config.GetBytes("objecter_inflight_op_bytes"),
+            OpTimeout = config.GetDuration("rados_osd_op_timeout"),
+        };
 }

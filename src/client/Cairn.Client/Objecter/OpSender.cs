@@ -6,10 +6,17 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Transmits operations, and holds back those for which an OSD has requested a backoff (see <see cref="SessionBackoffs"/>).
+/// Transmits operations, and holds back those for which an OSD has requested a backoff (see
+/// <see cref="SessionBackoffs"/>).
 /// </summary>
 /// <remarks><see cref="OsdObjecter"/> decides when an operation is sent, and makes every call under its lock.</remarks>
-internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable sessions, SendBatcher batcher, TimeProvider time)
+internal sealed class OpSender(
+    ulong clientId,
+    InFlightOpTable ops,
+    SessionTable sessions,
+    SendBatcher batcher,
+    TimeProvider time
+)
 {
     private Epoch _snapshotEpoch;
 
@@ -17,7 +24,8 @@ internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable
     public void RecordSnapshotEpoch(Epoch epoch) => _snapshotEpoch = epoch > _snapshotEpoch ? epoch : _snapshotEpoch;
 
     /// <summary>
-    /// Sends an operation to its primary. If this map has no primary that can serve it, the operation waits for the next map.
+    /// Sends an operation to its primary. If this map has no primary that can serve it, the operation waits for the
+    /// next map.
     /// </summary>
     public void Send(OsdMap map, PendingOp op)
     {
@@ -58,14 +66,16 @@ internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable
     }
 
     private OsdOpFrame CreateFrame(PendingOp op) =>
-        new(new OsdOp(new RequestId(clientId, op.Sequence), op.Target!.Pg, op.Object, op.SentEpoch, op.Steps)
-        {
-            Backoff = op.Session!.Backoffs.GetBackoffId(op.Target.Pg),
-            SnapshotEpoch = _snapshotEpoch > op.SentEpoch ? _snapshotEpoch : Epoch.None,
-            StartEpoch = op.StartEpoch,
-            PoolIdentity = op.PoolIdentity,
-            Trace = op.Trace,
-        })
+        new(
+            new OsdOp(new RequestId(clientId, op.Sequence), op.Target!.Pg, op.Object, op.SentEpoch, op.Steps)
+            {
+                Backoff = op.Session!.Backoffs.GetBackoffId(op.Target.Pg),
+                SnapshotEpoch = _snapshotEpoch > op.SentEpoch ? _snapshotEpoch : Epoch.None,
+                StartEpoch = op.StartEpoch,
+                PoolIdentity = op.PoolIdentity,
+                Trace = op.Trace,
+            }
+        )
         {
             FirstSent = op is { IsSent: true, IsWrite: true } ? op.FirstSent : null,
             PayloadOwner = op,
@@ -99,8 +109,9 @@ internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable
     }
 
     /// <summary>
-    /// Resends the oldest held operation of each object. If an entire PG is held, only one object is retried per call. The OSD may accept a
-    /// request and block it indefinitely while the PG serves others, so the next call retries a different object.
+    /// Resends the oldest held operation of each object. If an entire PG is held, only one object is retried per call.
+    /// The OSD may accept a request and block it indefinitely while the PG serves others, so the next call retries a
+    /// different object.
     /// </summary>
     public void RetryHeldOps(OsdMap map)
     {
@@ -109,7 +120,11 @@ internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable
         foreach (PendingOp op in ops.InOrder)
         {
             bool isFirst = op.Object is null || retried.Add(op.Object);
-            if (op.State == OpState.Held && isFirst && (!op.Session!.Backoffs.IsPgBlocked(op.Target!.Pg) || retriedPgs.Add(op.Target.Pg)))
+            if (
+                op.State == OpState.Held
+                && isFirst
+                && (!op.Session!.Backoffs.IsPgBlocked(op.Target!.Pg) || retriedPgs.Add(op.Target.Pg))
+            )
             {
                 Transmit(map, op);
             }
@@ -118,8 +133,11 @@ internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable
 
     private void SendHeldOps(OsdMap map, OsdSession session, PgId pg)
     {
-        foreach (PendingOp op in ops.InOrder.Where(
-            o => o.State == OpState.Held && o.Session == session && o.Target!.Pg == pg && !session.Backoffs.IsBlocked(o)))
+        foreach (
+            PendingOp op in ops.InOrder.Where(o =>
+                o.State == OpState.Held && o.Session == session && o.Target!.Pg == pg && !session.Backoffs.IsBlocked(o)
+            )
+        )
         {
             Transmit(map, op);
         }

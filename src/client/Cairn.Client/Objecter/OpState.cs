@@ -18,6 +18,8 @@ internal enum OpState
     /// <summary>Dropped by the OSD, which has a different map. It is resent once the client has that map.</summary>
     Dropped,
 
-    /// <summary>Completed, timed out, canceled or rejected. The code that set this state completes the operation.</summary>
+    /// <summary>
+    /// Completed, timed out, canceled or rejected. The code that set this state completes the operation.
+    /// </summary>
     Finished,
 }

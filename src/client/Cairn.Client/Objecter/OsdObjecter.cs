@@ -11,14 +11,14 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Sends operations to the primaries of their PGs and tracks them to completion. After map changes, lost connections and rejections, it
-/// resends them with the same request ID and in submission order, so that an OSD applies each at most once, and those on one object in
-/// order.
+/// Sends operations to the primaries of their PGs and tracks them to completion. After map changes, lost connections
+/// and rejections, it resends them with the same request ID and in submission order, so that an OSD applies each at
+/// most once, and those on one object in order.
 /// </summary>
 /// <remarks>
-/// A single lock guards all state. Work under the lock is short and never blocks. <see cref="OpState"/> gives an operation's state, and
-/// <see cref="ResendPolicy"/> decides whether it is resent after a new map. It is also resent when its connection is lost, or when an OSD
-/// reports that it dropped it.
+/// A single lock guards all state. Work under the lock is short and never blocks. <see cref="OpState"/> gives an
+/// operation's state, and <see cref="ResendPolicy"/> decides whether it is resent after a new map. It is also resent
+/// when its connection is lost, or when an OSD reports that it dropped it.
 /// </remarks>
 internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 {
@@ -86,16 +86,30 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         IReadOnlyList<ObjectOp> steps,
         Func<PendingOp, string> describe,
         CancellationToken cancellationToken,
-        Epoch startEpoch = default) =>
+        Epoch startEpoch = default
+    ) =>
         SubmitAsync(
-            new PendingOp(pool.Id, target, null, steps, describe) { PoolIdentity = pool.Identity, StartEpoch = startEpoch },
-            cancellationToken);
+            new PendingOp(pool.Id, target, null, steps, describe)
+            {
+                PoolIdentity = pool.Identity,
+                StartEpoch = startEpoch,
+            },
+            cancellationToken
+        );
 
     /// <summary>Submits an operation on a PG.</summary>
     public ValueTask<OpResponse> SubmitAsync(
-        PoolHandle pool, PgId pg, IReadOnlyList<ObjectOp> steps, Func<PendingOp, string> describe, CancellationToken cancellationToken,
-        Epoch startEpoch = default) => SubmitAsync(
-        new PendingOp(pool.Id, null, pg, steps, describe) { PoolIdentity = pool.Identity, StartEpoch = startEpoch }, cancellationToken);
+        PoolHandle pool,
+        PgId pg,
+        IReadOnlyList<ObjectOp> steps,
+        Func<PendingOp, string> describe,
+        CancellationToken cancellationToken,
+        Epoch startEpoch = default
+    ) =>
+        SubmitAsync(
+            new PendingOp(pool.Id, null, pg, steps, describe) { PoolIdentity = pool.Identity, StartEpoch = startEpoch },
+            cancellationToken
+        );
 
     /// <summary>Waits for a map of at least this epoch, and returns it.</summary>
     public async Task<OsdMap> WaitForMapAsync(Epoch epoch, CancellationToken cancellationToken)
@@ -126,7 +140,9 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
     }
 
-    /// <summary>Applies a newer map. Operations that were dropped, or whose PG entered a new interval, are resent.</summary>
+    /// <summary>
+    /// Applies a newer map. Operations that were dropped, or whose PG entered a new interval, are resent.
+    /// </summary>
     public void OnMap(OsdMap map)
     {
         List<PendingOp> failed = [];
@@ -190,10 +206,12 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     {
         lock (_lock)
         {
-            if (rejected.Id.Client != ClientId
+            if (
+                rejected.Id.Client != ClientId
                 || _ops.Find(rejected.Id.Sequence) is not { } op
                 || op.Session != session
-                || op.SentEpoch != rejected.OpEpoch)
+                || op.SentEpoch != rejected.OpEpoch
+            )
             {
                 return;
             }
@@ -204,8 +222,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 return;
             }
 
-            // If our map is newer than the attempt's, retry with it. Otherwise wait for the OSD's map or, if that is not newer, for the
-            // next tick.
+            // If our map is newer than the attempt's, retry with it. Otherwise wait for the OSD's map or, if that is
+            // not newer, for the next tick.
             (op.State, op.DroppedEpoch) = (OpState.Dropped, rejected.Epoch);
             if (_map is { } map && map.Epoch > op.SentEpoch && map.Epoch >= rejected.Epoch)
             {
@@ -269,11 +287,12 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     }
 
     /// <summary>
-    /// Handles a session that cannot be connected by failing its operations. Those that were sent earlier may have been applied.
+    /// Handles a session that cannot be connected by failing its operations. Those that were sent earlier may have been
+    /// applied.
     /// </summary>
     /// <param name="volumesWait">
-    /// Whether operations on volumes keep waiting. The user of a block device cannot handle an error that will clear once an administrator
-    /// fixes the OSD.
+    /// Whether operations on volumes keep waiting. The user of a block device cannot handle an error that will clear
+    /// once an administrator fixes the OSD.
     /// </param>
     /// <returns>Whether any operations are still waiting, in which case the caller keeps trying to connect.</returns>
     internal bool OnUnreachable(OsdSession session, OpStatus status, Exception reason, bool volumesWait = false)
@@ -296,7 +315,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         FailAll(ops, op => new CairnException(
             op.MayBeApplied ? OpStatus.OutcomeUnknown : status,
             $"cannot communicate with {session.Osd} at {session.Address}: {reason.Message}",
-            reason));
+            reason
+        ));
         return hasWaiters;
     }
 
@@ -331,8 +351,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     {
         cancellationToken.ThrowIfCancellationRequested();
         bool isPoolMissing = false;
-        // Defer the sends, so that this thread performs them after releasing the lock or, inside an event loop iteration, together with
-        // that iteration's other sends.
+        // Defer the sends, so that this thread performs them after releasing the lock or, inside an event loop
+        // iteration, together with that iteration's other sends.
         LoopIteration.Begin();
         try
         {
@@ -370,7 +390,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 (OsdObjecter objecter, PendingOp op) = ((OsdObjecter, PendingOp))state!;
                 objecter.Abandon(op, new OperationCanceledException(token));
             },
-            (this, op));
+            (this, op)
+        );
         lock (_lock)
         {
             if (op.State != OpState.Finished)
@@ -471,8 +492,11 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             long now = Time.GetMonotonicMs();
             if (_options.OpTimeout > TimeSpan.Zero)
             {
-                foreach (PendingOp op in _ops.All
-                    .Where(o => now - o.SubmittedMs >= _options.OpTimeout.TotalMilliseconds && !o.KeepsAlive).ToList())
+                foreach (
+                    PendingOp op in _ops
+                        .All.Where(o => now - o.SubmittedMs >= _options.OpTimeout.TotalMilliseconds && !o.KeepsAlive)
+                        .ToList()
+                )
                 {
                     timedOut.Add((op, DescribeWaitReason(op)));
                     _ops.Abandon(op);
@@ -484,9 +508,13 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             _stalls.Check(_ops.All, now, DescribeWaitReason);
             AdmitWaitingOps(); // This comes after the timeouts, so that no expired operation is admitted.
 
-            // Resend operations dropped by an OSD whose map is not newer than ours: it may have finished processing that map by now.
-            foreach (PendingOp op in _ops.InFlight.Where(o => ResendPolicy.CanResendDroppedOp(o, _map!.Epoch)).OrderBy(
-                static o => o.Sequence))
+            // Resend operations dropped by an OSD whose map is not newer than ours: it may have finished processing
+            // that map by now.
+            foreach (
+                PendingOp op in _ops
+                    .InFlight.Where(o => ResendPolicy.CanResendDroppedOp(o, _map!.Epoch))
+                    .OrderBy(static o => o.Sequence)
+            )
             {
                 _sender.Send(_map!, op);
             }
@@ -500,21 +528,26 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         FailAll(revoked, _revocation.CreateError);
         foreach ((PendingOp op, string blocker) in timedOut)
         {
-            op.Fail(new OperationTimeoutException(
-                $"{op.Object?.ToString() ?? op.FixedPg.ToString()}: timed out after {_options.OpTimeout.TotalSeconds} s waiting for "
-                + $"{blocker}",
-                op.MayBeApplied));
+            op.Fail(
+                new OperationTimeoutException(
+                    $"{op.Object?.ToString() ?? op.FixedPg.ToString()}: timed out after {_options.OpTimeout.TotalSeconds} s waiting for "
+                        + $"{blocker}",
+                    op.MayBeApplied
+                )
+            );
         }
     }
 
-    private string DescribeWaitReason(PendingOp op) => op switch
-    {
-        { Session.Osd: var osd } => osd.ToString(),
-        { State: OpState.Queued } => "this client's earlier operations (see objecter_inflight_ops and objecter_inflight_op_bytes)",
-        _ when _map is null => "the initial OSD map from the monitors",
-        _ when (_map.Flags & OsdMapFlags.Pause) != 0 => "the cluster to be unpaused",
-        _ => "the PG to have a primary OSD",
-    };
+    private string DescribeWaitReason(PendingOp op) =>
+        op switch
+        {
+            { Session.Osd: var osd } => osd.ToString(),
+            { State: OpState.Queued } =>
+                "this client's earlier operations (see objecter_inflight_ops and objecter_inflight_op_bytes)",
+            _ when _map is null => "the initial OSD map from the monitors",
+            _ when (_map.Flags & OsdMapFlags.Pause) != 0 => "the cluster to be unpaused",
+            _ => "the PG to have a primary OSD",
+        };
 
     private static void FailAll(List<PendingOp> ops, Func<PendingOp, Exception> error)
     {

@@ -7,7 +7,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// The single connection to an OSD, established on first use and reestablished when it breaks. Its state is guarded by the objecter's lock.
+/// The single connection to an OSD, established on first use and reestablished when it breaks. Its state is guarded by
+/// the objecter's lock.
 /// </summary>
 internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort address, Epoch upFrom) : IFrameHandler
 {
@@ -24,10 +25,14 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
     /// <summary>The connection, or null while connecting.</summary>
     public IDataConnection? Connection { get; set; }
 
-    /// <summary>Whether this incarnation of the OSD is no longer in the map, so that the session must not reconnect.</summary>
+    /// <summary>
+    /// Whether this incarnation of the OSD is no longer in the map, so that the session must not reconnect.
+    /// </summary>
     public bool IsRetired { get; set; }
 
-    /// <summary>Whether the connection, or the one being established, may use a certificate that has since been replaced.</summary>
+    /// <summary>
+    /// Whether the connection, or the one being established, may use a certificate that has since been replaced.
+    /// </summary>
     public bool HasOldCertificate { get; set; }
 
     /// <summary>Whether the connection is holding operations for a batch.</summary>

@@ -12,7 +12,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// An operation from its submission to its reply. All mutable state except the completion source is guarded by the objecter's lock.
+/// An operation from its submission to its reply. All mutable state except the completion source is guarded by the
+/// objecter's lock.
 /// </summary>
 internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, IThreadPoolWorkItem, IPayloadOwner
 {
@@ -25,7 +26,13 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     private volatile bool _hasFailed;
 
     /// <param name="describe">Describes the operation's target, for exception messages.</param>
-    public PendingOp(long pool, ObjectId? target, PgId? pg, IReadOnlyList<ObjectOp> steps, Func<PendingOp, string> describe)
+    public PendingOp(
+        long pool,
+        ObjectId? target,
+        PgId? pg,
+        IReadOnlyList<ObjectOp> steps,
+        Func<PendingOp, string> describe
+    )
     {
         _describe = describe;
         Pool = pool;
@@ -68,8 +75,8 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
         VolumeNamespace.IsVolume(Object?.Namespace ?? (Steps is [FindObjectsOp { Namespace: { } ns }, ..] ? ns : ""));
 
     /// <summary>
-    /// Whether this is a write that OSDs commit more cheaply in a batch. At 16 KiB and above, batched writes measured slower than separate
-    /// ones.
+    /// Whether this is a write that OSDs commit more cheaply in a batch. At 16 KiB and above, batched writes measured
+    /// slower than separate ones.
     /// </summary>
     public bool IsSmallWrite => IsWrite && PayloadBytes + ReplyBytes < 16 << 10;
 
@@ -92,7 +99,8 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     public OpState State { get; set; }
 
     /// <summary>
-    /// Its node in the list of operations waiting for capacity. Removal must be cheap, because many operations may be canceled together.
+    /// Its node in the list of operations waiting for capacity. Removal must be cheap, because many operations may be
+    /// canceled together.
     /// </summary>
     public LinkedListNode<PendingOp>? QueueNode { get; set; }
 
@@ -102,8 +110,8 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     public OsdSession? Session { get; set; }
 
     /// <summary>
-    /// The epoch of the map that the caller's decision was based on. Before the first map it is None, and the epoch of the first attempt is
-    /// used.
+    /// The epoch of the map that the caller's decision was based on. Before the first map it is None, and the epoch of
+    /// the first attempt is used.
     /// </summary>
     public Epoch StartEpoch { get; set; }
 
@@ -117,7 +125,9 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
 
     public ValueTask<OpResponse> Response => new(this, _source.Version);
 
-    /// <summary>The trace context sent to OSDs, so that their spans join this operation's. Null if it is not being traced.</summary>
+    /// <summary>
+    /// The trace context sent to OSDs, so that their spans join this operation's. Null if it is not being traced.
+    /// </summary>
     public TraceParent? Trace => _span?.ToTraceParent();
 
     /// <summary>Whether it was sent at least once.</summary>
@@ -132,7 +142,9 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     /// <summary>Whether a frame that has not been sent yet still refers to its data.</summary>
     public bool HasUnsentFrames => Volatile.Read(ref _pendingCount) > 1;
 
-    /// <summary>A failure is reported without waiting for unsent frames, and the caller may then reuse its buffers.</summary>
+    /// <summary>
+    /// A failure is reported without waiting for unsent frames, and the caller may then reuse its buffers.
+    /// </summary>
     public bool HasWithdrawnPayload => _hasFailed && PayloadBytes > 0;
 
     /// <summary>Lets one more frame reference the caller's buffers until the returned object is disposed.</summary>
@@ -150,8 +162,8 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     }
 
     /// <summary>
-    /// Delivers the reply to the caller. If the operation was sent more than once, delivery waits until the last frame has been sent: a
-    /// reply to one frame says nothing about the others, and the caller will reuse its buffers.
+    /// Delivers the reply to the caller. If the operation was sent more than once, delivery waits until the last frame
+    /// has been sent: a reply to one frame says nothing about the others, and the caller will reuse its buffers.
     /// </summary>
     public void Complete(OsdOpReply reply, PooledBuffer payload)
     {
@@ -182,7 +194,8 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     }
 
     /// <summary>
-    /// Completes the operation. An error reply is converted to an exception here, so that intermediate methods need not await the reply.
+    /// Completes the operation. An error reply is converted to an exception here, so that intermediate methods need not
+    /// await the reply.
     /// </summary>
     private void SetResult(OsdOpReply reply, PooledBuffer payload)
     {
@@ -209,6 +222,9 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     ValueTaskSourceStatus IValueTaskSource<OpResponse>.GetStatus(short token) => _source.GetStatus(token);
 
     void IValueTaskSource<OpResponse>.OnCompleted(
-        Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
-        _source.OnCompleted(continuation, state, token, flags);
+        Action<object?> continuation,
+        object? state,
+        short token,
+        ValueTaskSourceOnCompletedFlags flags
+    ) => _source.OnCompleted(continuation, state, token, flags);
 }

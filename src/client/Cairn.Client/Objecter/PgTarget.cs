@@ -12,10 +12,12 @@ internal sealed class PgTarget(PgId pg, PgMapping mapping, Pool pool)
     public Pool Pool { get; } = pool;
 
     /// <summary>
-    /// Whether the PG is in the same interval in both maps. If so, its primary keeps the operations that it has received, and nothing is
-    /// resent.
+    /// Whether the PG is in the same interval in both maps. If so, its primary keeps the operations that it has
+    /// received, and nothing is resent.
     /// </summary>
-    /// <remarks>Source: Ceph documentation, "interval": up set, acting set, their primaries, size, min_size, and no split.</remarks>
+    /// <remarks>
+    /// Source: Ceph documentation, "interval": up set, acting set, their primaries, size, min_size, and no split.
+    /// </remarks>
     public bool IsSameIntervalAs(PgTarget other) =>
         Pg == other.Pg
         && Mapping.ActingPrimary == other.Mapping.ActingPrimary

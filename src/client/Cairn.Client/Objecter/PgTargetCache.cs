@@ -3,7 +3,8 @@ using Cairn.Maps;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Caches the destinations of operations for one map, so that each PG is mapped only once. Guarded by the objecter's lock.
+/// Caches the destinations of operations for one map, so that each PG is mapped only once. Guarded by the objecter's
+/// lock.
 /// </summary>
 internal sealed class PgTargetCache(OsdMap map)
 {

@@ -3,7 +3,8 @@ using Cairn.Maps;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// An opened pool. Its ID alone does not identify it, because another map history may have assigned that ID to another pool.
+/// An opened pool. Its ID alone does not identify it, because another map history may have assigned that ID to another
+/// pool.
 /// </summary>
 internal sealed class PoolHandle(OsdMap map, Pool pool)
 {

@@ -8,18 +8,30 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Objecter;
 
-/// <summary>Sends a query to every PG of a pool. A pool has no central index of its objects, so only the PGs know them.</summary>
-internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string nspace, ulong snapshot, Epoch startEpoch)
+/// <summary>
+/// Sends a query to every PG of a pool. A pool has no central index of its objects, so only the PGs know them.
+/// </summary>
+internal sealed class PoolScanner(
+    OsdObjecter objecter,
+    PoolHandle pool,
+    string nspace,
+    ulong snapshot,
+    Epoch startEpoch
+)
 {
     /// <summary>Lists objects PG by PG, one page at a time.</summary>
     /// <param name="createStep">Creates the step that requests the page after a given object.</param>
     public async IAsyncEnumerable<ObjectId> ListAsync(
-        ListPosition position, Func<ObjectId?, ObjectOp> createStep, [EnumeratorCancellation] CancellationToken cancellationToken)
+        ListPosition position,
+        Func<ObjectId?, ObjectOp> createStep,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         while (!position.IsAtEnd)
         {
             PgId pg = position.GetPg(GetPool());
-            StepResult page = await ListPageAsync(pg, createStep(position.GetCursor(pool.Id)), cancellationToken).NoContext();
+            StepResult page = await ListPageAsync(pg, createStep(position.GetCursor(pool.Id)), cancellationToken)
+                .NoContext();
             foreach (ObjectId found in page.Objects.TakeWhile(id => id.SortHash < position.To))
             {
                 yield return found;
@@ -30,12 +42,14 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
     }
 
     /// <summary>Lists the pool's intents. One that moves to another PG in the meantime may be skipped.</summary>
-    public async IAsyncEnumerable<ObjectId> ListIntentsAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    public async IAsyncEnumerable<ObjectId> ListIntentsAsync(
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         for (uint seed = 0; seed < GetPool().PgNum; seed++)
         {
             PgId pg = new(pool.Id, seed);
-            for (StepResult? page = null; page is null or { More: true };)
+            for (StepResult? page = null; page is null or { More: true }; )
             {
                 page = await ListPageAsync(pg, new ListIntentsOp(page?.ListedTo), cancellationToken).NoContext();
                 foreach (ObjectId found in page.Objects)
@@ -48,12 +62,17 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
 
     /// <summary>Queries every PG for which of these objects exist in the namespace.</summary>
     /// <remarks>
-    /// Once a PG has replied, it has completed or will reject everything that the client's map forbids at the time of the call. Its reply
-    /// is durable.
+    /// Once a PG has replied, it has completed or will reject everything that the client's map forbids at the time of
+    /// the call. Its reply is durable.
     /// </remarks>
-    /// <param name="timeout">How long to wait for a PG. If it does not reply, its objects are reported as existing.</param>
+    /// <param name="timeout">
+    /// How long to wait for a PG. If it does not reply, its objects are reported as existing.
+    /// </param>
     public async Task<(BitArray MayExist, bool TimedOut)> FindObjectsAsync(
-        IReadOnlyList<string> names, TimeSpan timeout, CancellationToken cancellationToken)
+        IReadOnlyList<string> names,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
         while (true)
         {
@@ -61,12 +80,14 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
             OsdMap map = objecter.Map!;
             PgId[] pgs = [.. TakeoverProtocol.GetBarrierPgs(map, pool.Id)];
             var exists = new BitArray(names.Count, defaultValue: true);
-            ILookup<PgId, int> byPg = Enumerable.Range(0, pgs.Length > 0 ? names.Count : 0)
+            ILookup<PgId, int> byPg = Enumerable
+                .Range(0, pgs.Length > 0 ? names.Count : 0)
                 .ToLookup(i => map.ObjectToPg(pool.Id, nspace, names[i]));
             bool timedOut = false;
             try
             {
-                await Task.WhenAll(pgs.Select(pg => FindInPgAsync(pg, names, [.. byPg[pg]], exists, limit.Token))).NoContext();
+                await Task.WhenAll(pgs.Select(pg => FindInPgAsync(pg, names, [.. byPg[pg]], exists, limit.Token)))
+                    .NoContext();
             }
             catch (OperationCanceledException) when (limit.IsCancellationRequested)
             {
@@ -85,19 +106,27 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
 
     /// <param name="indexes">Indexes into <paramref name="names"/>. The PG is queried even if there are none.</param>
     private async Task FindInPgAsync(
-        PgId pg, IReadOnlyList<string> names, int[] indexes, BitArray exists, CancellationToken cancellationToken)
+        PgId pg,
+        IReadOnlyList<string> names,
+        int[] indexes,
+        BitArray exists,
+        CancellationToken cancellationToken
+    )
     {
         int at = 0;
         do
         {
             int[] batch = indexes[at..Math.Min(at + FindObjectsOp.MaxObjectNames, indexes.Length)];
-            using OpResponse response = await objecter.SubmitAsync(
-                pool,
-                pg,
-                [new FindObjectsOp(nspace, [.. batch.Select(i => names[i])]) { Snapshot = snapshot }],
-                op => $"pg {op.FixedPg} of pool '{pool.Name}'",
-                cancellationToken,
-                startEpoch).NoContext();
+            using OpResponse response = await objecter
+                .SubmitAsync(
+                    pool,
+                    pg,
+                    [new FindObjectsOp(nspace, [.. batch.Select(i => names[i])]) { Snapshot = snapshot }],
+                    op => $"pg {op.FixedPg} of pool '{pool.Name}'",
+                    cancellationToken,
+                    startEpoch
+                )
+                .NoContext();
             ReadOnlyMemory<byte> bits = response.Reply.Results[0].Data;
             lock (exists)
             {
@@ -108,16 +137,24 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
             }
 
             at += batch.Length;
-        }
-        while (at < indexes.Length);
+        } while (at < indexes.Length);
     }
 
     private async Task<StepResult> ListPageAsync(PgId pg, ObjectOp list, CancellationToken cancellationToken)
     {
-        using OpResponse response = await objecter.SubmitAsync(
-            pool, pg, [list], op => $"pg {op.FixedPg} of pool '{pool.Name}'", cancellationToken, startEpoch).NoContext();
+        using OpResponse response = await objecter
+            .SubmitAsync(
+                pool,
+                pg,
+                [list],
+                op => $"pg {op.FixedPg} of pool '{pool.Name}'",
+                cancellationToken,
+                startEpoch
+            )
+            .NoContext();
         return response.Reply.Results[0];
     }
 
-    private Pool GetPool() => pool.Find(objecter.Map!) ?? throw new PoolNotFoundException($"pool '{pool.Name}' no longer exists");
+    private Pool GetPool() =>
+        pool.Find(objecter.Map!) ?? throw new PoolNotFoundException($"pool '{pool.Name}' no longer exists");
 }

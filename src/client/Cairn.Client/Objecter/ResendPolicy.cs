@@ -4,8 +4,8 @@ namespace Cairn.Client.Objecter;
 
 /// <summary>Decides whether an operation is resent. The decision depends only on the arguments.</summary>
 /// <remarks>
-/// Within an interval a primary keeps the operations that it has received, so resending would only cost time. In a new interval the old
-/// primary drops them, and the new one does not have them.
+/// Within an interval a primary keeps the operations that it has received, so resending would only cost time. In a new
+/// interval the old primary drops them, and the new one does not have them.
 /// </remarks>
 internal static class ResendPolicy
 {
@@ -16,16 +16,18 @@ internal static class ResendPolicy
     /// Whether maps between the two were skipped, so that the PG may have gone through intervals that neither shows.
     /// </param>
     /// <param name="epoch">The epoch of the new map.</param>
-    public static bool ShouldResend(PendingOp op, PgTarget? before, PgTarget now, bool isGap, Epoch epoch) => op.State switch
-    {
-        OpState.WaitingForMap or OpState.Held => true,
-        _ => isGap
-            || before is null
-            || op.Session is not { IsRetired: false }
-            || !now.IsSameIntervalAs(before)
-            || CanResendDroppedOp(op, epoch) && epoch > op.SentEpoch,
-    };
+    public static bool ShouldResend(PendingOp op, PgTarget? before, PgTarget now, bool isGap, Epoch epoch) =>
+        op.State switch
+        {
+            OpState.WaitingForMap or OpState.Held => true,
+            _ => isGap
+                || before is null
+                || op.Session is not { IsRetired: false }
+                || !now.IsSameIntervalAs(before)
+                || CanResendDroppedOp(op, epoch) && epoch > op.SentEpoch,
+        };
 
     /// <summary>Whether an OSD dropped the operation, and we have since caught up with that OSD's map.</summary>
-    public static bool CanResendDroppedOp(PendingOp op, Epoch epoch) => op.State == OpState.Dropped && epoch >= op.DroppedEpoch;
+    public static bool CanResendDroppedOp(PendingOp op, Epoch epoch) =>
+        op.State == OpState.Dropped && epoch >= op.DroppedEpoch;
 }

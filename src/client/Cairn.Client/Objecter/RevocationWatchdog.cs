@@ -5,14 +5,15 @@ using Cairn.Security;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Fails the operations of a client whose certificate was revoked. The monitors send it no more maps, so an operation that is waiting for
-/// one might wait forever. Operations on volumes do keep waiting, because a guest cannot handle the error, and continue with the next
-/// certificate.
+/// Fails the operations of a client whose certificate was revoked. The monitors send it no more maps, so an operation
+/// that is waiting for one might wait forever. Operations on volumes do keep waiting, because a guest cannot handle the
+/// error, and continue with the next certificate.
 /// </summary>
 internal sealed class RevocationWatchdog(Func<Credential> getCredential)
 {
     /// <summary>
-    /// The time allowed for an OSD to reject an operation. A rejection is preferable, because it proves that nothing was applied.
+    /// The time allowed for an OSD to reject an operation. A rejection is preferable, because it proves that nothing
+    /// was applied.
     /// </summary>
     private const long GracePeriodMs = 2000;
 
@@ -20,7 +21,8 @@ internal sealed class RevocationWatchdog(Func<Credential> getCredential)
     private long? _sinceMs;
 
     /// <summary>
-    /// Closes the connections that use an earlier certificate. Their operations are resent, as after any lost connection.
+    /// Closes the connections that use an earlier certificate. Their operations are resent, as after any lost
+    /// connection.
     /// </summary>
     public void CloseOutdatedConnections(IEnumerable<OsdSession> sessions)
     {
@@ -45,9 +47,12 @@ internal sealed class RevocationWatchdog(Func<Credential> getCredential)
         return expired;
     }
 
-    public Exception CreateError(PendingOp op) => new CairnException(
-        op.MayBeApplied ? OpStatus.OutcomeUnknown : OpStatus.PermissionDenied, $"the certificate for {_credential.Name} has been revoked")
-    {
-        ErrorCode = op.MayBeApplied ? ErrorCode.OutcomeUnknown : ErrorCode.CertificateRejected,
-    };
+    public Exception CreateError(PendingOp op) =>
+        new CairnException(
+            op.MayBeApplied ? OpStatus.OutcomeUnknown : OpStatus.PermissionDenied,
+            $"the certificate for {_credential.Name} has been revoked"
+        )
+        {
+            ErrorCode = op.MayBeApplied ? ErrorCode.OutcomeUnknown : ErrorCode.CertificateRejected,
+        };
 }

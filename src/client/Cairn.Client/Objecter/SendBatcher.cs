@@ -4,9 +4,9 @@ using Cairn.Messaging.DataPlane.Loops;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Defers operations in order to send them in batches. Operations submitted by inlined continuations are sent once all continuations of the
-/// loop iteration have run. If <see cref="AdaptiveBatchPolicy"/> finds it beneficial, small writes wait longer: until all in-flight writes
-/// have completed, or for one millisecond.
+/// Defers operations in order to send them in batches. Operations submitted by inlined continuations are sent once all
+/// continuations of the loop iteration have run. If <see cref="AdaptiveBatchPolicy"/> finds it beneficial, small writes
+/// wait longer: until all in-flight writes have completed, or for one millisecond.
 /// </summary>
 /// <param name="gate">The objecter's lock, which guards all state of this class.</param>
 internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InFlightOpTable ops) : IDeferredSender
@@ -27,8 +27,13 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
         {
             lock (gate)
             {
-                if (!isDue && _canDefer && _adaptiveBatchPolicy.IsEnabled && _deferredCount < MaxBatchSize
-                    && _deferredCount < ops.SmallWrites)
+                if (
+                    !isDue
+                    && _canDefer
+                    && _adaptiveBatchPolicy.IsEnabled
+                    && _deferredCount < MaxBatchSize
+                    && _deferredCount < ops.SmallWrites
+                )
                 {
                     return false;
                 }
@@ -50,10 +55,13 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
         }
     }
 
-    /// <summary>Adds the operation to the batch if it should wait for <see cref="TrySend"/>, and returns whether it did.</summary>
+    /// <summary>
+    /// Adds the operation to the batch if it should wait for <see cref="TrySend"/>, and returns whether it did.
+    /// </summary>
     public bool TryDefer(PendingOp op)
     {
-        // Threads that were blocked on a reply submit shortly after the continuations, so their small writes also benefit from batching.
+        // Threads that were blocked on a reply submit shortly after the continuations, so their small writes also
+        // benefit from batching.
         if (!EventLoop.IsRunningContinuation && !op.IsSmallWrite)
         {
             return false;

@@ -5,9 +5,9 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Tracks the PGs and objects for which an OSD has requested a backoff, because it cannot serve them and has no capacity to queue their
-/// requests. The client retries periodically, and sends everything that it held back once one request succeeds. Guarded by the objecter's
-/// lock.
+/// Tracks the PGs and objects for which an OSD has requested a backoff, because it cannot serve them and has no
+/// capacity to queue their requests. The client retries periodically, and sends everything that it held back once one
+/// request succeeds. Guarded by the objecter's lock.
 /// </summary>
 internal sealed class SessionBackoffs
 {
@@ -17,8 +17,8 @@ internal sealed class SessionBackoffs
     public bool HasAny => _blocked.Count > 0;
 
     /// <summary>
-    /// Returns the ID of the latest backoff for the PG or one of its objects. Every request carries it, so that the OSD can recognize those
-    /// that were sent before the backoff.
+    /// Returns the ID of the latest backoff for the PG or one of its objects. Every request carries it, so that the OSD
+    /// can recognize those that were sent before the backoff.
     /// </summary>
     public uint GetBackoffId(PgId pg) =>
         _backoffIds.Count > 0 && _backoffIds.TryGetValue(pg, out uint backoffId) ? backoffId : OsdOp.NoBackoff;
@@ -28,7 +28,9 @@ internal sealed class SessionBackoffs
 
     public bool IsPgBlocked(PgId pg) => _blocked.Contains((pg, null));
 
-    /// <param name="isObjectOnly">Whether the backoff applies only to the operation's object, while the rest of the PG is served.</param>
+    /// <param name="isObjectOnly">
+    /// Whether the backoff applies only to the operation's object, while the rest of the PG is served.
+    /// </param>
     public void Add(uint backoffId, bool isObjectOnly, PendingOp rejected)
     {
         PgId pg = rejected.Target!.Pg;
@@ -41,10 +43,13 @@ internal sealed class SessionBackoffs
         _blocked.Add((pg, isObjectOnly ? rejected.Object : null));
     }
 
-    /// <summary>Ends the backoff after an operation has completed, which shows that its object is being served.</summary>
+    /// <summary>
+    /// Ends the backoff after an operation has completed, which shows that its object is being served.
+    /// </summary>
     /// <returns>Whether held operations may now be sent.</returns>
     public bool Release(PendingOp completed) =>
-        _blocked.Count > 0 && (_blocked.Remove((completed.Target!.Pg, null)) | _blocked.Remove((completed.Target.Pg, completed.Object)));
+        _blocked.Count > 0
+        && (_blocked.Remove((completed.Target!.Pg, null)) | _blocked.Remove((completed.Target.Pg, completed.Object)));
 
     public void ReleaseAll() => _blocked.Clear();
 

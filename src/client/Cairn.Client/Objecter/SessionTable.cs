@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// The OSD sessions, one for each OSD that operations are sent to. A session connects on first use, and reconnects until the map shows the
-/// OSD as down or restarted. The objecter's lock guards everything except connecting.
+/// The OSD sessions, one for each OSD that operations are sent to. A session connects on first use, and reconnects
+/// until the map shows the OSD as down or restarted. The objecter's lock guards everything except connecting.
 /// </summary>
 internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment environment, ILogger logger)
 {
@@ -30,7 +30,9 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
         return session;
     }
 
-    /// <summary>Closes the sessions with OSD incarnations that are no longer in the map, and connections in another mode.</summary>
+    /// <summary>
+    /// Closes the sessions with OSD incarnations that are no longer in the map, and connections in another mode.
+    /// </summary>
     public void CloseStaleSessions(OsdMap map)
     {
         foreach (OsdSession session in _sessions.Values.ToList())
@@ -48,7 +50,9 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
         }
     }
 
-    /// <summary>Removes a session that is unused or cannot be connected. The next operation creates a new one.</summary>
+    /// <summary>
+    /// Removes a session that is unused or cannot be connected. The next operation creates a new one.
+    /// </summary>
     public void Remove(OsdSession session)
     {
         if (!session.IsRetired)
@@ -85,7 +89,8 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
             }
             catch (HandshakeException e) when (e.Reason is HandshakeFailure.WrongMode or HandshakeFailure.WrongVersion)
             {
-                // This persists until one side is restarted with different settings. Only operations on volumes wait for that.
+                // This persists until one side is restarted with different settings. Only operations on volumes wait
+                // for that.
                 if (!objecter.OnUnreachable(session, OpStatus.NotSupported, e, volumesWait: true))
                 {
                     return;
@@ -108,7 +113,8 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
                 return;
             }
 
-            await Task.Delay(TimeSpan.FromMilliseconds(session.GetNextReconnectDelayMs()), environment.Time).NoContext();
+            await Task.Delay(TimeSpan.FromMilliseconds(session.GetNextReconnectDelayMs()), environment.Time)
+                .NoContext();
         }
     }
 }

@@ -5,8 +5,8 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client.Objecter;
 
 /// <summary>
-/// Logs a warning about stalled operations, once a minute for each PG. Without a timeout they wait forever, and the application would have
-/// no other indication of why.
+/// Logs a warning about stalled operations, once a minute for each PG. Without a timeout they wait forever, and the
+/// application would have no other indication of why.
 /// </summary>
 internal sealed class StallDetector(ILogger logger)
 {
@@ -31,17 +31,31 @@ internal sealed class StallDetector(ILogger logger)
 
         _lastCheckMs = nowMs;
         List<PendingOp> stalled =
-            [.. ops.Where(op => nowMs - op.SubmittedMs >= StalledAfterMs && !op.Traits.HasFlag(StepTraits.WaitsForClients))];
+        [
+            .. ops.Where(op =>
+                nowMs - op.SubmittedMs >= StalledAfterMs && !op.Traits.HasFlag(StepTraits.WaitsForClients)
+            ),
+        ];
         Volatile.Write(ref _stalled, stalled.Count);
 
         // Operations that are only queued behind this client's other operations have no PG yet, and need no warning.
-        foreach (IGrouping<PgId, PendingOp> pg in stalled.Where(static op => op.Target is not null).GroupBy(static op => op.Target!.Pg))
+        foreach (
+            IGrouping<PgId, PendingOp> pg in stalled
+                .Where(static op => op.Target is not null)
+                .GroupBy(static op => op.Target!.Pg)
+        )
         {
             if (nowMs - _lastWarnedMs.GetValueOrDefault(pg.Key, long.MinValue / 2) >= RepeatIntervalMs)
             {
                 _lastWarnedMs[pg.Key] = nowMs;
                 PendingOp oldest = pg.MinBy(static op => op.SubmittedMs)!;
-                ClientLog.OperationsStalled(logger, pg.Key, pg.Count(), describeBlocker(oldest), (nowMs - oldest.SubmittedMs) / 1000);
+                ClientLog.OperationsStalled(
+                    logger,
+                    pg.Key,
+                    pg.Count(),
+                    describeBlocker(oldest),
+                    (nowMs - oldest.SubmittedMs) / 1000
+                );
             }
         }
 

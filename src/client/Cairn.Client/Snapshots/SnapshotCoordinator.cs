@@ -10,29 +10,43 @@ namespace Cairn.Client.Snapshots;
 
 /// <summary>Takes a snapshot that is consistent across all clients. <see cref="PauseOp"/> explains how.</summary>
 /// <remarks>
-/// If a PG did not stay paused until the snapshot was created, the snapshot may be inconsistent. It is then removed and taken again.
+/// If a PG did not stay paused until the snapshot was created, the snapshot may be inconsistent. It is then removed and
+/// taken again.
 /// </remarks>
-internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObjecter objecter, IReadOnlyList<PoolContext> namespaces)
+internal sealed class SnapshotCoordinator(
+    IMonitorCommandClient monitors,
+    OsdObjecter objecter,
+    IReadOnlyList<PoolContext> namespaces
+)
 {
     private const int MaxAttempts = 8;
 
-    /// <summary>The maximum time that paused PGs wait for the others to pause, because their clients are blocked in the meantime.</summary>
+    /// <summary>
+    /// The maximum time that paused PGs wait for the others to pause, because their clients are blocked in the
+    /// meantime.
+    /// </summary>
     private static readonly TimeSpan MaxPauseWait = TimeSpan.FromMilliseconds(PauseOp.TimeoutMs / 4);
 
     private readonly NamespaceId[] _ids = [.. namespaces.Select(static n => new NamespaceId(n.PoolId, n.Namespace))];
 
     /// <summary>Replaces the commands that create and remove the snapshot.</summary>
-    public (Func<CancellationToken, Task<long>> Create, Func<long, CancellationToken, Task> Discard)? Commands { get; init; }
+    public (
+        Func<CancellationToken, Task<long>> Create,
+        Func<long, CancellationToken, Task> Discard
+    )? Commands { get; init; }
 
     public async Task<Snapshot> CreateSnapshotAsync(CancellationToken cancellationToken)
     {
         for (int attempt = 0; attempt < MaxAttempts; attempt++)
         {
             OsdMap before = objecter.Map!;
-            (ulong id, bool isConsistent) = attempt > 0 || SnapshotBarrier.NeedsPause(before, _ids)
-                ? await CreateWithPgsPausedAsync(before, cancellationToken).NoContext()
-                : (await SubmitCreateCommandAsync(cancellationToken).NoContext(),
-                    SnapshotBarrier.WasSafeWithoutPause(objecter.Map!, _ids, before.Epoch));
+            (ulong id, bool isConsistent) =
+                attempt > 0 || SnapshotBarrier.NeedsPause(before, _ids)
+                    ? await CreateWithPgsPausedAsync(before, cancellationToken).NoContext()
+                    : (
+                        await SubmitCreateCommandAsync(cancellationToken).NoContext(),
+                        SnapshotBarrier.WasSafeWithoutPause(objecter.Map!, _ids, before.Epoch)
+                    );
             if (isConsistent)
             {
                 return GetSnapshot(id);
@@ -44,11 +58,15 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
         throw new CairnException(
             CairnStatus.TimedOut,
             $"cannot create the snapshot: timed out waiting for PGs or monitors after {MaxAttempts} attempts; "
-            + "run 'cairn health' for details");
+                + "run 'cairn health' for details"
+        );
     }
 
     /// <returns>The snapshot number, or 0 if none was created, and whether every PG stayed paused throughout.</returns>
-    private async Task<(ulong Id, bool IsComplete)> CreateWithPgsPausedAsync(OsdMap before, CancellationToken cancellationToken)
+    private async Task<(ulong Id, bool IsComplete)> CreateWithPgsPausedAsync(
+        OsdMap before,
+        CancellationToken cancellationToken
+    )
     {
         TaskCompletionSource finished = new(TaskCreationOptions.RunContinuationsAsynchronously);
         List<Task> paused = [];
@@ -69,7 +87,8 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
         try
         {
             Task all = Task.WhenAll(paused);
-            await all.WaitAsync(MaxPauseWait, objecter.Time, cancellationToken).NoContext(ConfigureAwaitOptions.SuppressThrowing);
+            await all.WaitAsync(MaxPauseWait, objecter.Time, cancellationToken)
+                .NoContext(ConfigureAwaitOptions.SuppressThrowing);
             id = all.IsCompletedSuccessfully ? await SubmitCreateCommandAsync(cancellationToken).NoContext() : 0;
         }
         finally
@@ -81,8 +100,12 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
         {
             // This waits for any PG that is not serving, while the others resume.
             bool[] stayedPaused = await Task.WhenAll(resumed).WaitAsync(cancellationToken).NoContext();
-            return (id,
-                id != 0 && stayedPaused.All(static s => s) && _ids.All(n => GetPgCount(objecter.Map!, n) == GetPgCount(before, n)));
+            return (
+                id,
+                id != 0
+                    && stayedPaused.All(static s => s)
+                    && _ids.All(n => GetPgCount(objecter.Map!, n) == GetPgCount(before, n))
+            );
         }
         catch (CairnException)
         {
@@ -92,14 +115,20 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
     }
 
     /// <returns>False if the pause had already ended.</returns>
-    private async Task<bool> ResumePgAsync(PoolHandle pool, PgId pg, string[] names, Task<Eversion> pause, Task finished)
+    private async Task<bool> ResumePgAsync(
+        PoolHandle pool,
+        PgId pg,
+        string[] names,
+        Task<Eversion> pause,
+        Task finished
+    )
     {
         Eversion pauseVersion = await pause.NoContext();
         await finished.NoContext();
         try
         {
-            // The request carries the snapshot's epoch, so that the PG has that map before any client continues. It is sent even if the
-            // caller has canceled, because other clients are waiting.
+            // The request carries the snapshot's epoch, so that the PG has that map before any client continues. It is
+            // sent even if the caller has canceled, because other clients are waiting.
             await SubmitToPgAsync(pool, pg, new ResumeOp(names, pauseVersion), CancellationToken.None).NoContext();
             return true;
         }
@@ -109,10 +138,16 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
         }
     }
 
-    private async Task<Eversion> SubmitToPgAsync(PoolHandle pool, PgId pg, ObjectOp step, CancellationToken cancellationToken)
+    private async Task<Eversion> SubmitToPgAsync(
+        PoolHandle pool,
+        PgId pg,
+        ObjectOp step,
+        CancellationToken cancellationToken
+    )
     {
-        using OpResponse response = await objecter.SubmitAsync(
-            pool, pg, [step], static op => $"snapshot operation on pg {op.FixedPg}", cancellationToken).NoContext();
+        using OpResponse response = await objecter
+            .SubmitAsync(pool, pg, [step], static op => $"snapshot operation on pg {op.FixedPg}", cancellationToken)
+            .NoContext();
         return response.Reply.Version;
     }
 
@@ -123,7 +158,10 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
             return (ulong)await own.Create(cancellationToken).NoContext();
         }
 
-        Command create = new() { SnapshotCreate = new SnapshotCreate { Namespaces = { namespaces.Select(static n => n.WireName) } } };
+        Command create = new()
+        {
+            SnapshotCreate = new SnapshotCreate { Namespaces = { namespaces.Select(static n => n.WireName) } },
+        };
         return (await monitors.SubmitCommandAsync(create, cancellationToken).NoContext()).Snapshot;
     }
 
@@ -137,7 +175,10 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
 
         foreach (PoolContext context in id == 0 ? [] : namespaces)
         {
-            Command remove = new() { SnapshotRemove = new SnapshotRemove { Namespace = context.WireName, Snapshots = { id } } };
+            Command remove = new()
+            {
+                SnapshotRemove = new SnapshotRemove { Namespace = context.WireName, Snapshots = { id } },
+            };
             await monitors.SubmitCommandAsync(remove, cancellationToken).NoContext();
         }
     }

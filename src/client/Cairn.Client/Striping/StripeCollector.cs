@@ -4,15 +4,23 @@ using Cairn.Objects;
 
 namespace Cairn.Client.Striping;
 
-/// <summary>Finishes the intents of writers that have died. Its cost follows the PGs and namespaces of a pool, not its objects.</summary>
+/// <summary>
+/// Finishes the intents of writers that have died. Its cost follows the PGs and namespaces of a pool, not its objects.
+/// </summary>
 internal static class StripeCollector
 {
-    /// <summary>An intent that takes longer, because it is large or a PG is down, is continued in the next pass.</summary>
+    /// <summary>
+    /// An intent that takes longer, because it is large or a PG is down, is continued in the next pass.
+    /// </summary>
     private static readonly TimeSpan IntentTimeout = TimeSpan.FromMinutes(1);
 
     /// <param name="onFinished">Receives the printable name of each intent.</param>
     /// <exception cref="CairnException">An intent could not be finished. The others have been.</exception>
-    public static async Task CollectAsync(PoolContext pool, Action<string> onFinished, CancellationToken cancellationToken)
+    public static async Task CollectAsync(
+        PoolContext pool,
+        Action<string> onFinished,
+        CancellationToken cancellationToken
+    )
     {
         CairnException? failure = null;
         await foreach (ObjectId record in pool.Scanner.ListIntentsAsync(cancellationToken).NoContext())

@@ -17,7 +17,12 @@ internal sealed class StripeUnitCopier(StripedObjectReader content)
                 {
                     long offset = (long)next * content.StripeUnitBytes;
                     reads.Enqueue(
-                        content.ReadAsync(offset, (int)Math.Min(content.StripeUnitBytes, content.Size - offset), cancellationToken));
+                        content.ReadAsync(
+                            offset,
+                            (int)Math.Min(content.StripeUnitBytes, content.Size - offset),
+                            cancellationToken
+                        )
+                    );
                 }
 
                 using ReadBuffer unit = await reads.Dequeue().NoContext();

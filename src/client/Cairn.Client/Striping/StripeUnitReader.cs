@@ -4,7 +4,8 @@ using Cairn.Common;
 namespace Cairn.Client.Striping;
 
 /// <summary>
-/// A stripe unit in a pooled buffer. The buffer must be returned, unless an abandoned operation may still be sent from it.
+/// A stripe unit in a pooled buffer. The buffer must be returned, unless an abandoned operation may still be sent from
+/// it.
 /// </summary>
 internal readonly record struct StripeUnit(byte[] Buffer, int Length)
 {
@@ -29,9 +30,12 @@ internal sealed class StripeUnitReader(Stream source)
     {
         // Request one byte more than expected: if the buffer is not filled, the stream has ended.
         byte[] buffer = ArrayPool<byte>.Shared.Rent(
-            (int)Math.Clamp(source.CanSeek ? RemainingBytes + 1 : FullUnitBytes, 1, FullUnitBytes));
+            (int)Math.Clamp(source.CanSeek ? RemainingBytes + 1 : FullUnitBytes, 1, FullUnitBytes)
+        );
         int capacity = Math.Min(buffer.Length, FullUnitBytes);
-        int length = await source.ReadAtLeastAsync(buffer.AsMemory(0, capacity), capacity, false, cancellationToken).NoContext();
+        int length = await source
+            .ReadAtLeastAsync(buffer.AsMemory(0, capacity), capacity, false, cancellationToken)
+            .NoContext();
         if (length == capacity && capacity < FullUnitBytes)
         {
             byte[] larger = ArrayPool<byte>.Shared.Rent(FullUnitBytes);

@@ -3,8 +3,9 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Striping;
 
 /// <summary>
-/// A write, append or truncation of a <see cref="StripedObject"/>. The stripe units are written first, and the size last, so growth is
-/// atomic. Every stripe unit within the size exists, even in a gap, so that a missing one is an error and never reads as zeros.
+/// A write, append or truncation of a <see cref="StripedObject"/>. The stripe units are written first, and the size
+/// last, so growth is atomic. Every stripe unit within the size exists, even in a gap, so that a missing one is an
+/// error and never reads as zeros.
 /// </summary>
 /// <param name="maxPlainBytes">A plain object that grows beyond this size becomes striped.</param>
 internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainBytes)
@@ -26,9 +27,17 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         while (true)
         {
             Head head = await ReadHeadAsync(cancellationToken).NoContext();
-            if (head.Layout is null && GetNewSize(head) <= Math.Max(head.Size, maxPlainBytes) && Data.Length <= maxPlainBytes)
+            if (
+                head.Layout is null
+                && GetNewSize(head) <= Math.Max(head.Size, maxPlainBytes)
+                && Data.Length <= maxPlainBytes
+            )
             {
-                if (await StripeIntent.TryCommitAsync(pool, name, CreateCommit(head, null), [], cancellationToken).NoContext())
+                if (
+                    await StripeIntent
+                        .TryCommitAsync(pool, name, CreateCommit(head, null), [], cancellationToken)
+                        .NoContext()
+                )
                 {
                     return GetNewSize(head);
                 }
@@ -36,8 +45,9 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
                 continue;
             }
 
-            StripeIntent intent = await StripeIntent.BeginAsync(
-                pool, name, head.Layout?.Generation ?? pool.Objecter.NextRandom(), cancellationToken).NoContext();
+            StripeIntent intent = await StripeIntent
+                .BeginAsync(pool, name, head.Layout?.Generation ?? pool.Objecter.NextRandom(), cancellationToken)
+                .NoContext();
             try
             {
                 if (await TryEditAsync(intent, head.Layout?.Generation, cancellationToken).NoContext() is { } size)
@@ -52,13 +62,19 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         }
     }
 
-    private long GetNewSize(Head head) => Size ?? (Data.IsEmpty ? head.Size : Math.Max(head.Size, (Offset ?? head.Size) + Data.Length));
+    private long GetNewSize(Head head) =>
+        Size ?? (Data.IsEmpty ? head.Size : Math.Max(head.Size, (Offset ?? head.Size) + Data.Length));
 
     private async Task<Head> ReadHeadAsync(CancellationToken cancellationToken)
     {
         try
         {
-            OperationResult head = await pool.OperateAsync(name, new ObjectOperation().Stat().GetXattrs(), cancellationToken).NoContext();
+            OperationResult head = await pool.OperateAsync(
+                    name,
+                    new ObjectOperation().Stat().GetXattrs(),
+                    cancellationToken
+                )
+                .NoContext();
             StripedInfo info = StripedObject.Describe(name, head, out StripeLayout? layout);
             return new Head(info.Size, info.Version, layout, head.Steps[0].Info!.Value.Size);
         }
@@ -73,7 +89,10 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     private async Task<long?> TryEditAsync(StripeIntent intent, ulong? expected, CancellationToken cancellationToken)
     {
         Head head = await ReadHeadAsync(cancellationToken).NoContext();
-        StripeLayout next = (head.Layout ?? new(0, StripedObject.ObjectSize, intent.Generation)) with { Size = GetNewSize(head) };
+        StripeLayout next = (head.Layout ?? new(0, StripedObject.ObjectSize, intent.Generation)) with
+        {
+            Size = GetNewSize(head),
+        };
         if (head.Layout?.Generation != expected || (expected is null && next.Size <= next.ObjectSize))
         {
             return null;
@@ -83,23 +102,36 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         if ((next.Size - head.Size) / next.ObjectSize > MaxNewUnits || next.Size / next.ObjectSize >= int.MaxValue)
         {
             throw new CairnException(
-                CairnStatus.TooLarge, $"cannot grow '{name}' from {head.Size} to {next.Size} bytes: the maximum is 1 TiB in one call");
+                CairnStatus.TooLarge,
+                $"cannot grow '{name}' from {head.Size} to {next.Size} bytes: the maximum is 1 TiB in one call"
+            );
         }
 
         long from = head.Layout is null ? 0 : Math.Min(Size ?? Offset ?? head.Size, head.Size);
         long to = head.Layout is null || next.Size > head.Size ? next.Size : from + Data.Length;
-        ParallelOptions options = new() { MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight, CancellationToken = cancellationToken };
+        ParallelOptions options = new()
+        {
+            MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight,
+            CancellationToken = cancellationToken,
+        };
         intent.LastUnit = Math.Max(1, head.Layout?.ExtraUnitCount ?? 0);
         try
         {
             // An enumerable is consumed in order, which keeps the gaps small.
-            int first = (int)Math.Max(1, from / next.ObjectSize), count = to > from ? (int)((to - 1) / next.ObjectSize) - first + 1 : 0;
-            IEnumerable<int> units = Enumerable.Range(first, count).Select(index =>
-            {
-                intent.LastUnit = Math.Max(intent.LastUnit, index); // Probes miss it if a later holder removes those before it.
-                return index;
-            });
-            await Parallel.ForEachAsync(units, options, (index, _) => new(WriteUnitAsync(intent, head, next, index, cancellationToken)))
+            int first = (int)Math.Max(1, from / next.ObjectSize),
+                count = to > from ? (int)((to - 1) / next.ObjectSize) - first + 1 : 0;
+            IEnumerable<int> units = Enumerable
+                .Range(first, count)
+                .Select(index =>
+                {
+                    // Probes miss it if a later holder removes those before it.
+                    intent.LastUnit = Math.Max(intent.LastUnit, index);
+                    return index;
+                });
+            await Parallel
+                .ForEachAsync(units, options, (index, _) =>
+                    new(WriteUnitAsync(intent, head, next, index, cancellationToken))
+                )
                 .NoContext();
         }
         catch (ConditionFailedException)
@@ -107,7 +139,11 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             return null;
         }
 
-        while (!await StripeIntent.TryCommitAsync(pool, name, CreateCommit(head, next), [intent], cancellationToken).NoContext())
+        while (
+            !await StripeIntent
+                .TryCommitAsync(pool, name, CreateCommit(head, next), [intent], cancellationToken)
+                .NoContext()
+        )
         {
             Head found = await ReadHeadAsync(cancellationToken).NoContext();
             if (found.Layout != head.Layout || (head.Layout is null && found != head))
@@ -120,7 +156,13 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         return next.Size;
     }
 
-    private async Task WriteUnitAsync(StripeIntent intent, Head head, StripeLayout next, int index, CancellationToken cancellationToken)
+    private async Task WriteUnitAsync(
+        StripeIntent intent,
+        Head head,
+        StripeLayout next,
+        int index,
+        CancellationToken cancellationToken
+    )
     {
         (long start, int length) = ((long)index * next.ObjectSize, next.GetUnitLength(index));
         long valid = Math.Clamp(head.Size - start, 0, length);
@@ -129,7 +171,10 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         {
             if (valid > 0 && head.Layout is null)
             {
-                ObjectOperation read = new ObjectOperation().AssertVersion(head.Version!.Value).GetXattrs().Read(start, valid);
+                ObjectOperation read = new ObjectOperation()
+                    .AssertVersion(head.Version!.Value)
+                    .GetXattrs()
+                    .Read(start, valid);
                 operation.WriteFull((await pool.OperateAsync(name, read, cancellationToken).NoContext()).Steps[2].Data);
             }
             else if (valid == 0)
@@ -149,12 +194,18 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             }
 
             AddData(operation, head, start, length);
-            await intent.WriteUnitAsync(index, valid < length ? operation.Truncate(length) : operation, cancellationToken).NoContext();
+            await intent
+                .WriteUnitAsync(index, valid < length ? operation.Truncate(length) : operation, cancellationToken)
+                .NoContext();
         }
         catch (ObjectNotFoundException e)
         {
             await ThrowIfReplacedAsync(head, cancellationToken).NoContext();
-            throw new CairnException(CairnStatus.IoError, $"cannot write to '{name}': its stripe unit {index} is missing", e);
+            throw new CairnException(
+                CairnStatus.IoError,
+                $"cannot write to '{name}': its stripe unit {index} is missing",
+                e
+            );
         }
     }
 
@@ -166,20 +217,25 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         }
     }
 
-    /// <summary>A write or truncation would pad a short stripe unit, and its lost data would then read as zeros.</summary>
+    /// <summary>
+    /// A write or truncation would pad a short stripe unit, and its lost data would then read as zeros.
+    /// </summary>
     private void RequireUnitSize(int index, long size, long expected)
     {
         if (size < expected)
         {
             throw new CairnException(
-                CairnStatus.IoError, $"cannot write to '{name}': its stripe unit {index} has only {size} of {expected} bytes");
+                CairnStatus.IoError,
+                $"cannot write to '{name}': its stripe unit {index} has only {size} of {expected} bytes"
+            );
         }
     }
 
     /// <param name="next">The new layout, or null if the object stays plain.</param>
     private ObjectOperation CreateCommit(Head head, StripeLayout? next)
     {
-        ObjectOperation operation = head.Version is not { } version ? new ObjectOperation().Create(exclusive: true)
+        ObjectOperation operation =
+            head.Version is not { } version ? new ObjectOperation().Create(exclusive: true)
             : head.Layout is null ? new ObjectOperation().AssertVersion(version)
             : new();
         StripeLayout.AddLayoutAssertion(operation, head.Layout);
@@ -198,7 +254,9 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// <summary>Adds the part of the data that is within a range of the striped object.</summary>
     private void AddData(ObjectOperation operation, Head head, long start, long length)
     {
-        long offset = Offset ?? head.Size, from = Math.Max(offset, start), to = Math.Min(offset + Data.Length, start + length);
+        long offset = Offset ?? head.Size,
+            from = Math.Max(offset, start),
+            to = Math.Min(offset + Data.Length, start + length);
         if (from < to)
         {
             operation.Add(new WriteOp((ulong)(from - start), Data.Slice((int)(from - offset), (int)(to - from))));

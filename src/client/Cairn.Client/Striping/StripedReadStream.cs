@@ -1,8 +1,8 @@
 namespace Cairn.Client.Striping;
 
 /// <summary>
-/// One version of a striped object as a seekable stream. During sequential reads the read-ahead grows, up to a full stripe unit. After a
-/// seek it starts small again.
+/// One version of a striped object as a seekable stream. During sequential reads the read-ahead grows, up to a full
+/// stripe unit. After a seek it starts small again.
 /// </summary>
 internal sealed class StripedReadStream(StripedObjectReader content) : Stream
 {
@@ -57,15 +57,19 @@ internal sealed class StripedReadStream(StripedObjectReader content) : Stream
     public override Task<int> ReadAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) =>
         ReadAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
 
-    public override int Read(byte[] buffer, int offset, int count) => ReadAsync(buffer.AsMemory(offset, count)).WaitForResult();
+    public override int Read(byte[] buffer, int offset, int count) =>
+        ReadAsync(buffer.AsMemory(offset, count)).WaitForResult();
 
-    public override long Seek(long offset, SeekOrigin origin) => Position = offset + origin switch
-    {
-        SeekOrigin.Begin => 0,
-        SeekOrigin.Current => _position,
-        SeekOrigin.End => Length,
-        _ => throw new ArgumentOutOfRangeException(nameof(origin)),
-    };
+    public override long Seek(long offset, SeekOrigin origin) =>
+        Position =
+            offset
+            + origin switch
+            {
+                SeekOrigin.Begin => 0,
+                SeekOrigin.Current => _position,
+                SeekOrigin.End => Length,
+                _ => throw new ArgumentOutOfRangeException(nameof(origin)),
+            };
 
     public override void Flush()
     {
@@ -74,7 +78,8 @@ internal sealed class StripedReadStream(StripedObjectReader content) : Stream
 
     public override void SetLength(long value) => throw new NotSupportedException("the stream is read-only");
 
-    public override void Write(byte[] buffer, int offset, int count) => throw new NotSupportedException("the stream is read-only");
+    public override void Write(byte[] buffer, int offset, int count) =>
+        throw new NotSupportedException("the stream is read-only");
 
     protected override void Dispose(bool disposing)
     {

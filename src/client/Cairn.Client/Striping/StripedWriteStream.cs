@@ -2,7 +2,9 @@ using System.Buffers;
 
 namespace Cairn.Client.Striping;
 
-/// <summary>A write-only stream that collects sequential writes, so that several stripe units are written in parallel.</summary>
+/// <summary>
+/// A write-only stream that collects sequential writes, so that several stripe units are written in parallel.
+/// </summary>
 internal sealed class StripedWriteStream(StripedObject target, long length, bool isAppend) : Stream
 {
     private const int MaxBufferedBytes = 4 * StripedObject.ObjectSize;
@@ -35,18 +37,27 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
         }
     }
 
-    private ArrayBufferWriter<byte> Buffer => _buffer ?? throw (_isDisposed
-        ? new ObjectDisposedException(nameof(Stream))
-        : new InvalidOperationException($"an earlier write to '{target.Name}' has failed; open it again"));
+    private ArrayBufferWriter<byte> Buffer =>
+        _buffer
+        ?? throw (
+            _isDisposed
+                ? new ObjectDisposedException(nameof(Stream))
+                : new InvalidOperationException($"an earlier write to '{target.Name}' has failed; open it again")
+        );
 
-    public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+    public override async ValueTask WriteAsync(
+        ReadOnlyMemory<byte> buffer,
+        CancellationToken cancellationToken = default
+    )
     {
         while (!buffer.IsEmpty)
         {
             int count = Math.Min(buffer.Length, MaxBufferedBytes - Buffer.WrittenCount);
             Buffer.Write(buffer.Span[..count]);
             buffer = buffer[count..];
-            await (Buffer.WrittenCount < MaxBufferedBytes ? Task.CompletedTask : FlushAsync(cancellationToken)).NoContext();
+            await (
+                Buffer.WrittenCount < MaxBufferedBytes ? Task.CompletedTask : FlushAsync(cancellationToken)
+            ).NoContext();
         }
     }
 
@@ -55,9 +66,11 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
         if (Buffer is { WrittenCount: > 0 } data)
         {
             _buffer = null; // After a failure, an operation may still be sent from it.
-            _length = await (isAppend
-                ? target.AppendAsync(data.WrittenMemory, cancellationToken)
-                : target.WriteAsync(_start, data.WrittenMemory, cancellationToken)).NoContext();
+            _length = await (
+                isAppend
+                    ? target.AppendAsync(data.WrittenMemory, cancellationToken)
+                    : target.WriteAsync(_start, data.WrittenMemory, cancellationToken)
+            ).NoContext();
             (_start, _buffer) = (isAppend ? _length : _start + data.WrittenCount, data);
             data.ResetWrittenCount();
         }
@@ -66,17 +79,21 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
     public override Task WriteAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) =>
         WriteAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
 
-    public override void Write(byte[] buffer, int offset, int count) => WriteAsync(buffer, offset, count, default).WaitForResult();
+    public override void Write(byte[] buffer, int offset, int count) =>
+        WriteAsync(buffer, offset, count, default).WaitForResult();
 
     public override void Flush() => FlushAsync(default).WaitForResult();
 
-    public override long Seek(long offset, SeekOrigin origin) => Position = offset + origin switch
-    {
-        SeekOrigin.Begin => 0,
-        SeekOrigin.Current => Position,
-        SeekOrigin.End => Length,
-        _ => throw new ArgumentOutOfRangeException(nameof(origin)),
-    };
+    public override long Seek(long offset, SeekOrigin origin) =>
+        Position =
+            offset
+            + origin switch
+            {
+                SeekOrigin.Begin => 0,
+                SeekOrigin.Current => Position,
+                SeekOrigin.End => Length,
+                _ => throw new ArgumentOutOfRangeException(nameof(origin)),
+            };
 
     public override void SetLength(long value)
     {
@@ -86,7 +103,8 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
         (_length, _start) = (value, Math.Min(_start, value));
     }
 
-    public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException("the stream is write-only");
+    public override int Read(byte[] buffer, int offset, int count) =>
+        throw new NotSupportedException("the stream is write-only");
 
     public override async ValueTask DisposeAsync()
     {

@@ -5,8 +5,8 @@ using Cairn.Objects;
 namespace Cairn.Client.Striping;
 
 /// <summary>
-/// A single write of a <see cref="StripedObject"/>. A plain object is written in one operation. Otherwise the first stripe unit is written
-/// last, which commits the others.
+/// A single write of a <see cref="StripedObject"/>. A plain object is written in one operation. Otherwise the first
+/// stripe unit is written last, which commits the others.
 /// </summary>
 /// <param name="maxPlainBytes">The maximum size that is written as a single plain object.</param>
 internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainBytes, IProgress<long>? progress)
@@ -27,7 +27,11 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     private bool IsStriped => _layout.Size > StripedObject.ObjectSize;
 
     /// <returns>The number of bytes written.</returns>
-    public async Task<long> WriteAsync(Stream source, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
+    public async Task<long> WriteAsync(
+        Stream source,
+        IReadOnlyDictionary<string, byte[]> xattrs,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
@@ -42,17 +46,30 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         }
     }
 
-    private async Task<long> WriteCoreAsync(Stream source, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
+    private async Task<long> WriteCoreAsync(
+        Stream source,
+        IReadOnlyDictionary<string, byte[]> xattrs,
+        CancellationToken cancellationToken
+    )
     {
         StripeUnitReader reader = new(source);
-        long maxPlain = Math.Min(maxPlainBytes, ObjectLimits.MaxOperationBytes - xattrs.Sum(static x => (long)x.Value.Length));
+        long maxPlain = Math.Min(
+            maxPlainBytes,
+            ObjectLimits.MaxOperationBytes - xattrs.Sum(static x => (long)x.Value.Length)
+        );
         List<StripeUnit> start = await ReadLeadingUnitsAsync(reader, maxPlain, cancellationToken).NoContext();
         long length = start.Sum(static p => (long)p.Length);
-        if (!reader.HasEnded || length > maxPlain || !await TryWriteUnstripedAsync(start, xattrs, cancellationToken).NoContext())
+        if (
+            !reader.HasEnded
+            || length > maxPlain
+            || !await TryWriteUnstripedAsync(start, xattrs, cancellationToken).NoContext()
+        )
         {
             // If the object cannot be replaced, fail before much data is sent.
             _ = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
-            StripeIntent intent = await StripeIntent.BeginAsync(pool, name, _layout.Generation, cancellationToken).NoContext();
+            StripeIntent intent = await StripeIntent
+                .BeginAsync(pool, name, _layout.Generation, cancellationToken)
+                .NoContext();
             _intents.Insert(0, intent);
             await WriteUnitsAsync(intent, start.Skip(1), reader, cancellationToken).NoContext();
             length = _layout.Size;
@@ -67,13 +84,22 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         return length;
     }
 
-    /// <summary>Buffers the input until it ends or is too large for one object. The rest is sent one stripe unit at a time.</summary>
+    /// <summary>
+    /// Buffers the input until it ends or is too large for one object. The rest is sent one stripe unit at a time.
+    /// </summary>
     private static async Task<List<StripeUnit>> ReadLeadingUnitsAsync(
-        StripeUnitReader reader, long maxPlain, CancellationToken cancellationToken)
+        StripeUnitReader reader,
+        long maxPlain,
+        CancellationToken cancellationToken
+    )
     {
         bool mayBePlain = reader.RemainingBytes <= maxPlain;
         List<StripeUnit> start = [await reader.ReadNextAsync(cancellationToken).NoContext()];
-        for (long length = start[0].Length; mayBePlain && !reader.HasEnded && length <= maxPlain; length += start[^1].Length)
+        for (
+            long length = start[0].Length;
+            mayBePlain && !reader.HasEnded && length <= maxPlain;
+            length += start[^1].Length
+        )
         {
             start.Add(await reader.ReadNextAsync(cancellationToken).NoContext());
         }
@@ -88,10 +114,14 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     }
 
     /// <returns>
-    /// False if this cluster's limits are lower than the defaults (<c>osd_max_write_size</c>, <c>osd_max_object_size</c>).
+    /// False if this cluster's limits are lower than the defaults (<c>osd_max_write_size</c>,
+    /// <c>osd_max_object_size</c>).
     /// </returns>
     private async Task<bool> TryWriteUnstripedAsync(
-        List<StripeUnit> file, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
+        List<StripeUnit> file,
+        IReadOnlyDictionary<string, byte[]> xattrs,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
@@ -106,7 +136,10 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
 
     /// <summary>Replaces the first stripe unit of a striped object, or an entire plain object.</summary>
     private async Task ReplaceFirstObjectAsync(
-        List<StripeUnit> content, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
+        List<StripeUnit> content,
+        IReadOnlyDictionary<string, byte[]> xattrs,
+        CancellationToken cancellationToken
+    )
     {
         while (!await TryReplaceFirstObjectAsync(content, xattrs, cancellationToken).NoContext())
         {
@@ -116,12 +149,17 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
 
     /// <summary>Replaces the first object, provided that its layout does not change after it is read.</summary>
     private async Task<bool> TryReplaceFirstObjectAsync(
-        List<StripeUnit> content, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
+        List<StripeUnit> content,
+        IReadOnlyDictionary<string, byte[]> xattrs,
+        CancellationToken cancellationToken
+    )
     {
         StripeLayout? found = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
         if (found?.Generation == _layout.Generation)
         {
-            return true; // An earlier attempt was applied, but its reply was lost. The retry then failed because it found our own layout.
+            // An earlier attempt was applied, but its reply was lost. The retry then failed because it found our own
+            // layout.
+            return true;
         }
 
         if (found?.Generation != _replaced?.Generation)
@@ -129,7 +167,10 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             await ReplaceIntentAsync(found, cancellationToken).NoContext();
         }
 
-        ObjectOperation operation = StripeLayout.AddLayoutAssertion(new ObjectOperation().WriteFull(content[0].Data), found);
+        ObjectOperation operation = StripeLayout.AddLayoutAssertion(
+            new ObjectOperation().WriteFull(content[0].Data),
+            found
+        );
         for (int i = 1; i < content.Count; i++)
         {
             operation.Write((long)i * StripedObject.ObjectSize, content[i].Data);
@@ -170,7 +211,9 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
 
         if (found is not null)
         {
-            _intents.Add(_replaced = await StripeIntent.BeginAsync(pool, name, found.Generation, cancellationToken).NoContext());
+            _intents.Add(
+                _replaced = await StripeIntent.BeginAsync(pool, name, found.Generation, cancellationToken).NoContext()
+            );
             _replaced.LastUnit = found.ExtraUnitCount;
         }
     }
@@ -188,30 +231,45 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>
-    /// Writes the stripe units in parallel. When one write fails, the others get a few seconds to finish, so that their objects can be
-    /// removed. The wait is limited because a PG that is not serving would otherwise keep the failure from reaching the caller.
+    /// Writes the stripe units in parallel. When one write fails, the others get a few seconds to finish, so that their
+    /// objects can be removed. The wait is limited because a PG that is not serving would otherwise keep the failure
+    /// from reaching the caller.
     /// </summary>
     /// <param name="buffered">The stripe units that have already been read, starting with the second.</param>
     private async Task WriteUnitsAsync(
-        StripeIntent intent, IEnumerable<StripeUnit> buffered, StripeUnitReader reader, CancellationToken cancellationToken)
+        StripeIntent intent,
+        IEnumerable<StripeUnit> buffered,
+        StripeUnitReader reader,
+        CancellationToken cancellationToken
+    )
     {
         using TimeoutSource abort = new(Timeout.InfiniteTimeSpan, pool.Time, cancellationToken);
-        ParallelOptions options = new() { MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight, CancellationToken = cancellationToken };
-        await Parallel.ForEachAsync(EnumerateUnitsAsync(intent, buffered, reader, abort, cancellationToken), options, async (numbered, _) =>
+        ParallelOptions options = new()
         {
-            (int index, StripeUnit unit) = numbered;
-            try
-            {
-                await intent.WriteNewUnitAsync(index, unit.Data, abort.Token).NoContext();
-                unit.ReturnBuffer();
-                progress?.Report(unit.Length);
-            }
-            catch
-            {
-                AbortOtherWrites(abort);
-                throw;
-            }
-        }).NoContext();
+            MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight,
+            CancellationToken = cancellationToken,
+        };
+        await Parallel
+            .ForEachAsync(
+                EnumerateUnitsAsync(intent, buffered, reader, abort, cancellationToken),
+                options,
+                async (numbered, _) =>
+                {
+                    (int index, StripeUnit unit) = numbered;
+                    try
+                    {
+                        await intent.WriteNewUnitAsync(index, unit.Data, abort.Token).NoContext();
+                        unit.ReturnBuffer();
+                        progress?.Report(unit.Length);
+                    }
+                    catch
+                    {
+                        AbortOtherWrites(abort);
+                        throw;
+                    }
+                }
+            )
+            .NoContext();
     }
 
     private void AbortOtherWrites(TimeoutSource abort)
@@ -228,7 +286,8 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         IEnumerable<StripeUnit> buffered,
         StripeUnitReader reader,
         TimeoutSource abort,
-        [EnumeratorCancellation] CancellationToken cancellationToken)
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         Queue<StripeUnit> ready = new(buffered);
         for (int index = 1; ready.Count > 0 || !reader.HasEnded; index++)

@@ -8,8 +8,8 @@ using Google.Protobuf;
 namespace Cairn.Volumes.Catalog;
 
 /// <summary>
-/// A client's connection to the volume catalog. It sends commands, and one heartbeat for all volumes that the client has open, which keeps
-/// their handles registered and returns what has changed.
+/// A client's connection to the volume catalog. It sends commands, and one heartbeat for all volumes that the client
+/// has open, which keeps their handles registered and returns what has changed.
 /// </summary>
 internal sealed class CatalogClient
 {
@@ -27,11 +27,14 @@ internal sealed class CatalogClient
     private static readonly TimeSpan LoadingTimeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>How long a closed handle stays registered if its clients may reconnect. Equal to the monitors' session timeout.</summary>
+    /// <summary>
+    /// How long a closed handle stays registered if its clients may reconnect. Equal to the monitors' session timeout.
+    /// </summary>
     private static readonly TimeSpan ReconnectGrace = TimeSpan.FromSeconds(40);
 
     private static readonly ConditionalWeakTable<CairnClient, CatalogClient> Instances = [];
-    private static readonly string ProcessName = $"{File.ReadAllText("/proc/self/comm").Trim()}[{Environment.ProcessId}]";
+    private static readonly string ProcessName =
+        $"{File.ReadAllText("/proc/self/comm").Trim()}[{Environment.ProcessId}]";
 
     private readonly Lock _lock = new();
 
@@ -64,11 +67,16 @@ internal sealed class CatalogClient
 
     /// <returns>The result, which may be a refusal.</returns>
     public async Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken) =>
-        CommandResult.Parser.ParseFrom(await Client.SendCommandAsync(command.ToByteArray(), cancellationToken).NoContext());
+        CommandResult.Parser.ParseFrom(
+            await Client.SendCommandAsync(command.ToByteArray(), cancellationToken).NoContext()
+        );
 
     /// <summary>Sends a command that opens a handle, and keeps the handle registered until it is closed.</summary>
     /// <returns>The handle, which refers to the first of the command's volumes, and the reply.</returns>
-    public async Task<(OpenHandle Handle, VolumeReply Reply)> OpenAsync(VolumeCommand command, CancellationToken cancellationToken)
+    public async Task<(OpenHandle Handle, VolumeReply Reply)> OpenAsync(
+        VolumeCommand command,
+        CancellationToken cancellationToken
+    )
     {
         lock (_lock)
         {
@@ -88,7 +96,9 @@ internal sealed class CatalogClient
             }
 
             _ = startsHeartbeats ? SendHeartbeatsAsync() : null;
-            await WaitForLeasesAsync(reply, cancellationToken).NoContext(); // Without heartbeats, a job would expire meanwhile.
+
+            // Without heartbeats, a job would expire meanwhile.
+            await WaitForLeasesAsync(reply, cancellationToken).NoContext();
             return (handle, reply);
         }
         catch
@@ -107,7 +117,9 @@ internal sealed class CatalogClient
     }
 
     /// <summary>Stops the heartbeats for a handle.</summary>
-    /// <param name="mayReconnect">Whether the handle should stay open for a grace period, so that NBD clients can reconnect.</param>
+    /// <param name="mayReconnect">
+    /// Whether the handle should stay open for a grace period, so that NBD clients can reconnect.
+    /// </param>
     public void Forget(ulong number, bool mayReconnect = false)
     {
         lock (_lock)
@@ -126,31 +138,57 @@ internal sealed class CatalogClient
     public async Task<bool> CheckAsync(IReadOnlyList<OpenHandle> handles, bool confirm)
     {
         long sentAt = Time.GetTimestamp();
-        VolumeHeartbeat heartbeat = new() { Confirm = confirm, Handles = { handles.Select(static h => h.CreateReport()) } };
-        foreach (HandleReport report in heartbeat.Handles.Where(static h => h.WaitReason.Length > 0).Skip(MaxWaitReasons))
+        VolumeHeartbeat heartbeat = new()
+        {
+            Confirm = confirm,
+            Handles = { handles.Select(static h => h.CreateReport()) },
+        };
+        foreach (
+            HandleReport report in heartbeat.Handles.Where(static h => h.WaitReason.Length > 0).Skip(MaxWaitReasons)
+        )
         {
             report.WaitReason = "see its other volumes";
         }
 
         int loads = 0;
-        foreach ((OpenHandle handle, HandleReport report) in handles.Zip(heartbeat.Handles).OrderBy(static h => h.First.Load.Since))
+        foreach (
+            (OpenHandle handle, HandleReport report) in handles
+                .Zip(heartbeat.Handles)
+                .OrderBy(static h => h.First.Load.Since)
+        )
         {
             report.Load = !confirm && (handle.Load.IsEmpty || ++loads <= MaxLoads) ? handle.Load.Take() : null;
         }
 
-        VolumeReply reply = await SendAsync(new VolumeCommand { Heartbeat = heartbeat }, CancellationToken.None).NoContext();
+        VolumeReply reply = await SendAsync(new VolumeCommand { Heartbeat = heartbeat }, CancellationToken.None)
+            .NoContext();
         ILookup<ulong, HandleStatus> statuses = reply.Handles.ToLookup(static s => s.Number);
         bool isComplete = true;
-        await Concurrency.ForEachAsync(handles, Volume.ObjectConcurrency, async handle =>
-        {
-            if (!await handle.ApplyAsync(statuses[handle.Number].FirstOrDefault(), reply.VerifiedEpoch, sentAt).NoContext())
+        await Concurrency
+            .ForEachAsync(handles, Volume.ObjectConcurrency, async handle =>
             {
-                isComplete = false;
-            }
-        }).NoContext();
+                if (
+                    !await handle
+                        .ApplyAsync(statuses[handle.Number].FirstOrDefault(), reply.VerifiedEpoch, sentAt)
+                        .NoContext()
+                )
+                {
+                    isComplete = false;
+                }
+            })
+            .NoContext();
         foreach (HandleStatus stray in reply.Handles.Where(s => s.Stray is not null && IsClosed(s.Number)))
         {
-            await SendAsync(new VolumeCommand { Volumes = { stray.Stray }, Handle = stray.Number, Close = new() }, default).NoContext();
+            await SendAsync(
+                    new VolumeCommand
+                    {
+                        Volumes = { stray.Stray },
+                        Handle = stray.Number,
+                        Close = new(),
+                    },
+                    default
+                )
+                .NoContext();
         }
 
         return isComplete;
@@ -162,7 +200,10 @@ internal sealed class CatalogClient
         OpenHandle[] handles;
         lock (_lock)
         {
-            handles = [.. _handles.Values.OfType<OpenHandle>().Where(h => (h.Pool, h.Record.Id) == (volume.PoolId, volume.Id))];
+            handles =
+            [
+                .. _handles.Values.OfType<OpenHandle>().Where(h => (h.Pool, h.Record.Id) == (volume.PoolId, volume.Id)),
+            ];
         }
 
         return handles.Length == 0 ? Task.CompletedTask : CheckAsync(handles, confirm: true);
@@ -170,7 +211,12 @@ internal sealed class CatalogClient
 
     private async Task<VolumeReply> SendWithRetryAsync(VolumeCommand command, CancellationToken cancellationToken)
     {
-        command.Client = new VolumeClientInfo { Id = Client.Id, Host = Client.HostName, Process = ProcessName };
+        command.Client = new VolumeClientInfo
+        {
+            Id = Client.Id,
+            Host = Client.HostName,
+            Process = ProcessName,
+        };
         for (long started = Time.GetTimestamp(); ; await Task.Delay(RetryDelay, Time, cancellationToken).NoContext())
         {
             CommandResult result = await SubmitAsync(new Command { Volume = command }, cancellationToken).NoContext();
@@ -179,7 +225,8 @@ internal sealed class CatalogClient
                 return result.Volume ?? new VolumeReply();
             }
 
-            TimeSpan timeout = result.Code == ErrorCode.VolumeBusy ? BusyTimeout
+            TimeSpan timeout =
+                result.Code == ErrorCode.VolumeBusy ? BusyTimeout
                 : result.Code == ErrorCode.VolumeCatalogLoading ? LoadingTimeout
                 : TimeSpan.Zero;
             if (Time.GetElapsedTime(started) >= timeout)
@@ -209,7 +256,11 @@ internal sealed class CatalogClient
             OpenHandle[] handles;
             lock (_lock)
             {
-                foreach (ulong number in _closedAt.Keys.Where(n => Time.GetElapsedTime(_closedAt[n]) > ReconnectGrace).ToArray())
+                foreach (
+                    ulong number in _closedAt
+                        .Keys.Where(n => Time.GetElapsedTime(_closedAt[n]) > ReconnectGrace)
+                        .ToArray()
+                )
                 {
                     _closedAt.Remove(number);
                 }

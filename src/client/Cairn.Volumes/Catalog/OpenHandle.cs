@@ -4,7 +4,9 @@ using Cairn.Maps.Volumes;
 
 namespace Cairn.Volumes.Catalog;
 
-/// <summary>A handle to an open volume or snapshot, with the state that the monitors last confirmed. Thread-safe.</summary>
+/// <summary>
+/// A handle to an open volume or snapshot, with the state that the monitors last confirmed. Thread-safe.
+/// </summary>
 internal sealed class OpenHandle
 {
     /// <inheritdoc cref="VolumeHandle.LeaseMs"/>
@@ -29,8 +31,15 @@ internal sealed class OpenHandle
         Description = reply.Volumes.FirstOrDefault()
             ?? throw new VolumeNotFoundException("the volume was removed while it was being opened");
         (_catalog, _confirmedAt, Load) = (catalog, sentAt, new(catalog.Time));
-        (Number, Snapshot, Record, VerifiedEpoch) = (command.Handle, reply.Snapshot, Description.Record, reply.VerifiedEpoch);
-        _targets = command.SnapshotCreate is null ? [new VolumeTarget { Pool = Description.Pool, Id = Record.Id }] : [.. command.Volumes];
+        (Number, Snapshot, Record, VerifiedEpoch) = (
+            command.Handle,
+            reply.Snapshot,
+            Description.Record,
+            reply.VerifiedEpoch
+        );
+        _targets = command.SnapshotCreate is null
+            ? [new VolumeTarget { Pool = Description.Pool, Id = Record.Id }]
+            : [.. command.Volumes];
         _open = command.Open?.Clone()
             ?? new VolumeOpen { Writable = command.SnapshotCreate is null, RunsJob = command.SnapshotCreate is null };
         (_open.OpenedVersion, _open.Resuming) = (reply.OpenedVersion, false);
@@ -61,7 +70,9 @@ internal sealed class OpenHandle
     /// <summary>The limits by which a move of the volume slows down its clients, or null.</summary>
     public VolumeMovePace? Pace { get; private set; }
 
-    /// <summary>The latest epoch in which the handle is known to have been valid, and <see cref="Record"/> to have been current.</summary>
+    /// <summary>
+    /// The latest epoch in which the handle is known to have been valid, and <see cref="Record"/> to have been current.
+    /// </summary>
     public long VerifiedEpoch { get; private set; }
 
     /// <summary>Why the handle is permanently invalid, or null.</summary>
@@ -69,7 +80,9 @@ internal sealed class OpenHandle
 
     public bool HasLease => _catalog.Time.GetElapsedTime(Volatile.Read(ref _confirmedAt)) < Lease;
 
-    /// <param name="onChanged">Called now, after each confirmation, and on invalidation. Calls are not concurrent.</param>
+    /// <param name="onChanged">
+    /// Called now, after each confirmation, and on invalidation. Calls are not concurrent.
+    /// </param>
     /// <param name="getWaitReason">Returns why the volume's I/O is blocked, or null.</param>
     public void Observe(Action onChanged, Func<string?> getWaitReason)
     {
@@ -80,15 +93,16 @@ internal sealed class OpenHandle
         }
     }
 
-    public HandleReport CreateReport() => new()
-    {
-        Number = Number,
-        Volume = _targets[0],
-        Snapshot = Snapshot,
-        OpenedVersion = OpenedVersion,
-        KnownVersion = Record.Version,
-        WaitReason = _getWaitReason?.Invoke() ?? "",
-    };
+    public HandleReport CreateReport() =>
+        new()
+        {
+            Number = Number,
+            Volume = _targets[0],
+            Snapshot = Snapshot,
+            OpenedVersion = OpenedVersion,
+            KnownVersion = Record.Version,
+            WaitReason = _getWaitReason?.Invoke() ?? "",
+        };
 
     /// <summary>Creates a command that refers to this handle.</summary>
     public VolumeCommand CreateCommand() => new() { Volumes = { _targets }, Handle = Number };
@@ -113,7 +127,8 @@ internal sealed class OpenHandle
             throw new VolumeException(
                 ErrorCode.Unavailable,
                 "cannot verify the volume's state: it is being moved, the monitors are loading the volume catalog, "
-                + "or this client no longer has access");
+                    + "or this client no longer has access"
+            );
         }
     }
 
@@ -192,9 +207,13 @@ internal sealed class OpenHandle
     {
         lock (_lock)
         {
-            // Replies may arrive out of order. Each is self-consistent, so the newest record is valid in the newest epoch.
+            // Replies may arrive out of order. Each is self-consistent, so the newest record is valid in the newest
+            // epoch.
             Record = record is not null && record.Version >= Record.Version ? record : Record;
-            _targets = movedTo is { } pool && ReferenceEquals(Record, record) ? [new() { Pool = pool, Id = Record.Id }] : _targets;
+            _targets =
+                movedTo is { } pool && ReferenceEquals(Record, record)
+                    ? [new() { Pool = pool, Id = Record.Id }]
+                    : _targets;
             VerifiedEpoch = Math.Max(VerifiedEpoch, epoch);
             _onChanged?.Invoke();
             Volatile.Write(ref _confirmedAt, Math.Max(_confirmedAt, sentAt));

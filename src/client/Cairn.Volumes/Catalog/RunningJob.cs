@@ -3,8 +3,8 @@ using Cairn.Maps.Volumes;
 namespace Cairn.Volumes.Catalog;
 
 /// <summary>
-/// A job that the monitors have recorded, with the volume opened and locked for it. Disposing it without <see cref="FinishAsync"/> leaves
-/// the job unfinished, exactly as a crash would.
+/// A job that the monitors have recorded, with the volume opened and locked for it. Disposing it without
+/// <see cref="FinishAsync"/> leaves the job unfinished, exactly as a crash would.
 /// </summary>
 internal sealed class RunningJob(Volume volume, OpenHandle handle, VolumeJob job) : IAsyncDisposable
 {
@@ -13,22 +13,34 @@ internal sealed class RunningJob(Volume volume, OpenHandle handle, VolumeJob job
     public VolumeJob Job => job;
 
     /// <param name="command">A <see cref="VolumeBeginJob"/>, or a <see cref="VolumeCreate"/> for an import.</param>
-    public static async Task<RunningJob> BeginAsync(VolumePool pool, VolumeCommand command, CancellationToken cancellationToken)
+    public static async Task<RunningJob> BeginAsync(
+        VolumePool pool,
+        VolumeCommand command,
+        CancellationToken cancellationToken
+    )
     {
         VolumeJobKind kind = command.BeginJob?.Kind ?? VolumeJobKind.Import;
 
         // A restore and a shrink only roll back and remove the volume's own objects.
-        VolumeMode mode = VolumeMode.Write | VolumeMode.Job
+        VolumeMode mode =
+            VolumeMode.Write
+            | VolumeMode.Job
             | (kind is VolumeJobKind.Restore or VolumeJobKind.Shrink ? VolumeMode.WithoutParent : 0)
             | (kind is VolumeJobKind.Flatten ? VolumeMode.PreservesContent : 0);
         Volume volume = await pool.OpenAsync(command, mode, cancellationToken).NoContext();
         try
         {
             await volume.AcquireLockAsync().WaitAsync(cancellationToken).NoContext();
-            return new RunningJob(volume, volume.Handle!, volume.Handle!.Record.Job is { } job && job.Kind == kind
-                ? job
-                : throw new VolumeException(
-                    ErrorCode.VolumeBusy, $"another process has completed or replaced the operation on volume {volume.Info}"));
+            return new RunningJob(
+                volume,
+                volume.Handle!,
+                volume.Handle!.Record.Job is { } job && job.Kind == kind
+                    ? job
+                    : throw new VolumeException(
+                        ErrorCode.VolumeBusy,
+                        $"another process has completed or replaced the operation on volume {volume.Info}"
+                    )
+            );
         }
         catch
         {
@@ -37,7 +49,9 @@ internal sealed class RunningJob(Volume volume, OpenHandle handle, VolumeJob job
         }
     }
 
-    /// <summary>Removes any data beyond the volume's end, and completes the job. All writes must have completed.</summary>
+    /// <summary>
+    /// Removes any data beyond the volume's end, and completes the job. All writes must have completed.
+    /// </summary>
     public async Task<VolumeReply> FinishAsync(CancellationToken cancellationToken)
     {
         await volume.TrimBeyondEndAsync().ToTask().WaitAsync(cancellationToken).NoContext();

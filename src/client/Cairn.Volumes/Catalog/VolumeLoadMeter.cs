@@ -21,7 +21,11 @@ internal sealed class VolumeLoadMeter(TimeProvider time)
         {
             _load ??= new() { Reads = new(), Writes = new() };
             VolumeLoad.Types.Direction counts = isWrite ? _load.Writes : _load.Reads;
-            (counts.Ops, counts.Bytes, counts.LatencyUs) = (counts.Ops + 1, counts.Bytes + (ulong)bytes, counts.LatencyUs + latencyUs);
+            (counts.Ops, counts.Bytes, counts.LatencyUs) = (
+                counts.Ops + 1,
+                counts.Bytes + (ulong)bytes,
+                counts.LatencyUs + latencyUs
+            );
         }
     }
 

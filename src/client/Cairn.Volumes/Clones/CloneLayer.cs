@@ -8,18 +8,21 @@ namespace Cairn.Volumes.Clones;
 
 /// <summary>Layers a cloned volume's own objects over those of its parent.</summary>
 /// <remarks>
-/// An object of the clone masks all of the parent's data in its range. The first write to part of an object therefore copies up the rest
-/// from the parent, and a discard leaves an empty object. No object is removed while the volume is open, because other clients may still
-/// read it as a clone after the last object has been copied up.
+/// An object of the clone masks all of the parent's data in its range. The first write to part of an object therefore
+/// copies up the rest from the parent, and a discard leaves an empty object. No object is removed while the volume is
+/// open, because other clients may still read it as a clone after the last object has been copied up.
 /// </remarks>
 internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLock exclusiveLock)
 {
     /// <summary>
-    /// A shorter run of zeros between two data extents is written with them, because each separate extent also has a cost.
+    /// A shorter run of zeros between two data extents is written with them, because each separate extent also has a
+    /// cost.
     /// </summary>
     private const int MinGapBytes = 32 << 10;
 
-    /// <summary>The maximum number of bytes being copied up concurrently. Thousands of first writes may arrive at the same time.</summary>
+    /// <summary>
+    /// The maximum number of bytes being copied up concurrently. Thousands of first writes may arrive at the same time.
+    /// </summary>
     private const int MaxCopyUpBytes = 32 << 20;
 
     private readonly int _shift = int.Log2(volume.Info.ObjectSize);
@@ -28,22 +31,31 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     private readonly SemaphoreSlim _copyUpSlots = new(Math.Max(1, MaxCopyUpBytes / volume.Info.ObjectSize));
 
     /// <summary>
-    /// The objects that the clone is known to have. An object that the cluster reports as existing may have been removed, because a PG's
-    /// primary cannot know that while the object is missing on it. Treating such an object as the clone's own would mask the parent's data.
+    /// The objects that the clone is known to have. An object that the cluster reports as existing may have been
+    /// removed, because a PG's primary cannot know that while the object is missing on it. Treating such an object as
+    /// the clone's own would mask the parent's data.
     /// </summary>
     private readonly ObjectBitmap _owned = new();
     private volatile bool _isFlat;
 
     public ParentLayer Parent => parent;
 
-    /// <summary>Records that every object of the parent has been copied up. Later writes do not access the parent.</summary>
+    /// <summary>
+    /// Records that every object of the parent has been copied up. Later writes do not access the parent.
+    /// </summary>
     public void MarkFlat() => _isFlat = true;
 
     /// <summary>Copies up the parent's data for an object, unless the clone already has the object.</summary>
     /// <param name="isHint">See <see cref="Volume.ModifyObjectAsync"/>.</param>
-    /// <param name="cancellationToken">Abandons the I/O of this call. See <see cref="Volume.ModifyObjectAsync"/>.</param>
+    /// <param name="cancellationToken">
+    /// Abandons the I/O of this call. See <see cref="Volume.ModifyObjectAsync"/>.
+    /// </param>
     /// <returns>True if the object was copied up.</returns>
-    public async ValueTask<bool> CopyUpAsync(long number, bool isHint = false, CancellationToken cancellationToken = default)
+    public async ValueTask<bool> CopyUpAsync(
+        long number,
+        bool isHint = false,
+        CancellationToken cancellationToken = default
+    )
     {
         bool didCopy = false;
         await exclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
@@ -75,23 +87,31 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     public async ValueTask WriteWithCopyUpAsync(long offset, ReadOnlyMemory<byte> data)
     {
         long number = offset >> _shift;
-        bool coversObject = volume.GetOffsetInObject(offset) == 0
+        bool coversObject =
+            volume.GetOffsetInObject(offset) == 0
             && offset + data.Length >= Math.Min((number + 1) << _shift, parent.Size);
         if (!coversObject)
         {
             await CopyUpAsync(number).NoContext();
         }
 
-        exclusiveLock.MarkObjectExists(number); // Other clients can read the write before it is acknowledged, so this one must too.
-        await volume.ModifyObjectAsync(number, new ObjectOperation().Write(volume.GetOffsetInObject(offset), data)).NoContext();
-        MarkCopiedUp(number); // Only after success: if the write had failed, the parent's data would still need a copy-up.
+        // Other clients can read the write before it is acknowledged, so this one must too.
+        exclusiveLock.MarkObjectExists(number);
+        await volume
+            .ModifyObjectAsync(number, new ObjectOperation().Write(volume.GetOffsetInObject(offset), data))
+            .NoContext();
+
+        // Only after success: if the write had failed, the parent's data would still need a copy-up.
+        MarkCopiedUp(number);
     }
 
     /// <summary>Lists the objects in a range that the clone has or inherits from its parent.</summary>
     /// <param name="to">The end of the range, exclusive.</param>
     public async IAsyncEnumerable<long> ListOwnOrInheritedObjectsAsync(long next, long to)
     {
-        await foreach (long inherited in (_isFlat ? AsyncEnumerable.Empty<long>() : parent.ListObjectsAsync(next, to)).NoContext())
+        await foreach (
+            long inherited in (_isFlat ? AsyncEnumerable.Empty<long>() : parent.ListObjectsAsync(next, to)).NoContext()
+        )
         {
             await foreach (long own in exclusiveLock.ListExistingObjectsAsync(next, inherited).NoContext())
             {
@@ -111,10 +131,12 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
 
     /// <summary>Clears part of an object so that none of the parent's data is visible there.</summary>
     /// <param name="isHint">
-    /// Whether the request is only a discard hint. The parent is masked regardless, because a file system on a loop device does rely on the
-    /// zeros, and its discards and write-zeroes requests are indistinguishable here.
+    /// Whether the request is only a discard hint. The parent is masked regardless, because a file system on a loop
+    /// device does rely on the zeros, and its discards and write-zeroes requests are indistinguishable here.
     /// </param>
-    /// <returns>False if the parent has no data there. The caller then clears the object as in any other volume.</returns>
+    /// <returns>
+    /// False if the parent has no data there. The caller then clears the object as in any other volume.
+    /// </returns>
     public async ValueTask<bool> TryZeroInheritedRangeAsync(long number, long from, long to, bool isHint)
     {
         if (!await IsInheritedAsync(number).NoContext())
@@ -135,13 +157,18 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
             await CopyUpAsync(number, isHint).NoContext();
             from = Math.Max(from, start);
             to = Math.Min(to, start + volume.Info.ObjectSize);
-            await volume.ModifyObjectAsync(number, new ObjectOperation().Zero(from - start, to - from), isHint).NoContext();
+            await volume
+                .ModifyObjectAsync(number, new ObjectOperation().Zero(from - start, to - from), isHint)
+                .NoContext();
         }
 
         return true;
     }
 
-    /// <summary>Whether the parent may have data for an object, which must therefore be copied up, and masked instead of removed.</summary>
+    /// <summary>
+    /// Whether the parent may have data for an object, which must therefore be copied up, and masked instead of
+    /// removed.
+    /// </summary>
     private ValueTask<bool> IsInheritedAsync(long number) =>
         _isFlat ? new(IsCopiedUp(number) && parent.IsKnownToHaveObject(number)) : parent.HasObjectAsync(number);
 
@@ -161,8 +188,10 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// <returns>False if the clone already had the object.</returns>
     private async Task<bool> CopyUpCoreAsync(long number, bool isHint, CancellationToken cancellationToken)
     {
-        if (exclusiveLock.Objects.MayExist(number)
-            && await volume.Changes.GetObjectSizeAsync(number).WaitAsync(cancellationToken).NoContext() is not null)
+        if (
+            exclusiveLock.Objects.MayExist(number)
+            && await volume.Changes.GetObjectSizeAsync(number).WaitAsync(cancellationToken).NoContext() is not null
+        )
         {
             MarkCopiedUp(number);
             return false;
@@ -172,15 +201,16 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         try
         {
             // The buffer is returned to its pool only after it has been sent. After an error, it may still be in use.
-            ObjectChunk chunk = await parent.ReadAsync(number << _shift, volume.Info.ObjectSize, cancellationToken).NoContext();
+            ObjectChunk chunk = await parent
+                .ReadAsync(number << _shift, volume.Info.ObjectSize, cancellationToken)
+                .NoContext();
             try
             {
-                // An earlier attempt, or a full-object write, may be in flight. In that case this copy-up must have no effect.
+                // An earlier attempt, or a full-object write, may be in flight. In that case this copy-up must have no
+                // effect.
                 await volume.ModifyObjectAsync(number, BuildCopyUp(chunk.Data), isHint, cancellationToken).NoContext();
             }
-            catch (ObjectExistsException)
-            {
-            }
+            catch (ObjectExistsException) { }
 
             chunk.Dispose();
         }
@@ -197,7 +227,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     private static ObjectOperation BuildCopyUp(ReadOnlyMemory<byte> data)
     {
         ObjectOperation create = new ObjectOperation().Create(exclusive: true);
-        for (int at = 0; at < data.Length;)
+        for (int at = 0; at < data.Length; )
         {
             int first = data.Span[at..].IndexOfAnyExcept((byte)0);
             if (first < 0)
@@ -211,8 +241,9 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
             {
                 // The extent ends at the next block that starts a sufficiently long run of zeros.
                 end = Math.Min(data.Length, end + Volume.SectorBytes);
-            }
-            while (end < data.Length && data.Span[end..Math.Min(data.Length, end + MinGapBytes)].ContainsAnyExcept((byte)0));
+            } while (
+                end < data.Length && data.Span[end..Math.Min(data.Length, end + MinGapBytes)].ContainsAnyExcept((byte)0)
+            );
 
             create.Write(start, data[start..end]);
             at = end;

@@ -5,8 +5,8 @@ using Cairn.Volumes.Writing;
 namespace Cairn.Volumes.Clones;
 
 /// <summary>
-/// Flattens a cloned volume while this process owns its lock. It copies up one object at a time and then pauses four times as long as the
-/// copy took, so the busier the cluster is, the more it yields to other clients.
+/// Flattens a cloned volume while this process owns its lock. It copies up one object at a time and then pauses four
+/// times as long as the copy took, so the busier the cluster is, the more it yields to other clients.
 /// </summary>
 internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider time)
 {
@@ -15,11 +15,16 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
 
-    /// <summary>Runs until the clone is flat, the volume is closed, or the period of ownership ends. The next owner continues.</summary>
+    /// <summary>
+    /// Runs until the clone is flat, the volume is closed, or the period of ownership ends. The next owner continues.
+    /// </summary>
     public async Task RunAsync(ExclusiveLock exclusiveLock, CancellationToken closing)
     {
         using ExclusiveLock.WriteScope scope = exclusiveLock.BeginWrite();
-        using CancellationTokenSource stopping = CancellationTokenSource.CreateLinkedTokenSource(closing, exclusiveLock.WritesToken);
+        using CancellationTokenSource stopping = CancellationTokenSource.CreateLinkedTokenSource(
+            closing,
+            exclusiveLock.WritesToken
+        );
         try
         {
             for (TimeSpan delay = MinPause; ; delay = RetryDelay)
@@ -33,7 +38,8 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
         {
-            // A copy-up that is still in flight does not change the content, and the OSDs reject it once the lock has a new owner.
+            // A copy-up that is still in flight does not change the content, and the OSDs reject it once the lock has a
+            // new owner.
         }
     }
 
@@ -52,7 +58,8 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
                     await Task.Delay(pause > MinPause ? pause : MinPause, time, stopping).NoContext();
                     if (clone.Parent.IsInexact(number) && time.GetElapsedTime(begun) > RetryDelay)
                     {
-                        return false; // The next pass repeats the query, instead of creating an empty object for every hole.
+                        // The next pass repeats the query, instead of creating an empty object for every hole.
+                        return false;
                     }
                 }
             }

@@ -6,17 +6,21 @@ using Cairn.Volumes.Writing;
 namespace Cairn.Volumes.Clones;
 
 /// <summary>
-/// The data that a cloned volume exposes where it has no object of its own: its parent snapshot. That data is immutable, so everything
-/// learned about it can be cached permanently.
+/// The data that a cloned volume exposes where it has no object of its own: its parent snapshot. That data is
+/// immutable, so everything learned about it can be cached permanently.
 /// </summary>
 /// <param name="parent">The parent, opened at the snapshot.</param>
-/// <param name="overlap">The parent overlap. The clone exposes none of the parent's data beyond this many bytes.</param>
+/// <param name="overlap">
+/// The parent overlap. The clone exposes none of the parent's data beyond this many bytes.
+/// </param>
 internal sealed class ParentLayer(Volume parent, long overlap)
 {
     private readonly ObjectBitmap _objects = new();
     private readonly SemaphoreSlim _queryLock = new(1, 1);
 
-    /// <summary>The chunks whose query timed out, here or in an ancestor. They may include objects that do not exist.</summary>
+    /// <summary>
+    /// The chunks whose query timed out, here or in an ancestor. They may include objects that do not exist.
+    /// </summary>
     private readonly ConcurrentDictionary<int, bool> _inexactChunks = new(concurrencyLevel: 1, capacity: 1);
     private readonly int _shift = int.Log2(parent.Info.ObjectSize);
     private long[]? _listed;
@@ -29,16 +33,21 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     public long Objects => (Size + (1L << _shift) - 1) >> _shift;
 
     /// <summary>
-    /// Whether the parent has data for this object of the clone. An object that only masks a grandparent's data also counts.
+    /// Whether the parent has data for this object of the clone. An object that only masks a grandparent's data also
+    /// counts.
     /// </summary>
-    public ValueTask<bool> HasObjectAsync(long number) => number >= Objects ? ValueTask.FromResult(false)
+    public ValueTask<bool> HasObjectAsync(long number) =>
+        number >= Objects ? ValueTask.FromResult(false)
         : _objects.IsLoaded(number) ? ValueTask.FromResult(_objects.MayExist(number))
         : new ValueTask<bool>(QueryObjectAsync(number));
 
     /// <summary>Whether an earlier query has reported that the parent has data for this object.</summary>
-    public bool IsKnownToHaveObject(long number) => number < Objects && _objects.IsLoaded(number) && _objects.MayExist(number);
+    public bool IsKnownToHaveObject(long number) =>
+        number < Objects && _objects.IsLoaded(number) && _objects.MayExist(number);
 
-    /// <summary>Whether the parent may only be assumed to have data for this object, because a query timed out.</summary>
+    /// <summary>
+    /// Whether the parent may only be assumed to have data for this object, because a query timed out.
+    /// </summary>
     public bool IsInexact(long number) => _inexactChunks.ContainsKey(ObjectBitmap.GetChunkIndex(number));
 
     /// <summary>Reads a range within a single object.</summary>
@@ -47,7 +56,10 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     {
         int inOverlap = (int)Math.Clamp(Size - offset, 0, length);
         return inOverlap > 0 && await HasObjectAsync(offset >> _shift).NoContext()
-            ? new ObjectChunk((await parent.ReadChunkAsync(offset, inOverlap, cancellationToken).NoContext()).Stored, length)
+            ? new ObjectChunk(
+                (await parent.ReadChunkAsync(offset, inOverlap, cancellationToken).NoContext()).Stored,
+                length
+            )
             : new ObjectChunk(null, length);
     }
 
@@ -76,7 +88,10 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     /// <summary>Lists the objects of the clone for which the parent has data.</summary>
     /// <param name="to">The end of the range, exclusive.</param>
     public async IAsyncEnumerable<long> ListObjectsAsync(
-        long from, long to, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        long from,
+        long to,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
     {
         to = Math.Min(to, Objects);
 
@@ -90,9 +105,10 @@ internal sealed class ParentLayer(Volume parent, long overlap)
             }
         }
 
-        long[]? listed = to - from > ObjectBitmap.MaxProbedObjects
-            ? _listed ??= await parent.Extents.ListObjectsAsync(cancellationToken).NoContext()
-            : null;
+        long[]? listed =
+            to - from > ObjectBitmap.MaxProbedObjects
+                ? _listed ??= await parent.Extents.ListObjectsAsync(cancellationToken).NoContext()
+                : null;
         foreach (long number in listed?.Where(n => n >= from && n < to) ?? EnumerateCandidates(from, to))
         {
             cancellationToken.ThrowIfCancellationRequested();
@@ -122,10 +138,14 @@ internal sealed class ParentLayer(Volume parent, long overlap)
             {
                 long start = (long)chunk * ObjectBitmap.ChunkObjects;
                 int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
-                (BitArray found, bool timedOut) = await parent.Views.QueryAsync(
-                    view => view.Objects.FindObjectsAsync(ObjectNames.GetRange(start, count), ObjectBitmap.QueryTimeout)).NoContext();
+                (BitArray found, bool timedOut) = await parent
+                    .Views.QueryAsync(view =>
+                        view.Objects.FindObjectsAsync(ObjectNames.GetRange(start, count), ObjectBitmap.QueryTimeout)
+                    )
+                    .NoContext();
                 ParentLayer? ancestor = parent.View.Parent;
-                IAsyncEnumerable<long> inheritedObjects = ancestor?.ListObjectsAsync(start, start + count) ?? AsyncEnumerable.Empty<long>();
+                IAsyncEnumerable<long> inheritedObjects = ancestor?.ListObjectsAsync(start, start + count)
+                    ?? AsyncEnumerable.Empty<long>();
                 await foreach (long inherited in inheritedObjects.NoContext())
                 {
                     found[(int)(inherited - start)] = true;

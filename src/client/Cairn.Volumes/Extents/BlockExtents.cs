@@ -1,15 +1,21 @@
 namespace Cairn.Volumes.Extents;
 
 /// <summary>
-/// Converts extents of bytes into extents of 4 KiB blocks. The users of a disk assume that all bytes of a block have the same status:
-/// 'qemu-img convert', for one, skips a sector that begins with a hole.
+/// Converts extents of bytes into extents of 4 KiB blocks. The users of a disk assume that all bytes of a block have
+/// the same status: 'qemu-img convert', for one, skips a sector that begins with a hole.
 /// </summary>
 internal static class BlockExtents
 {
     /// <summary>Lists the extents of a range, merged. A block counts as data unless it is a hole throughout.</summary>
-    /// <param name="list">Lists the extents between a start and an end, in order. There may be gaps between them.</param>
+    /// <param name="list">
+    /// Lists the extents between a start and an end, in order. There may be gaps between them.
+    /// </param>
     public static async IAsyncEnumerable<VolumeExtent> ListAsync(
-        long offset, long length, long size, Func<long, long, IAsyncEnumerable<VolumeExtent>> list)
+        long offset,
+        long length,
+        long size,
+        Func<long, long, IAsyncEnumerable<VolumeExtent>> list
+    )
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
         ArgumentOutOfRangeException.ThrowIfNegative(length);
@@ -20,8 +26,12 @@ internal static class BlockExtents
             (long start, long stop) = (extent.Offset, extent.Offset + extent.Length);
             (long Start, long End, bool IsData)[] parts = extent.IsData
                 ? [(RoundDown(start), RoundUp(stop), true)]
-                : [(RoundDown(start), RoundUp(start), true), (RoundUp(start), RoundDown(stop), false),
-                    (RoundDown(stop), RoundUp(stop), true)];
+                :
+                [
+                    (RoundDown(start), RoundUp(start), true),
+                    (RoundUp(start), RoundDown(stop), false),
+                    (RoundDown(stop), RoundUp(stop), true),
+                ];
             foreach ((long partStart, long partEnd, bool isData) in parts)
             {
                 long lastEnd = last.Offset + last.Length;

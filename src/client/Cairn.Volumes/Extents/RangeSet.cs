@@ -31,7 +31,7 @@ internal sealed class RangeSet
     public RangeSet Intersect(RangeSet other)
     {
         List<(long, long)> common = [];
-        for (int i = 0, k = 0; i < Ranges.Count && k < other.Ranges.Count;)
+        for (int i = 0, k = 0; i < Ranges.Count && k < other.Ranges.Count; )
         {
             (long Start, long End) a = Ranges[i];
             (long Start, long End) b = other.Ranges[k];

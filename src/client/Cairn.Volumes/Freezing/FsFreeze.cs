@@ -5,8 +5,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Volumes.Freezing;
 
 /// <summary>
-/// Freezes a file system, which flushes it and blocks writers, so that a snapshot of its device needs no repair. The caller must ensure
-/// that the file system is thawed again, even if the caller crashes.
+/// Freezes a file system, which flushes it and blocks writers, so that a snapshot of its device needs no repair. The
+/// caller must ensure that the file system is thawed again, even if the caller crashes.
 /// </summary>
 /// <remarks>Source: Linux, <c>ioctl_fs.h</c>, FIFREEZE and FITHAW, as <c>fsfreeze(8)</c> uses them.</remarks>
 internal static class FsFreeze
@@ -20,7 +20,9 @@ internal static class FsFreeze
     private static readonly int ReadOnlyDirectory =
         0x80000 | (RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? 0x4000 : 0x10000);
 
-    /// <summary>Flushes the file system while writers are still running, so that little remains to be flushed during the freeze.</summary>
+    /// <summary>
+    /// Flushes the file system while writers are still running, so that little remains to be flushed during the freeze.
+    /// </summary>
     /// <exception cref="IOException">The flush failed.</exception>
     public static void Sync(string mountPoint)
     {
@@ -31,7 +33,9 @@ internal static class FsFreeze
         }
     }
 
-    /// <exception cref="IOException">The file system cannot be frozen, or another process has already frozen it.</exception>
+    /// <exception cref="IOException">
+    /// The file system cannot be frozen, or another process has already frozen it.
+    /// </exception>
     public static void Freeze(string mountPoint)
     {
         using SafeFileHandle root = Open(mountPoint);
@@ -39,7 +43,9 @@ internal static class FsFreeze
         {
             int error = Marshal.GetLastPInvokeError();
             throw error == AlreadyFrozen
-                ? new IOException($"the file system at {mountPoint} is already frozen; run 'fsfreeze --unfreeze {mountPoint}' to thaw it")
+                ? new IOException(
+                    $"the file system at {mountPoint} is already frozen; run 'fsfreeze --unfreeze {mountPoint}' to thaw it"
+                )
                 : CreateException($"cannot freeze the file system at {mountPoint}", error);
         }
     }
@@ -55,7 +61,9 @@ internal static class FsFreeze
         }
 
         int error = Marshal.GetLastPInvokeError();
-        return error == NotFrozen ? false : throw CreateException($"cannot thaw the file system at {mountPoint}", error);
+        return error == NotFrozen
+            ? false
+            : throw CreateException($"cannot thaw the file system at {mountPoint}", error);
     }
 
     private static SafeFileHandle Open(string mountPoint)

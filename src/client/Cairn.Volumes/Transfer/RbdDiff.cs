@@ -16,7 +16,9 @@ internal sealed record DiffHeader(string? From, string? To, long Size);
 /// <summary>A changed range of a volume. A record without data represents zeros.</summary>
 internal readonly record struct DiffRecord(long Offset, long Length, ReadOnlyMemory<byte>? Data);
 
-/// <summary>The "rbd diff v1" format: the changes to a block device as a sequential stream, suitable for pipes.</summary>
+/// <summary>
+/// The "rbd diff v1" format: the changes to a block device as a sequential stream, suitable for pipes.
+/// </summary>
 /// <remarks>Source: Ceph, <c>doc/dev/rbd-diff.rst</c>.</remarks>
 internal static class RbdDiff
 {
@@ -52,7 +54,8 @@ internal static class RbdDiff
         [record.Data is null ? Tag.Zero : Tag.Data, .. EncodeUInt64(record.Offset), .. EncodeUInt64(record.Length)];
 
     /// <summary>
-    /// Returns the name that a snapshot in a diff has in Cairn. The next diff names it as its base, so this mapping must never change.
+    /// Returns the name that a snapshot in a diff has in Cairn. The next diff names it as its base, so this mapping
+    /// must never change.
     /// </summary>
     [return: NotNullIfNotNull(nameof(name))]
     public static string? MapName(string? name)
@@ -64,8 +67,11 @@ internal static class RbdDiff
 
         // The hash distinguishes names that differ only in characters that are replaced or truncated.
         string safe = string.Concat(
-            name.Take(MaxMappedChars).Select(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.' ? c : '_'));
-        return safe == name ? $"rbd-{name}" : $"rbd-{safe}-{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)), 0, 4)}";
+            name.Take(MaxMappedChars).Select(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.' ? c : '_')
+        );
+        return safe == name
+            ? $"rbd-{name}"
+            : $"rbd-{safe}-{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)), 0, 4)}";
     }
 
     private static void AppendSnapshotName(List<byte> to, byte tag, string? name)

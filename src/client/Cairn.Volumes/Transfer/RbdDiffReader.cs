@@ -23,7 +23,12 @@ internal sealed class RbdDiffReader(Stream input)
             throw new VolumeException(
                 ErrorCode.WrongFileType,
                 "the input is not a diff in the \"rbd diff v1\" format; "
-                + (ForeignFormats.Describe(magic) is { } format ? $"it is {format}" : "import a raw image with 'cairn volume import'"));
+                    + (
+                        ForeignFormats.Describe(magic) is { } format
+                            ? $"it is {format}"
+                            : "import a raw image with 'cairn volume import'"
+                    )
+            );
         }
 
         (string? from, string? to, long? size) = (null, null, null);
@@ -49,8 +54,12 @@ internal sealed class RbdDiffReader(Stream input)
     }
 
     /// <summary>Reads the records in stream order, splitting large ones into chunks.</summary>
-    /// <exception cref="VolumeException">The stream is corrupted or truncated. The message gives the position.</exception>
-    public async IAsyncEnumerable<DiffRecord> ReadRecordsAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    /// <exception cref="VolumeException">
+    /// The stream is corrupted or truncated. The message gives the position.
+    /// </exception>
+    public async IAsyncEnumerable<DiffRecord> ReadRecordsAsync(
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         for (; _next != RbdDiff.Tag.End; _next = (await ReadExactlyAsync(1, cancellationToken).NoContext()).Span[0])
         {
@@ -63,7 +72,9 @@ internal sealed class RbdDiffReader(Stream input)
             long length = await ReadInt64Async(cancellationToken).NoContext();
             if (offset > _size - length)
             {
-                throw CreateCorruptionError($"the extent of {length} bytes at offset {offset} is beyond the volume size ({_size} bytes)");
+                throw CreateCorruptionError(
+                    $"the extent of {length} bytes at offset {offset} is beyond the volume size ({_size} bytes)"
+                );
             }
 
             if (_next == RbdDiff.Tag.Zero)
@@ -89,7 +100,9 @@ internal sealed class RbdDiffReader(Stream input)
 
     private async Task<string> ReadSnapshotNameAsync(CancellationToken cancellationToken)
     {
-        uint length = BinaryPrimitives.ReadUInt32LittleEndian((await ReadExactlyAsync(sizeof(uint), cancellationToken).NoContext()).Span);
+        uint length = BinaryPrimitives.ReadUInt32LittleEndian(
+            (await ReadExactlyAsync(sizeof(uint), cancellationToken).NoContext()).Span
+        );
         if (length is 0 or > RbdDiff.MaxNameBytes)
         {
             throw CreateCorruptionError($"invalid snapshot name length {length}");
@@ -102,8 +115,12 @@ internal sealed class RbdDiffReader(Stream input)
 
     private async Task<long> ReadInt64Async(CancellationToken cancellationToken)
     {
-        ulong number = BinaryPrimitives.ReadUInt64LittleEndian((await ReadExactlyAsync(sizeof(ulong), cancellationToken).NoContext()).Span);
-        return number <= long.MaxValue ? (long)number : throw CreateCorruptionError($"offset or size {number} is out of range");
+        ulong number = BinaryPrimitives.ReadUInt64LittleEndian(
+            (await ReadExactlyAsync(sizeof(ulong), cancellationToken).NoContext()).Span
+        );
+        return number <= long.MaxValue
+            ? (long)number
+            : throw CreateCorruptionError($"offset or size {number} is out of range");
     }
 
     private async Task<ReadOnlyMemory<byte>> ReadExactlyAsync(int bytes, CancellationToken cancellationToken)
@@ -119,7 +136,9 @@ internal sealed class RbdDiffReader(Stream input)
         if (read < bytes.Length)
         {
             throw new VolumeException(
-                ErrorCode.FileTruncated, $"the diff is truncated after {_position} bytes; the export or transfer was probably interrupted");
+                ErrorCode.FileTruncated,
+                $"the diff is truncated after {_position} bytes; the export or transfer was probably interrupted"
+            );
         }
     }
 

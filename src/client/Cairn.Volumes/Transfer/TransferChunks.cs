@@ -14,7 +14,11 @@ internal static class TransferChunks
             long step = extent.IsData ? MaxBytes : extent.Length;
             for (long at = 0; at < extent.Length; at += step)
             {
-                yield return extent with { Offset = extent.Offset + at, Length = Math.Min(step, extent.Length - at) };
+                yield return extent with
+                {
+                    Offset = extent.Offset + at,
+                    Length = Math.Min(step, extent.Length - at),
+                };
             }
         }
     }
@@ -31,7 +35,10 @@ internal static class TransferChunks
     public static async Task<int> FillAsync(Stream input, Memory<byte> buffer, CancellationToken cancellationToken)
     {
         int total = 0;
-        while (total < buffer.Length && await input.ReadAsync(buffer[total..], cancellationToken).NoContext() is > 0 and var read)
+        while (
+            total < buffer.Length
+            && await input.ReadAsync(buffer[total..], cancellationToken).NoContext() is > 0 and var read
+        )
         {
             total += read;
         }

@@ -1,6 +1,8 @@
 namespace Cairn.Volumes.Transfer;
 
-/// <summary>Copies a snapshot, or its changes, into a volume that a job has opened, possibly in another cluster.</summary>
+/// <summary>
+/// Copies a snapshot, or its changes, into a volume that a job has opened, possibly in another cluster.
+/// </summary>
 /// <param name="pace">Runs the reads of each batch, and may delay them.</param>
 internal sealed class VolumeCopier(IProgress<long>? progress, Func<Func<Task>, Task>? pace = null)
 {
@@ -8,16 +10,27 @@ internal sealed class VolumeCopier(IProgress<long>? progress, Func<Func<Task>, T
     private const int BatchExtents = 32;
     private const int BatchesInFlight = 4;
 
-    /// <param name="since">The earlier snapshot of the source that the destination equals, or null if the destination is empty.</param>
+    /// <param name="since">
+    /// The earlier snapshot of the source that the destination equals, or null if the destination is empty.
+    /// </param>
     /// <returns>The number of extents, and the bytes of data in them.</returns>
-    public async Task<(long Extents, long Bytes)> CopyAsync(Volume source, long? since, Volume destination, CancellationToken token)
+    public async Task<(long Extents, long Bytes)> CopyAsync(
+        Volume source,
+        long? since,
+        Volume destination,
+        CancellationToken token
+    )
     {
         (long extents, long bytes) = (0, 0);
-        IAsyncEnumerable<VolumeExtent> changes = TransferChunks.SplitAsync(source.MapChangesAsync(since, 0, source.Size, token));
+        IAsyncEnumerable<VolumeExtent> changes = TransferChunks.SplitAsync(
+            source.MapChangesAsync(since, 0, source.Size, token)
+        );
         await Concurrency.ForEachAsync(BatchAsync(changes), BatchesInFlight, CopyBatchAsync, token).NoContext();
 
         // What a shrink has cut off must not reappear if the volume grows later.
-        await destination.WriteZeroesAsync(source.Size, destination.Size - source.Size, allocate: false, token).NoContext();
+        await destination
+            .WriteZeroesAsync(source.Size, destination.Size - source.Size, allocate: false, token)
+            .NoContext();
         return (extents, bytes);
 
         async Task CopyBatchAsync(List<VolumeExtent> batch)
@@ -25,12 +38,25 @@ internal sealed class VolumeCopier(IProgress<long>? progress, Func<Func<Task>, T
             long size = batch.Sum(static e => e.IsData ? e.Length : 0);
             (extents, bytes) = (extents + batch.Count, bytes + size);
             byte[][] data = [];
-            async Task ReadAsync() => data = await Task.WhenAll(
-                batch.Select(e => e.IsData ? TransferChunks.ReadAsync(source, e, token) : Task.FromResult<byte[]>([]))).NoContext();
+            async Task ReadAsync() =>
+                data = await Task.WhenAll(
+                        batch.Select(e =>
+                            e.IsData ? TransferChunks.ReadAsync(source, e, token) : Task.FromResult<byte[]>([])
+                        )
+                    )
+                    .NoContext();
             await (pace?.Invoke(ReadAsync) ?? ReadAsync()).NoContext();
-            await Task.WhenAll(batch.Select((e, i) => (e.IsData
-                ? destination.WriteAsync(e.Offset, data[i], token)
-                : destination.WriteZeroesAsync(e.Offset, e.Length, allocate: false, token)).ToTask())).NoContext();
+            await Task.WhenAll(
+                    batch.Select(
+                        (e, i) =>
+                            (
+                                e.IsData
+                                    ? destination.WriteAsync(e.Offset, data[i], token)
+                                    : destination.WriteZeroesAsync(e.Offset, e.Length, allocate: false, token)
+                            ).ToTask()
+                    )
+                )
+                .NoContext();
             progress?.Report(size);
         }
     }

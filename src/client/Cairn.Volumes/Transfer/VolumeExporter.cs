@@ -2,18 +2,26 @@ using Cairn.Maps.Volumes;
 
 namespace Cairn.Volumes.Transfer;
 
-/// <summary>Writes images and diffs. To export a volume's current content, it reads from a temporary snapshot.</summary>
+/// <summary>
+/// Writes images and diffs. To export a volume's current content, it reads from a temporary snapshot.
+/// </summary>
 internal sealed class VolumeExporter(VolumePool pool)
 {
     public async Task ExportImageAsync(
-        VolumeReference volume, Stream output, string? snapshot, IProgress<long>? progress, CancellationToken cancellationToken)
+        VolumeReference volume,
+        Stream output,
+        string? snapshot,
+        IProgress<long>? progress,
+        CancellationToken cancellationToken
+    )
     {
         Volume source = await OpenAsync(volume, snapshot, cancellationToken).NoContext();
         await using (source.NoContext())
         {
             bool isSparse = output.CanSeek && output.Position >= output.Length;
             byte[] zeros = new byte[isSparse ? 0 : Math.Min(source.Size, TransferChunks.MaxBytes)];
-            await CopyAsync(source, source.MapAsync(0, source.Size, cancellationToken), WriteAsync, cancellationToken).NoContext();
+            await CopyAsync(source, source.MapAsync(0, source.Size, cancellationToken), WriteAsync, cancellationToken)
+                .NoContext();
             if (isSparse)
             {
                 output.SetLength(output.Position);
@@ -32,7 +40,9 @@ internal sealed class VolumeExporter(VolumePool pool)
                     }
                     else
                     {
-                        await output.WriteAsync(record.Data ?? zeros.AsMemory(0, (int)length), cancellationToken).NoContext();
+                        await output
+                            .WriteAsync(record.Data ?? zeros.AsMemory(0, (int)length), cancellationToken)
+                            .NoContext();
                     }
 
                     progress?.Report(length);
@@ -42,11 +52,21 @@ internal sealed class VolumeExporter(VolumePool pool)
     }
 
     public async Task ExportDiffAsync(
-        VolumeReference volume, Stream output, string? from, string? to, IProgress<long>? progress, CancellationToken cancellationToken)
+        VolumeReference volume,
+        Stream output,
+        string? from,
+        string? to,
+        IProgress<long>? progress,
+        CancellationToken cancellationToken
+    )
     {
         VolumeInfo info = await pool.GetAsync(volume, cancellationToken).NoContext();
-        VolumeSnapshot? start = from is null ? null : await pool.Snapshots.GetAsync(info, from, cancellationToken).NoContext();
-        VolumeSnapshot? end = to is null ? null : await pool.Snapshots.GetAsync(info, to, cancellationToken).NoContext();
+        VolumeSnapshot? start = from is null
+            ? null
+            : await pool.Snapshots.GetAsync(info, from, cancellationToken).NoContext();
+        VolumeSnapshot? end = to is null
+            ? null
+            : await pool.Snapshots.GetAsync(info, to, cancellationToken).NoContext();
         if (start?.Id >= end?.Id)
         {
             throw new VolumeException(ErrorCode.InvalidArgument, $"the base snapshot {start} must be older than {end}");
@@ -61,14 +81,20 @@ internal sealed class VolumeExporter(VolumePool pool)
             {
                 DiffHeader header = new(GetExportName(start), GetExportName(end), source.Size);
                 await output.WriteAsync(RbdDiff.Encode(header), cancellationToken).NoContext();
-                await CopyAsync(source, source.MapChangesAsync(start?.Id, 0, source.Size, cancellationToken), WriteAsync, cancellationToken)
+                await CopyAsync(
+                        source,
+                        source.MapChangesAsync(start?.Id, 0, source.Size, cancellationToken),
+                        WriteAsync,
+                        cancellationToken
+                    )
                     .NoContext();
                 await output.WriteAsync(new[] { RbdDiff.Tag.End }, cancellationToken).NoContext();
                 await output.FlushAsync(cancellationToken).NoContext();
                 if (end is not null && (end.IsScheduled || start is { IsScheduled: true }))
                 {
                     VolumeMarkDiffBase mark = new() { Previous = (ulong)(start?.Id ?? 0) };
-                    await pool.SendAsync(info, new() { Snapshot = $"{end.Id}", MarkDiffBase = mark }, cancellationToken).NoContext();
+                    await pool.SendAsync(info, new() { Snapshot = $"{end.Id}", MarkDiffBase = mark }, cancellationToken)
+                        .NoContext();
                 }
             }
         }
@@ -90,18 +116,29 @@ internal sealed class VolumeExporter(VolumePool pool)
 
     /// <summary>Reads the extents concurrently, and writes them one at a time and in order.</summary>
     private static Task CopyAsync(
-        Volume source, IAsyncEnumerable<VolumeExtent> extents, Func<DiffRecord, Task> write, CancellationToken cancellationToken)
+        Volume source,
+        IAsyncEnumerable<VolumeExtent> extents,
+        Func<DiffRecord, Task> write,
+        CancellationToken cancellationToken
+    )
     {
         Task last = Task.CompletedTask;
         return Concurrency.ForEachAsync(
-            TransferChunks.SplitAsync(extents), TransferChunks.InFlight, chunk => last = CopyChunkAsync(chunk, last), cancellationToken);
+            TransferChunks.SplitAsync(extents),
+            TransferChunks.InFlight,
+            chunk => last = CopyChunkAsync(chunk, last),
+            cancellationToken
+        );
 
         async Task CopyChunkAsync(VolumeExtent chunk, Task previous)
         {
             DiffRecord record = new(chunk.Offset, chunk.Length, null);
             if (chunk.IsData)
             {
-                record = record with { Data = await TransferChunks.ReadAsync(source, chunk, cancellationToken).NoContext() };
+                record = record with
+                {
+                    Data = await TransferChunks.ReadAsync(source, chunk, cancellationToken).NoContext(),
+                };
             }
 
             await previous.NoContext();
@@ -109,7 +146,8 @@ internal sealed class VolumeExporter(VolumePool pool)
         }
     }
 
-    private Task<Volume> OpenAsync(VolumeReference volume, string? snapshot, CancellationToken cancellationToken) => snapshot is null
-        ? pool.Snapshots.OpenTemporaryAsync(volume, cancellationToken)
-        : pool.Snapshots.OpenAsync(volume, snapshot, cancellationToken);
+    private Task<Volume> OpenAsync(VolumeReference volume, string? snapshot, CancellationToken cancellationToken) =>
+        snapshot is null
+            ? pool.Snapshots.OpenTemporaryAsync(volume, cancellationToken)
+            : pool.Snapshots.OpenAsync(volume, snapshot, cancellationToken);
 }

@@ -4,12 +4,19 @@ using Cairn.Volumes.Catalog;
 namespace Cairn.Volumes.Transfer;
 
 /// <summary>
-/// Moves a volume like the live migration of a virtual machine's memory. Each round copies what changed during the previous one. Once a
-/// round is short, the volume is paused for a last one, and the monitors replace it by the copy.
+/// Moves a volume like the live migration of a virtual machine's memory. Each round copies what changed during the
+/// previous one. Once a round is short, the volume is paused for a last one, and the monitors replace it by the copy.
 /// </summary>
 /// <param name="pacer">The handle that restrains the clients of the source.</param>
 internal sealed class VolumeMover(
-    VolumePool pool, VolumeInfo source, VolumePool into, OpenHandle pacer, Volume copy, VolumeMoveOptions options, CancellationToken token)
+    VolumePool pool,
+    VolumeInfo source,
+    VolumePool into,
+    OpenHandle pacer,
+    Volume copy,
+    VolumeMoveOptions options,
+    CancellationToken token
+)
 {
     /// <summary>After a round this short, another would hardly shorten the pause.</summary>
     private static readonly TimeSpan ShortRound = TimeSpan.FromMilliseconds(500);
@@ -32,7 +39,12 @@ internal sealed class VolumeMover(
     private Volume? _copied;
 
     public static async Task<VolumeInfo> MoveAsync(
-        VolumePool pool, VolumeReference volume, VolumePool into, VolumeMoveOptions options, CancellationToken token)
+        VolumePool pool,
+        VolumeReference volume,
+        VolumePool into,
+        VolumeMoveOptions options,
+        CancellationToken token
+    )
     {
         VolumeInfo source = await pool.GetAsync(volume, token).NoContext();
         VolumeCommand pace = new() { Volumes = { pool.GetTarget(source), into.GetTarget(default) }, MovePace = new() };
@@ -40,7 +52,12 @@ internal sealed class VolumeMover(
         (VolumeMover? mover, RunningJob? job, VolumeInfo? moved) = (null, null, null);
         try
         {
-            VolumeCommand begin = new() { Volumes = { pool.GetTarget(source) }, MoveBegin = new(), Force = options.Force };
+            VolumeCommand begin = new()
+            {
+                Volumes = { pool.GetTarget(source) },
+                MoveBegin = new(),
+                Force = options.Force,
+            };
             job = await into.BeginJobAsync(options.NewName ?? source.Name, begin, token).NoContext();
             mover = new VolumeMover(pool, source, into, pacer, job.Volume, options, token);
             return moved = await mover.RunAsync().NoContext();
@@ -50,23 +67,32 @@ internal sealed class VolumeMover(
             await pacer.CloseAsync().NoContext();
             await (mover?._copied?.DisposeAsync() ?? default).NoContext();
             await (job?.DisposeAsync() ?? default).NoContext();
-            await (job is null || moved is not null ? Task.CompletedTask : RemoveCopyAsync(into, job.Volume.Info))
-                .NoContext(ConfigureAwaitOptions.SuppressThrowing);
+            await (
+                job is null || moved is not null ? Task.CompletedTask : RemoveCopyAsync(into, job.Volume.Info)
+            ).NoContext(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
-    /// <summary>The copy is found by name. If the commit was applied without a reply, it has kept its ID but changed its name.</summary>
+    /// <summary>
+    /// The copy is found by name. If the commit was applied without a reply, it has kept its ID but changed its name.
+    /// </summary>
     private static Task RemoveCopyAsync(VolumePool into, VolumeInfo copy) =>
         copy.Operation == VolumeOperation.Import ? into.RemoveAsync(copy.Name) : Task.CompletedTask;
 
     /// <summary>Whether the move can continue once a client has finished, or an administrator has acted.</summary>
-    private static bool IsObstacle(VolumeException error) => error.Reason is ErrorCode.VolumeInUse or ErrorCode.VolumeHasClones
-        or ErrorCode.VolumeIncomplete or ErrorCode.VolumeRestoring or ErrorCode.ConcurrentChange or ErrorCode.VolumeExists
-        or ErrorCode.QuotaExceeded;
+    private static bool IsObstacle(VolumeException error) =>
+        error.Reason
+            is ErrorCode.VolumeInUse
+                or ErrorCode.VolumeHasClones
+                or ErrorCode.VolumeIncomplete
+                or ErrorCode.VolumeRestoring
+                or ErrorCode.ConcurrentChange
+                or ErrorCode.VolumeExists
+                or ErrorCode.QuotaExceeded;
 
     private async Task<VolumeInfo> RunAsync()
     {
-        for (TimeSpan previous = TimeSpan.MaxValue, quotaDelay = options.QuotaDelay; ;)
+        for (TimeSpan previous = TimeSpan.MaxValue, quotaDelay = options.QuotaDelay; ; )
         {
             try
             {
@@ -80,14 +106,20 @@ internal sealed class VolumeMover(
                     continue;
                 }
 
-                if ((took < ShortRound || (took < LongRound && !isConverging)) && await TrySwitchAsync().NoContext() is { } moved)
+                if (
+                    (took < ShortRound || (took < LongRound && !isConverging))
+                    && await TrySwitchAsync().NoContext() is { } moved
+                )
                 {
                     return moved;
                 }
 
                 double seconds = took.TotalSeconds;
-                await (isConverging || took < ShortRound ? Task.CompletedTask : SlowDownAsync(extents / seconds, bytes / seconds))
-                    .NoContext();
+                await (
+                    isConverging || took < ShortRound
+                        ? Task.CompletedTask
+                        : SlowDownAsync(extents / seconds, bytes / seconds)
+                ).NoContext();
             }
             catch (VolumeException e) when (IsObstacle(e))
             {
@@ -111,7 +143,10 @@ internal sealed class VolumeMover(
             // A temporary snapshot may yet become permanent, and snapshots can only be copied in order.
             if (state.Handles.FirstOrDefault(h => h.OwnsSnapshot && IsPending(h.Snapshot)) is { } user)
             {
-                throw new VolumeException(ErrorCode.VolumeInUse, $"{user.Client.Process} on {user.Client.Host} has a temporary snapshot");
+                throw new VolumeException(
+                    ErrorCode.VolumeInUse,
+                    $"{user.Client.Process} on {user.Client.Host} has a temporary snapshot"
+                );
             }
 
             foreach (ulong id in state.Snapshots.Select(static s => s.Id).Where(IsPending))
@@ -159,7 +194,10 @@ internal sealed class VolumeMover(
             }
 
             Task<(long, long)> copying = _copier.CopyAsync(snapshot, previous?.Info.SnapshotId, copy, token);
-            while (await Task.WhenAny(copying, Task.Delay(RetryDelay, _time, CancellationToken.None)).NoContext() != copying)
+            while (
+                await Task.WhenAny(copying, Task.Delay(RetryDelay, _time, CancellationToken.None)).NoContext()
+                != copying
+            )
             {
                 if ((copy.WaitReason ?? snapshot.WaitReason) is { } reason)
                 {
@@ -172,7 +210,8 @@ internal sealed class VolumeMover(
         }
         catch (VolumeException e) when (IsObstacle(e))
         {
-            throw new VolumeException(ErrorCode.Refused, e.Message, e); // The copy equals no snapshot now, so the move cannot continue.
+            // The copy equals no snapshot now, so the move cannot continue.
+            throw new VolumeException(ErrorCode.Refused, e.Message, e);
         }
         finally
         {
@@ -185,10 +224,14 @@ internal sealed class VolumeMover(
     {
         VolumeReply paused = await SetPaceAsync(new(_pace) { Paused = true }).NoContext();
         Task copying = CopyLastChangesAsync();
-        await copying.WaitAsync(MaxPause, _time, CancellationToken.None).NoContext(ConfigureAwaitOptions.SuppressThrowing);
+        await copying
+            .WaitAsync(MaxPause, _time, CancellationToken.None)
+            .NoContext(ConfigureAwaitOptions.SuppressThrowing);
         if (!copying.IsCompleted)
         {
-            Notify("the last changes took too long to copy, so the volume has been resumed; if this continues, run 'cairn health'");
+            Notify(
+                "the last changes took too long to copy, so the volume has been resumed; if this continues, run 'cairn health'"
+            );
             await Task.WhenAll(SetPaceAsync(_pace), copying).NoContext();
             return null;
         }
@@ -206,23 +249,37 @@ internal sealed class VolumeMover(
         }
     }
 
-    /// <summary>Limits the clients to half the rate of the copy, and halves that each time, but never stops them.</summary>
+    /// <summary>
+    /// Limits the clients to half the rate of the copy, and halves that each time, but never stops them.
+    /// </summary>
     private Task<VolumeReply> SlowDownAsync(double extentsPerSecond, double bytesPerSecond)
     {
         static ulong Halve(ulong limit, double rate, ulong min) =>
             Math.Max(min, Math.Min(limit > 0 ? limit : long.MaxValue, (ulong)rate) / 2);
         Notify("the volume is changing as fast as it can be copied, so its clients are being slowed down");
-        return SetPaceAsync(_pace = new()
-        {
-            OperationsPerSecond = Halve(_pace.OperationsPerSecond, extentsPerSecond, min: 50),
-            BytesPerSecond = Halve(_pace.BytesPerSecond, bytesPerSecond, min: 1 << 20),
-        });
+        return SetPaceAsync(
+            _pace = new()
+            {
+                OperationsPerSecond = Halve(_pace.OperationsPerSecond, extentsPerSecond, min: 50),
+                BytesPerSecond = Halve(_pace.BytesPerSecond, bytesPerSecond, min: 1 << 20),
+            }
+        );
     }
 
-    private Task<VolumeReply> SetPaceAsync(VolumeMovePace pace) => pool.SendAsync(
-        source, new() { Volumes = { into.GetTarget(options.NewName ?? source.Name) }, Handle = pacer.Number, MovePace = pace }, token);
+    private Task<VolumeReply> SetPaceAsync(VolumeMovePace pace) =>
+        pool.SendAsync(
+            source,
+            new()
+            {
+                Volumes = { into.GetTarget(options.NewName ?? source.Name) },
+                Handle = pacer.Number,
+                MovePace = pace,
+            },
+            token
+        );
 
-    private Task<VolumeReply> SendStepAsync(VolumeMoveStep step) => into.SendAsync(copy.Info, new() { MoveStep = step }, token);
+    private Task<VolumeReply> SendStepAsync(VolumeMoveStep step) =>
+        into.SendAsync(copy.Info, new() { MoveStep = step }, token);
 
     private void Notify(string notice)
     {

@@ -5,19 +5,22 @@ using System.Numerics;
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// The object map of a volume, as known to its exclusive writer. It has one bit per object and is loaded in chunks on first use. Reading,
-/// discarding or zeroing a nonexistent object then requires no OSD operation. Thread-safe.
+/// The object map of a volume, as known to its exclusive writer. It has one bit per object and is loaded in chunks on
+/// first use. Reading, discarding or zeroing a nonexistent object then requires no OSD operation. Thread-safe.
 /// </summary>
 internal sealed class ObjectBitmap
 {
     /// <summary>Covers 1 TiB of 4 MiB objects with 32 KiB of memory.</summary>
     public const int ChunkObjects = 1 << 18;
 
-    /// <summary>For a range of more objects than this, listing those that exist is cheaper than asking for each by name.</summary>
+    /// <summary>
+    /// For a range of more objects than this, listing those that exist is cheaper than asking for each by name.
+    /// </summary>
     public const int MaxProbedObjects = 4 * ChunkObjects;
 
     /// <summary>
-    /// How long loading a chunk waits for a PG. One that is down must not block the whole volume, so its objects are assumed to exist.
+    /// How long loading a chunk waits for a PG. One that is down must not block the whole volume, so its objects are
+    /// assumed to exist.
     /// </summary>
     public static readonly TimeSpan QueryTimeout = TimeSpan.FromSeconds(3);
 
@@ -31,21 +34,24 @@ internal sealed class ObjectBitmap
     public bool IsLoaded(long number) => GetChunk(GetChunkIndex(number)) is not null;
 
     /// <param name="exists">
-    /// Which objects of the chunk exist, starting with its first. Objects beyond the given bits are assumed to exist, because the volume
-    /// may have been grown and written to by another client.
+    /// Which objects of the chunk exist, starting with its first. Objects beyond the given bits are assumed to exist,
+    /// because the volume may have been grown and written to by another client.
     /// </param>
-    public void LoadChunk(int chunk, BitArray exists) =>
-        _chunks.TryAdd(chunk, ToWords(exists)); // Keep an existing chunk, because it may record newer writes.
+    public void LoadChunk(int chunk, BitArray exists) => _chunks.TryAdd(chunk, ToWords(exists)); // Keep an existing chunk, because it may record newer writes.
 
-    /// <summary>Loads a chunk of a snapshot, which has no writes to record, whether or not it was loaded before.</summary>
+    /// <summary>
+    /// Loads a chunk of a snapshot, which has no writes to record, whether or not it was loaded before.
+    /// </summary>
     /// <inheritdoc cref="LoadChunk"/>
     public void ReplaceChunk(int chunk, BitArray exists) => _chunks[chunk] = ToWords(exists);
 
     /// <summary>
-    /// Whether the object may exist. It is true if the object's state is unknown, so that the caller queries the cluster.
+    /// Whether the object may exist. It is true if the object's state is unknown, so that the caller queries the
+    /// cluster.
     /// </summary>
     public bool MayExist(long number) =>
-        GetChunk(GetChunkIndex(number)) is not { } words || (Volatile.Read(ref words[GetWordIndex(number)]) & GetBitMask(number)) != 0;
+        GetChunk(GetChunkIndex(number)) is not { } words
+        || (Volatile.Read(ref words[GetWordIndex(number)]) & GetBitMask(number)) != 0;
 
     public void Add(long number)
     {
@@ -56,11 +62,12 @@ internal sealed class ObjectBitmap
         }
     }
 
-    public void Remove(long number) => Interlocked.And(ref GetChunk(GetChunkIndex(number))![GetWordIndex(number)], ~GetBitMask(number));
+    public void Remove(long number) =>
+        Interlocked.And(ref GetChunk(GetChunkIndex(number))![GetWordIndex(number)], ~GetBitMask(number));
 
     /// <returns>
-    /// The first object from <paramref name="from"/> up to but excluding <paramref name="to"/> that may exist, or <paramref name="to"/> if
-    /// there is none.
+    /// The first object from <paramref name="from"/> up to but excluding <paramref name="to"/> that may exist, or
+    /// <paramref name="to"/> if there is none.
     /// </returns>
     public long FindNext(long from, long to)
     {

@@ -4,11 +4,12 @@ using Cairn.Objects.Operations;
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// Retries volume operations that the cluster has rejected. The user of a block device cannot handle "no space left", so the operation
-/// waits and is retried, and the volume reports what it is waiting for.
+/// Retries volume operations that the cluster has rejected. The user of a block device cannot handle "no space left",
+/// so the operation waits and is retried, and the volume reports what it is waiting for.
 /// </summary>
 /// <param name="owner">
-/// For content whose access rights the monitors have not checked, the policy of the open volume. It handles all errors but a denial.
+/// For content whose access rights the monitors have not checked, the policy of the open volume. It handles all errors
+/// but a denial.
 /// </param>
 internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
 {
@@ -21,13 +22,19 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
     /// <summary>The reason why operations are waiting, or null if none are.</summary>
     public string? Reason => Volatile.Read(ref _waiting) > 0 ? Volatile.Read(ref _reason) : null;
 
-    /// <summary>Whether a retry can succeed. It cannot if the lock or data is lost, but a revoked key can be replaced.</summary>
+    /// <summary>
+    /// Whether a retry can succeed. It cannot if the lock or data is lost, but a revoked key can be replaced.
+    /// </summary>
     /// <remarks>
-    /// When a PG reports an unknown outcome, it guarantees that the first attempt will not be applied later. If only the client library
-    /// gave up, that attempt may still be applied and overwrite newer data.
+    /// When a PG reports an unknown outcome, it guarantees that the first attempt will not be applied later. If only
+    /// the client library gave up, that attempt may still be applied and overwrite newer data.
     /// </remarks>
     public static bool IsRetryable(CairnException error) =>
-        error.Status is CairnStatus.NoSpace or CairnStatus.QuotaExceeded or CairnStatus.Unreachable or CairnStatus.PermissionDenied
+        error.Status
+            is CairnStatus.NoSpace
+                or CairnStatus.QuotaExceeded
+                or CairnStatus.Unreachable
+                or CairnStatus.PermissionDenied
         || (error.Status is CairnStatus.OutcomeUnknown && error.InnerException is null);
 
     /// <summary>Waits until it is time to retry.</summary>
@@ -41,7 +48,9 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
 
         if (owner is not null)
         {
-            await (error.Status == CairnStatus.PermissionDenied ? Task.FromException(error) : owner.WaitAsync(error)).NoContext();
+            await (
+                error.Status == CairnStatus.PermissionDenied ? Task.FromException(error) : owner.WaitAsync(error)
+            ).NoContext();
             return;
         }
 

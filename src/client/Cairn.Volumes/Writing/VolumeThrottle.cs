@@ -1,7 +1,8 @@
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// Delays operations, in FIFO order, to keep within the volume's limits. The limits may change while operations are waiting.
+/// Delays operations, in FIFO order, to keep within the volume's limits. The limits may change while operations are
+/// waiting.
 /// </summary>
 internal sealed class VolumeThrottle(TimeProvider time)
 {
@@ -30,7 +31,8 @@ internal sealed class VolumeThrottle(TimeProvider time)
             while (true)
             {
                 CancellationToken changed = Volatile.Read(ref _changed).Token;
-                TimeSpan delay = Volatile.Read(ref _limiter)?.AcquireOrGetDelay(time.GetElapsedTime(_started), bytes) ?? TimeSpan.Zero;
+                TimeSpan delay = Volatile.Read(ref _limiter)?.AcquireOrGetDelay(time.GetElapsedTime(_started), bytes)
+                    ?? TimeSpan.Zero;
                 if (delay == TimeSpan.Zero)
                 {
                     return;

@@ -3,8 +3,8 @@ using System.Threading.Tasks.Sources;
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// Orders the in-flight writes of a volume. A write that overlaps an earlier one starts only after that one has completed, including its
-/// retries, so the last write wins, as on a disk that executes requests serially. Thread-safe.
+/// Orders the in-flight writes of a volume. A write that overlaps an earlier one starts only after that one has
+/// completed, including its retries, so the last write wins, as on a disk that executes requests serially. Thread-safe.
 /// </summary>
 internal sealed class WriteSequencer
 {
@@ -14,10 +14,14 @@ internal sealed class WriteSequencer
     private int _waiting;
 
     /// <summary>Queues a write after all earlier writes.</summary>
-    /// <returns>A ticket. Await its <see cref="Ticket.Ready"/>, perform the write, and then pass it to <see cref="Exit"/>.</returns>
+    /// <returns>
+    /// A ticket. Await its <see cref="Ticket.Ready"/>, perform the write, and then pass it to <see cref="Exit"/>.
+    /// </returns>
     public Ticket Enter(long offset, long length) => Enter(new Ticket(offset, offset + length));
 
-    /// <summary>Completes when the writes that are in flight now have completed. It does not delay later writes.</summary>
+    /// <summary>
+    /// Completes when the writes that are in flight now have completed. It does not delay later writes.
+    /// </summary>
     public async Task WhenEarlierCompleteAsync()
     {
         Ticket ticket = Enter(new Ticket(0, long.MaxValue) { IsPassive = true });
@@ -123,7 +127,10 @@ internal sealed class WriteSequencer
         ValueTaskSourceStatus IValueTaskSource.GetStatus(short token) => _source.GetStatus(token);
 
         void IValueTaskSource.OnCompleted(
-            Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
-            _source.OnCompleted(continuation, state, token, flags);
+            Action<object?> continuation,
+            object? state,
+            short token,
+            ValueTaskSourceOnCompletedFlags flags
+        ) => _source.OnCompleted(continuation, state, token, flags);
     }
 }

@@ -9,7 +9,7 @@ internal static class ZeroWriter
 
     public static async ValueTask WriteAsync(Volume volume, long offset, long length)
     {
-        for (long end = offset + length; offset < end;)
+        for (long end = offset + length; offset < end; )
         {
             int chunk = (int)Math.Min(ChunkBytes - (offset & (ChunkBytes - 1)), end - offset);
             await volume.WriteCoreAsync(offset, Zeroes.Value.AsMemory(0, chunk)).NoContext();

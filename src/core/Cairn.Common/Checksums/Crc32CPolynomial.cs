@@ -1,7 +1,8 @@
 namespace Cairn.Common.Checksums;
 
 /// <summary>
-/// Powers of x modulo the CRC-32C polynomial, which carry-less multiplication uses to shift a remainder past the bytes that follow it.
+/// Powers of x modulo the CRC-32C polynomial, which carry-less multiplication uses to shift a remainder past the bytes
+/// that follow it.
 /// </summary>
 internal static class Crc32CPolynomial
 {
@@ -20,7 +21,8 @@ internal static class Crc32CPolynomial
     }
 
     /// <summary>
-    /// Returns the bit-reflected product of two remainders, using shift and add for CPUs without carry-less multiplication.
+    /// Returns the bit-reflected product of two remainders, using shift and add for CPUs without carry-less
+    /// multiplication.
     /// </summary>
     public static uint Multiply(uint a, uint b)
     {
@@ -35,13 +37,13 @@ internal static class Crc32CPolynomial
     }
 
     /// <summary>
-    /// Returns the factors that shift 128 bits past <paramref name="bytes"/> bytes: one for the low half, which comes first and is
-    /// therefore 64 bits more significant, and one for the high half.
+    /// Returns the factors that shift 128 bits past <paramref name="bytes"/> bytes: one for the low half, which comes
+    /// first and is therefore 64 bits more significant, and one for the high half.
     /// </summary>
     /// <remarks>
-    /// The bit-reflected product of two 64-bit factors is off by one position, hence the shift. The halves lie 32 bits above and below the
-    /// middle, so the powers are D + 32 and D - 32. Source: Gopal et al., "Fast CRC Computation for Generic Polynomials Using PCLMULQDQ",
-    /// Intel 2009.
+    /// The bit-reflected product of two 64-bit factors is off by one position, hence the shift. The halves lie 32 bits
+    /// above and below the middle, so the powers are D + 32 and D - 32. Source: Gopal et al., "Fast CRC Computation for
+    /// Generic Polynomials Using PCLMULQDQ", Intel 2009.
     /// </remarks>
     public static (ulong Low, ulong High) GetFoldConstants(int bytes) =>
         ((ulong)PowerOfX(bytes * 8 + 32) << 1, (ulong)PowerOfX(bytes * 8 - 32) << 1);

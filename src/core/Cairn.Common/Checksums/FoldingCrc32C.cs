@@ -7,8 +7,9 @@ using System.Runtime.Intrinsics.X86;
 namespace Cairn.Common.Checksums;
 
 /// <summary>
-/// Computes CRC-32C by folding. Four wide registers consume four blocks at a time, and each is shifted past the following blocks by
-/// carry-less multiplication. The final value has the same remainder as the entire input and is reduced with the serial instruction.
+/// Computes CRC-32C by folding. Four wide registers consume four blocks at a time, and each is shifted past the
+/// following blocks by carry-less multiplication. The final value has the same remainder as the entire input and is
+/// reduced with the serial instruction.
 /// </summary>
 internal static class FoldingCrc32C
 {
@@ -85,10 +86,12 @@ internal static class FoldingCrc32C
         Pclmulqdq.V256.CarrylessMultiply(value, factors, 0x00) ^ Pclmulqdq.V256.CarrylessMultiply(value, factors, 0x11);
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static Vector512<ulong> Load512(ref byte start, int at) => Vector512.LoadUnsafe(ref start, (nuint)at).AsUInt64();
+    private static Vector512<ulong> Load512(ref byte start, int at) =>
+        Vector512.LoadUnsafe(ref start, (nuint)at).AsUInt64();
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static Vector256<ulong> Load256(ref byte start, int at) => Vector256.LoadUnsafe(ref start, (nuint)at).AsUInt64();
+    private static Vector256<ulong> Load256(ref byte start, int at) =>
+        Vector256.LoadUnsafe(ref start, (nuint)at).AsUInt64();
 
     private static uint Reduce(uint state, Vector256<ulong> value)
     {

@@ -6,9 +6,9 @@ using System.Runtime.Intrinsics.X86;
 namespace Cairn.Common.Checksums;
 
 /// <summary>
-/// Computes CRC-32C over three segments in parallel: the instruction has a latency of three cycles, but one can be issued every cycle. The
-/// three remainders are combined by shifting the first two past the data that follows them. Used on CPUs without wide carry-less
-/// multiplication.
+/// Computes CRC-32C over three segments in parallel: the instruction has a latency of three cycles, but one can be
+/// issued every cycle. The three remainders are combined by shifting the first two past the data that follows them.
+/// Used on CPUs without wide carry-less multiplication.
 /// </summary>
 internal static class InterleavedCrc32C
 {
@@ -17,7 +17,8 @@ internal static class InterleavedCrc32C
 
     public const int MinBytes = 3 * SegmentBytes;
 
-    // The exponents are 33 less: the CRC instruction multiplies by x^32, and bit reflection shifts by one more position.
+    // The exponents are 33 less: the CRC instruction multiplies by x^32, and bit reflection shifts by one more
+    // position.
     private static readonly ulong OneSegmentShift = Crc32CPolynomial.PowerOfX(SegmentBytes * 8 - 33);
     private static readonly ulong TwoSegmentShift = Crc32CPolynomial.PowerOfX(2 * SegmentBytes * 8 - 33);
 

@@ -1,13 +1,17 @@
 namespace Cairn;
 
-/// <summary>Identifies the reason for an error, so that programs and tests do not depend on the wording of its message.</summary>
+/// <summary>
+/// Identifies the reason for an error, so that programs and tests do not depend on the wording of its message.
+/// </summary>
 /// <remarks>
-/// Names are printed (<c>POOL_NOT_FOUND</c>) and numbers are sent and stored, so neither may change or be reused. The summaries are the
-/// source of docs/errors.md.
+/// Names are printed (<c>POOL_NOT_FOUND</c>) and numbers are sent and stored, so neither may change or be reused. The
+/// summaries are the source of docs/errors.md.
 /// </remarks>
 public enum ErrorCode
 {
-    /// <summary>The operation failed, and either no more specific code applies or the daemon is too old to report one.</summary>
+    /// <summary>
+    /// The operation failed, and either no more specific code applies or the daemon is too old to report one.
+    /// </summary>
     Failed = 1,
 
     /// <summary>An unexpected exception occurred. This is a bug.</summary>
@@ -115,7 +119,9 @@ public enum ErrorCode
     /// <summary>A certificate was not issued by this cluster's CA.</summary>
     CertificateUntrusted = 303,
 
-    /// <summary>The cluster rejects the certificate, usually because it was revoked or its daemon was removed.</summary>
+    /// <summary>
+    /// The cluster rejects the certificate, usually because it was revoked or its daemon was removed.
+    /// </summary>
     CertificateRejected = 304,
 
     /// <summary>The join token is unknown, has already been used, has expired or was revoked.</summary>
@@ -247,7 +253,9 @@ public enum ErrorCode
     /// <summary>The pool has reached its quota.</summary>
     QuotaExceeded = 808,
 
-    /// <summary>The operation was applied, but the results of its read sub-operations are no longer available.</summary>
+    /// <summary>
+    /// The operation was applied, but the results of its read sub-operations are no longer available.
+    /// </summary>
     ResultsLost = 809,
 
     /// <summary>The operation may or may not have been applied.</summary>
@@ -322,7 +330,9 @@ public enum ErrorCode
     /// <summary>Another process is running an operation on the volume.</summary>
     VolumeBusy = 917,
 
-    /// <summary>The volume was removed, restored or shrunk, or the host was fenced, after the volume was opened.</summary>
+    /// <summary>
+    /// The volume was removed, restored or shrunk, or the host was fenced, after the volume was opened.
+    /// </summary>
     VolumeInvalidated = 918,
 
     /// <summary>The volume's metadata is corrupt, or its parent no longer exists.</summary>

@@ -6,14 +6,16 @@ using Cairn.Crush.Mapping;
 namespace Cairn.Crush.Binary;
 
 /// <summary>
-/// Reads Ceph's compiled format. Each count is checked against the remaining input, so a few corrupt bytes cannot cause a huge allocation.
+/// Reads Ceph's compiled format. Each count is checked against the remaining input, so a few corrupt bytes cannot cause
+/// a huge allocation.
 /// </summary>
 internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
 {
     private readonly ReadOnlySpan<byte> _bytes = bytes;
     private int _offset;
 
-    // The format stores straw lengths although they follow from the weights. They are checked once the tunables are known.
+    // The format stores straw lengths although they follow from the weights. They are checked once the tunables are
+    // known.
     private readonly List<(int Bucket, uint[] Weights, uint[] Lengths)> _straws = [];
 
     public CrushMap Read()
@@ -49,7 +51,9 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         ImmutableSortedDictionary<int, string> ruleNames = ReadNames("rule");
         CrushTunables tunables = ReadTunables();
         ImmutableSortedDictionary<int, int> deviceClasses = ReadIdMap("device");
-        ImmutableSortedDictionary<int, string> classes = AtEnd ? ImmutableSortedDictionary<int, string>.Empty : ReadNames("class");
+        ImmutableSortedDictionary<int, string> classes = AtEnd
+            ? ImmutableSortedDictionary<int, string>.Empty
+            : ReadNames("class");
         ImmutableSortedDictionary<ShadowKey, int> shadows = ReadShadowBuckets();
         CrushMap map = new()
         {
@@ -57,9 +61,13 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             Types = types.ContainsKey(0) ? types : types.Add(0, "osd"),
             Devices = ReadDevices(names, deviceClasses, classes),
             Buckets = buckets.Values.ToImmutableSortedDictionary(
-                b => b.Id, b => b with { Name = names.GetValueOrDefault(b.Id, $"bucket{-1 - b.Id}") }),
+                b => b.Id,
+                b => b with { Name = names.GetValueOrDefault(b.Id, $"bucket{-1 - b.Id}") }
+            ),
             Rules = rules.Values.ToImmutableSortedDictionary(
-                r => r.Id, r => r with { Name = ruleNames.GetValueOrDefault(r.Id, $"rule{r.Id}") }),
+                r => r.Id,
+                r => r with { Name = ruleNames.GetValueOrDefault(r.Id, $"rule{r.Id}") }
+            ),
             Classes = classes,
             Shadows = shadows,
             ChooseArgs = ReadChooseArgs(),
@@ -86,7 +94,8 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         {
             throw new CrushException(
                 ErrorCode.CrushMapInvalid,
-                $"corrupt bucket header: expected id {slot} and algorithm {algorithm}, found id {id} and algorithm {sameAlgorithm}");
+                $"corrupt bucket header: expected id {slot} and algorithm {algorithm}, found id {id} and algorithm {sameAlgorithm}"
+            );
         }
 
         int size = ReadCount(sizeof(int), "items");
@@ -120,7 +129,9 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
                 return sums.AsSpan().SequenceEqual(CrushBinaryWriter.ComputeCumulativeWeights(weights))
                     ? weights
                     : throw new CrushException(
-                        ErrorCode.CrushMapInvalid, $"the cumulative weights of list bucket {id} do not match its item weights");
+                        ErrorCode.CrushMapInvalid,
+                        $"the cumulative weights of list bucket {id} do not match its item weights"
+                    );
             case BucketAlgorithm.Tree:
                 uint[] nodes = ReadUInt32Array(ReadByte());
                 return GetTreeWeights(id, nodes, size);
@@ -131,7 +142,10 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             case BucketAlgorithm.Straw2:
                 return ReadUInt32Array(size);
             default:
-                throw new CrushException(ErrorCode.CrushMapInvalid, $"bucket {id} has unknown algorithm {(byte)algorithm}");
+                throw new CrushException(
+                    ErrorCode.CrushMapInvalid,
+                    $"bucket {id} has unknown algorithm {(byte)algorithm}"
+                );
         }
     }
 
@@ -140,17 +154,25 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         if (size > 0 && TreeBucketLayout.GetLeaf(size - 1) >= nodes.Length)
         {
             throw new CrushException(
-                ErrorCode.CrushMapInvalid, $"tree bucket {id} has {nodes.Length} node(s), too few for {size} item(s)");
+                ErrorCode.CrushMapInvalid,
+                $"tree bucket {id} has {nodes.Length} node(s), too few for {size} item(s)"
+            );
         }
 
         uint[] weights = [.. Enumerable.Range(0, size).Select(i => nodes[TreeBucketLayout.GetLeaf(i)])];
-        return nodes.AsSpan().SequenceEqual(TreeBucketLayout.ComputeWeights([.. weights.Select(w => new CrushItem(0, w))]))
+        return nodes
+            .AsSpan()
+            .SequenceEqual(TreeBucketLayout.ComputeWeights([.. weights.Select(w => new CrushItem(0, w))]))
             ? weights
-            : throw new CrushException(ErrorCode.CrushMapInvalid, $"the node weights of tree bucket {id} do not match its item weights");
+            : throw new CrushException(
+                ErrorCode.CrushMapInvalid,
+                $"the node weights of tree bucket {id} do not match its item weights"
+            );
     }
 
     /// <summary>
-    /// Rejects straw lengths that were not computed with the version given in the tunables. Recomputing them would move data.
+    /// Rejects straw lengths that were not computed with the version given in the tunables. Recomputing them would move
+    /// data.
     /// </summary>
     private readonly void ValidateStrawLengths(CrushTunables tunables)
     {
@@ -161,7 +183,8 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
                 throw new CrushException(
                     ErrorCode.CrushMapInvalid,
                     $"the straw lengths of bucket {bucket} do not match straw_calc_version {tunables.StrawCalcVersion}; "
-                    + "recalculate them with 'ceph osd crush reweight-all'");
+                        + "recalculate them with 'ceph osd crush reweight-all'"
+                );
             }
         }
     }
@@ -191,8 +214,14 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     private CrushTunables ReadTunables()
     {
         CrushTunables tunables = CrushTunables.Legacy;
-        tunables = AtEnd ? tunables
-            : tunables with { ChooseLocalTries = ReadInt32(), ChooseLocalFallbackTries = ReadInt32(), ChooseTotalTries = ReadInt32() };
+        tunables = AtEnd
+            ? tunables
+            : tunables with
+            {
+                ChooseLocalTries = ReadInt32(),
+                ChooseLocalFallbackTries = ReadInt32(),
+                ChooseTotalTries = ReadInt32(),
+            };
         tunables = AtEnd ? tunables : tunables with { ChooseLeafDescendOnce = ReadInt32() };
         tunables = AtEnd ? tunables : tunables with { ChooseLeafVaryR = ReadByte() };
         tunables = AtEnd ? tunables : tunables with { StrawCalcVersion = ReadByte() };
@@ -204,14 +233,19 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     private static ImmutableSortedDictionary<int, CrushDevice> ReadDevices(
         ImmutableSortedDictionary<int, string> names,
         ImmutableSortedDictionary<int, int> deviceClasses,
-        ImmutableSortedDictionary<int, string> classes)
+        ImmutableSortedDictionary<int, string> classes
+    )
     {
         var devices = ImmutableSortedDictionary.CreateBuilder<int, CrushDevice>();
         foreach ((int id, string name) in names.Where(n => n.Key >= 0))
         {
-            string? deviceClass = !deviceClasses.TryGetValue(id, out int number) ? null
-                : classes.GetValueOrDefault(number) ?? throw new CrushException(
-                    ErrorCode.CrushMapInvalid, $"device {id} refers to device class id {number}, which is not defined");
+            string? deviceClass = !deviceClasses.TryGetValue(id, out int number)
+                ? null
+                : classes.GetValueOrDefault(number)
+                    ?? throw new CrushException(
+                        ErrorCode.CrushMapInvalid,
+                        $"device {id} refers to device class id {number}, which is not defined"
+                    );
             devices.Add(id, new CrushDevice(id, name, deviceClass));
         }
 
@@ -308,12 +342,18 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         return values;
     }
 
-    /// <summary>Reads the number of elements that follow, each of which takes at least the given number of bytes.</summary>
+    /// <summary>
+    /// Reads the number of elements that follow, each of which takes at least the given number of bytes.
+    /// </summary>
     private int ReadCount(int bytesEach, string what)
     {
         uint count = ReadUInt32();
-        return (long)count * bytesEach <= _bytes.Length - _offset ? (int)count
-            : throw new CrushException(ErrorCode.CrushMapInvalid, $"the compiled map is truncated: expected {count} {what}");
+        return (long)count * bytesEach <= _bytes.Length - _offset
+            ? (int)count
+            : throw new CrushException(
+                ErrorCode.CrushMapInvalid,
+                $"the compiled map is truncated: expected {count} {what}"
+            );
     }
 
     private readonly bool AtEnd => _offset == _bytes.Length;
@@ -329,7 +369,9 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         if (count > _bytes.Length - _offset)
         {
             throw new CrushException(
-                ErrorCode.CrushMapInvalid, $"the compiled map is truncated: unexpected end of data after {_bytes.Length} bytes");
+                ErrorCode.CrushMapInvalid,
+                $"the compiled map is truncated: unexpected end of data after {_bytes.Length} bytes"
+            );
         }
 
         ReadOnlySpan<byte> taken = _bytes.Slice(_offset, (int)count);

@@ -22,7 +22,8 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         {
             throw new CrushException(
                 ErrorCode.CrushMapTooComplex,
-                $"bucket id {map.Buckets.Keys.First()} is too low for the compiled format: the bucket table would have {slots} entries");
+                $"bucket id {map.Buckets.Keys.First()} is too low for the compiled format: the bucket table would have {slots} entries"
+            );
         }
 
         WriteUInt32(CrushBinary.Magic);
@@ -40,8 +41,11 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         }
 
         WriteNames(map.Types);
-        WriteNames(map.Buckets.Values.Select(b => KeyValuePair.Create(b.Id, b.Name)).Concat(
-            map.Devices.Values.Select(d => KeyValuePair.Create(d.Id, d.Name))).ToList());
+        WriteNames(
+            map.Buckets.Values.Select(b => KeyValuePair.Create(b.Id, b.Name))
+                .Concat(map.Devices.Values.Select(d => KeyValuePair.Create(d.Id, d.Name)))
+                .ToList()
+        );
         WriteNames(map.Rules.Values.Select(r => KeyValuePair.Create(r.Id, r.Name)).ToList());
         WriteTunables(map.Tunables);
         WriteClasses();
@@ -83,7 +87,8 @@ internal sealed class CrushBinaryWriter(CrushMap map)
                 {
                     throw new CrushException(
                         ErrorCode.CrushMapTooComplex,
-                        $"tree bucket '{bucket.Name}' has {bucket.Items.Length} items, but Ceph's compiled format allows at most 64");
+                        $"tree bucket '{bucket.Name}' has {bucket.Items.Length} items, but Ceph's compiled format allows at most 64"
+                    );
                 }
 
                 WriteByte((byte)nodes.Length);
@@ -181,7 +186,10 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         {
             WriteUInt32((uint)id);
             WriteUInt32((uint)(id >> 32));
-            KeyValuePair<int, ChooseArg>[] set = [.. args.Buckets.Where(b => !b.Value.WeightSet.IsEmpty || !b.Value.Ids.IsEmpty).Reverse()];
+            KeyValuePair<int, ChooseArg>[] set =
+            [
+                .. args.Buckets.Where(b => !b.Value.WeightSet.IsEmpty || !b.Value.Ids.IsEmpty).Reverse(),
+            ];
             WriteInt32(set.Length);
             foreach ((int bucket, ChooseArg arg) in set)
             {

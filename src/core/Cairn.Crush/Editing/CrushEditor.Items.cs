@@ -4,7 +4,9 @@ namespace Cairn.Crush.Editing;
 
 public sealed partial class CrushEditor
 {
-    /// <summary>Creates a device at a location, or moves it there and keeps its weight, like <c>osd crush create-or-move</c>.</summary>
+    /// <summary>
+    /// Creates a device at a location, or moves it there and keeps its weight, like <c>osd crush create-or-move</c>.
+    /// </summary>
     /// <returns>Whether anything changed.</returns>
     /// <exception cref="CrushException">The location is not valid. See <see cref="AddItem"/>.</exception>
     public bool CreateOrMoveDevice(int osd, uint weight, IReadOnlyList<CrushLocation> location, string? name = null)
@@ -24,7 +26,9 @@ public sealed partial class CrushEditor
         return true;
     }
 
-    /// <summary>Adds or moves a device to a location and sets its weight, like <c>osd crush set</c> and <c>osd crush add</c>.</summary>
+    /// <summary>
+    /// Adds or moves a device to a location and sets its weight, like <c>osd crush set</c> and <c>osd crush add</c>.
+    /// </summary>
     public void SetDevice(int osd, uint weight, IReadOnlyList<CrushLocation> location, string? name = null)
     {
         if (IsAtLocation(osd, location))
@@ -59,7 +63,9 @@ public sealed partial class CrushEditor
         AddItem(id, _draft.Tree.GetWeight(id) ?? 0, name, location);
     }
 
-    /// <summary>Adds an item at the lowest level of the location, creating missing buckets up to the first one that exists.</summary>
+    /// <summary>
+    /// Adds an item at the lowest level of the location, creating missing buckets up to the first one that exists.
+    /// </summary>
     /// <exception cref="CrushException">
     /// A type is unknown, a bucket has a different type, the link would create a cycle, or the item is already there.
     /// </exception>
@@ -94,7 +100,9 @@ public sealed partial class CrushEditor
     {
         foreach ((int type, string name) in SortByLevel(location))
         {
-            return _draft.Tree.FindItem(name) is int id && id < 0 && _draft.Buckets[id].Type == type
+            return _draft.Tree.FindItem(name) is int id
+                && id < 0
+                && _draft.Buckets[id].Type == type
                 && _draft.Buckets[id].IndexOf(item) >= 0;
         }
 
@@ -117,8 +125,8 @@ public sealed partial class CrushEditor
     }
 
     /// <summary>
-    /// Removes an item from one parent, and from the map if that was its last parent, like <c>osd crush unlink</c> or <c>rm NAME
-    /// ANCESTOR</c>.
+    /// Removes an item from one parent, and from the map if that was its last parent, like <c>osd crush unlink</c> or
+    /// <c>rm NAME ANCESTOR</c>.
     /// </summary>
     public void UnlinkFromParent(string name, string ancestor)
     {
@@ -139,7 +147,8 @@ public sealed partial class CrushEditor
     }
 
     /// <summary>
-    /// Swaps the contents and names of two buckets, like <c>osd crush swap-bucket</c>. Their ids and locations do not change.
+    /// Swaps the contents and names of two buckets, like <c>osd crush swap-bucket</c>. Their ids and locations do not
+    /// change.
     /// </summary>
     public void SwapBuckets(string source, string target)
     {
@@ -147,7 +156,10 @@ public sealed partial class CrushEditor
         int b = _draft.GetBucketId(target);
         if (_draft.Tree.IsInSubtree(a, b) || _draft.Tree.IsInSubtree(b, a))
         {
-            throw new CrushException(ErrorCode.InvalidArgument, $"cannot swap '{source}' and '{target}': one contains the other");
+            throw new CrushException(
+                ErrorCode.InvalidArgument,
+                $"cannot swap '{source}' and '{target}': one contains the other"
+            );
         }
 
         ImmutableArray<CrushItem> ofA = _draft.Buckets[a].Items;
@@ -183,7 +195,9 @@ public sealed partial class CrushEditor
         if (_draft.Tree.IsShadow(id))
         {
             throw new CrushException(
-                ErrorCode.InvalidArgument, $"cannot remove '{name}': it is a shadow bucket, which is removed with its device class");
+                ErrorCode.InvalidArgument,
+                $"cannot remove '{name}': it is a shadow bucket, which is removed with its device class"
+            );
         }
 
         if (!_draft.Buckets[id].Items.IsEmpty)
@@ -193,8 +207,12 @@ public sealed partial class CrushEditor
 
         foreach (CrushRule rule in _draft.Rules.Values)
         {
-            if (rule.Steps.Any(s => s.Op == CrushOp.Take
-                && (s.Arg1 == id || _draft.Shadows.Any(p => p.Key.Bucket == id && p.Value == s.Arg1))))
+            if (
+                rule.Steps.Any(s =>
+                    s.Op == CrushOp.Take
+                    && (s.Arg1 == id || _draft.Shadows.Any(p => p.Key.Bucket == id && p.Value == s.Arg1))
+                )
+            )
             {
                 throw new CrushException(ErrorCode.InUse, $"bucket '{name}' is in use by rule '{rule.Name}'");
             }
@@ -252,9 +270,15 @@ public sealed partial class CrushEditor
         PropagateWeight(parent);
     }
 
-    /// <summary>Returns the levels of a location from the lowest type up, in the order in which Ceph processes them.</summary>
+    /// <summary>
+    /// Returns the levels of a location from the lowest type up, in the order in which Ceph processes them.
+    /// </summary>
     private IEnumerable<(int Type, string Name)> SortByLevel(IReadOnlyList<CrushLocation> location) =>
-        location.Select(l => (Type: _draft.GetTypeId(l.Type), l.Name)).Where(l => l.Type != 0).OrderBy(l => l.Type).ToList();
+        location
+            .Select(l => (Type: _draft.GetTypeId(l.Type), l.Name))
+            .Where(l => l.Type != 0)
+            .OrderBy(l => l.Type)
+            .ToList();
 
     private void ValidateLocation(int item, IReadOnlyList<CrushLocation> location, bool moving = false)
     {
@@ -268,14 +292,18 @@ public sealed partial class CrushEditor
             {
                 throw new CrushException(
                     ErrorCode.CrushLocationInvalid,
-                    $"cannot place '{name}' under '{name}': bucket and device names must be unique");
+                    $"cannot place '{name}' under '{name}': bucket and device names must be unique"
+                );
             }
 
             if (_draft.Tree.FindItem(name) is not int id)
             {
                 if (!IsValidName(name))
                 {
-                    throw new CrushException(ErrorCode.InvalidName, $"invalid name '{name}': use only letters, digits, '-', '_' and '.'");
+                    throw new CrushException(
+                        ErrorCode.InvalidName,
+                        $"invalid name '{name}': use only letters, digits, '-', '_' and '.'"
+                    );
                 }
 
                 continue;
@@ -284,19 +312,26 @@ public sealed partial class CrushEditor
             if (id >= 0 || _draft.Buckets[id].Type != type)
             {
                 throw new CrushException(
-                    ErrorCode.InvalidArgument, $"'{name}' has type '{_draft.Tree.GetTypeName(id)}', not '{_draft.Types[type]}'");
+                    ErrorCode.InvalidArgument,
+                    $"'{name}' has type '{_draft.Tree.GetTypeName(id)}', not '{_draft.Types[type]}'"
+                );
             }
 
             if (_draft.Tree.IsInSubtree(item, id))
             {
                 throw new CrushException(
-                    ErrorCode.CrushLocationInvalid, $"cannot place '{_draft.Tree.GetName(item)}' under its own descendant '{name}'");
+                    ErrorCode.CrushLocationInvalid,
+                    $"cannot place '{_draft.Tree.GetName(item)}' under its own descendant '{name}'"
+                );
             }
 
             // A host that moves into a new rack below its current root is unlinked from that root first.
             if (!moving && _draft.Buckets[id].IndexOf(item) >= 0)
             {
-                throw new CrushException(ErrorCode.CrushLocationInvalid, $"'{_draft.Tree.GetName(item)}' is already in '{name}'");
+                throw new CrushException(
+                    ErrorCode.CrushLocationInvalid,
+                    $"'{_draft.Tree.GetName(item)}' is already in '{name}'"
+                );
             }
 
             break;
@@ -304,8 +339,10 @@ public sealed partial class CrushEditor
 
         if (!any)
         {
-            throw new CrushException(ErrorCode.CrushLocationInvalid,
-                "the CRUSH location does not specify a bucket; expected a location such as root=default host=a");
+            throw new CrushException(
+                ErrorCode.CrushLocationInvalid,
+                "the CRUSH location does not specify a bucket; expected a location such as root=default host=a"
+            );
         }
     }
 }

@@ -4,7 +4,9 @@ namespace Cairn.Crush.Editing;
 
 public sealed partial class CrushEditor
 {
-    /// <summary>Sets the 16.16 weight of an item in all its parents and updates its ancestors, like <c>osd crush reweight</c>.</summary>
+    /// <summary>
+    /// Sets the 16.16 weight of an item in all its parents and updates its ancestors, like <c>osd crush reweight</c>.
+    /// </summary>
     /// <exception cref="CrushException">The item does not exist, or a total would not fit in 32 bits.</exception>
     public void Reweight(string name, uint weight) => Reweight(_draft.GetItemId(name), weight);
 
@@ -87,7 +89,8 @@ public sealed partial class CrushEditor
         foreach (CrushItem at in bucket.Items)
         {
             // A uniform bucket has one weight for all its items.
-            CrushItem next = at.Id == item || bucket.Algorithm == BucketAlgorithm.Uniform ? at with { Weight = weight } : at;
+            CrushItem next =
+                at.Id == item || bucket.Algorithm == BucketAlgorithm.Uniform ? at with { Weight = weight } : at;
             items.Add(next);
             sum += next.Weight;
         }
@@ -95,7 +98,9 @@ public sealed partial class CrushEditor
         if (sum > uint.MaxValue)
         {
             throw new CrushException(
-                ErrorCode.LimitExceeded, $"the total weight of bucket '{bucket.Name}' would exceed the maximum of 65535.99998");
+                ErrorCode.LimitExceeded,
+                $"the total weight of bucket '{bucket.Name}' would exceed the maximum of 65535.99998"
+            );
         }
 
         _draft.AddOrUpdate(bucket with { Items = items.DrainToImmutable() });

@@ -3,12 +3,13 @@ using System.Text.RegularExpressions;
 namespace Cairn.Crush.Editing;
 
 /// <summary>
-/// Modifies a CRUSH map the way Ceph does, with the same ids, weights and validation. <see cref="ToMap"/> returns the result.
+/// Modifies a CRUSH map the way Ceph does, with the same ids, weights and validation. <see cref="ToMap"/> returns the
+/// result.
 /// </summary>
 /// <remarks>
-/// Each change propagates weights up to the root, including in the weight sets of <c>choose_args</c>. Shadow trees are rebuilt and keep
-/// their ids. An operation that throws leaves the map unchanged. Source: Ceph documentation, "CRUSH maps", "Add/move an OSD" and "Device
-/// classes".
+/// Each change propagates weights up to the root, including in the weight sets of <c>choose_args</c>. Shadow trees are
+/// rebuilt and keep their ids. An operation that throws leaves the map unchanged. Source: Ceph documentation, "CRUSH
+/// maps", "Add/move an OSD" and "Device classes".
 /// </remarks>
 public sealed partial class CrushEditor
 {
@@ -38,7 +39,8 @@ public sealed partial class CrushEditor
     public CrushMap ToMap() => _draft.ToMap();
 
     /// <summary>
-    /// Checks the name of a bucket, device, rule or class. It may contain letters, digits, <c>-</c>, <c>_</c> and <c>.</c>.
+    /// Checks the name of a bucket, device, rule or class. It may contain letters, digits, <c>-</c>, <c>_</c> and
+    /// <c>.</c>.
     /// </summary>
     public static bool IsValidName(string name) => NamePattern().IsMatch(name);
 
@@ -55,7 +57,9 @@ public sealed partial class CrushEditor
         if (typeId == 0)
         {
             throw new CrushException(
-                ErrorCode.InvalidArgument, $"cannot create bucket '{name}' with type '{type}': that type is reserved for devices");
+                ErrorCode.InvalidArgument,
+                $"cannot create bucket '{name}' with type '{type}': that type is reserved for devices"
+            );
         }
 
         return CreateBucket(name, typeId, algorithm);
@@ -64,7 +68,15 @@ public sealed partial class CrushEditor
     private int CreateBucket(string name, int type, BucketAlgorithm algorithm)
     {
         int id = FindFreeBucketId();
-        _draft.AddOrUpdate(new CrushBucket { Id = id, Name = name, Type = type, Algorithm = algorithm });
+        _draft.AddOrUpdate(
+            new CrushBucket
+            {
+                Id = id,
+                Name = name,
+                Type = type,
+                Algorithm = algorithm,
+            }
+        );
         WeightSets.AddBucket(id);
 
         return id;
@@ -106,7 +118,10 @@ public sealed partial class CrushEditor
     {
         if (!IsValidName(name))
         {
-            throw new CrushException(ErrorCode.InvalidName, $"invalid name '{name}': use only letters, digits, '-', '_' and '.'");
+            throw new CrushException(
+                ErrorCode.InvalidName,
+                $"invalid name '{name}': use only letters, digits, '-', '_' and '.'"
+            );
         }
 
         if (_draft.Tree.FindItem(name) is not null)

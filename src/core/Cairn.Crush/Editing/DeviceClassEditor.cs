@@ -17,19 +17,25 @@ public sealed class DeviceClassEditor
         if (!CrushEditor.IsValidName(deviceClass))
         {
             throw new CrushException(
-                ErrorCode.InvalidName, $"invalid class name '{deviceClass}': use only letters, digits, '-', '_' and '.'");
+                ErrorCode.InvalidName,
+                $"invalid class name '{deviceClass}': use only letters, digits, '-', '_' and '.'"
+            );
         }
 
         if (device.Class is not null && device.Class != deviceClass)
         {
             throw new CrushException(
                 ErrorCode.InvalidArgument,
-                $"{device.Name} already has class '{device.Class}'; run 'cairn osd crush rm-device-class {device.Name}' first");
+                $"{device.Name} already has class '{device.Class}'; run 'cairn osd crush rm-device-class {device.Name}' first"
+            );
         }
 
         if (_draft.FindClass(deviceClass) is null)
         {
-            _draft.Classes = _draft.Classes.Add(_draft.Classes.IsEmpty ? 0 : _draft.Classes.Keys.Max() + 1, deviceClass);
+            _draft.Classes = _draft.Classes.Add(
+                _draft.Classes.IsEmpty ? 0 : _draft.Classes.Keys.Max() + 1,
+                deviceClass
+            );
         }
 
         _draft.AddOrUpdate(device with { Class = deviceClass });
@@ -37,7 +43,9 @@ public sealed class DeviceClassEditor
     }
 
     /// <summary>Removes the class of a device, like <c>osd crush rm-device-class</c>.</summary>
-    /// <exception cref="CrushException">The device does not exist, or it is the last device of a class that a rule uses.</exception>
+    /// <exception cref="CrushException">
+    /// The device does not exist, or it is the last device of a class that a rule uses.
+    /// </exception>
     public void Remove(int osd)
     {
         CrushDevice device = RequireDevice(osd);
@@ -46,8 +54,11 @@ public sealed class DeviceClassEditor
             return;
         }
 
-        if (_draft.Devices.Values.Count(d => d.Class == device.Class) == 1 && _draft.FindClass(device.Class) is int id
-            && _draft.FindRuleUsingClass(id) is CrushRule rule)
+        if (
+            _draft.Devices.Values.Count(d => d.Class == device.Class) == 1
+            && _draft.FindClass(device.Class) is int id
+            && _draft.FindRuleUsingClass(id) is CrushRule rule
+        )
         {
             throw new CrushException(ErrorCode.InUse, $"class '{device.Class}' is still used by rule '{rule.Name}'");
         }
@@ -59,11 +70,14 @@ public sealed class DeviceClassEditor
     /// <summary>Renames a class and updates its devices and rules, like <c>osd crush class rename</c>.</summary>
     public void Rename(string from, string to)
     {
-        int id = _draft.FindClass(from) ?? throw new CrushException(ErrorCode.CrushItemNotFound, $"device class '{from}' does not exist");
+        int id = _draft.FindClass(from)
+            ?? throw new CrushException(ErrorCode.CrushItemNotFound, $"device class '{from}' does not exist");
         if (!CrushEditor.IsValidName(to) || _draft.FindClass(to) is not null)
         {
             throw new CrushException(
-                ErrorCode.InvalidName, $"cannot rename the device class: the name '{to}' is invalid or already in use");
+                ErrorCode.InvalidName,
+                $"cannot rename the device class: the name '{to}' is invalid or already in use"
+            );
         }
 
         _draft.Classes = _draft.Classes.SetItem(id, to);
@@ -74,7 +88,12 @@ public sealed class DeviceClassEditor
 
         foreach ((ShadowKey key, int shadow) in _draft.Shadows.Where(s => s.Key.Class == id))
         {
-            _draft.AddOrUpdate(_draft.Buckets[shadow] with { Name = _draft.GetShadowName(_draft.Buckets[key.Bucket].Name, id) });
+            _draft.AddOrUpdate(
+                _draft.Buckets[shadow] with
+                {
+                    Name = _draft.GetShadowName(_draft.Buckets[key.Bucket].Name, id),
+                }
+            );
         }
     }
 

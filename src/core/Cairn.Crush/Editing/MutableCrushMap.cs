@@ -2,42 +2,73 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush.Editing;
 
-/// <summary>Holds the parts of a CRUSH map while a <see cref="CrushEditor"/> modifies them, and provides lookups.</summary>
+/// <summary>
+/// Holds the parts of a CRUSH map while a <see cref="CrushEditor"/> modifies them, and provides lookups.
+/// </summary>
 /// <remarks>The map is assembled on demand. Setting a part invalidates the cached map.</remarks>
 internal sealed class MutableCrushMap(CrushMap map)
 {
     private CrushMap? _current = map;
     private CrushIndex? _index = map.Tree.Index;
 
-    public CrushTunables Tunables { get; set => (field, _current) = (value, null); } = map.Tunables;
+    public CrushTunables Tunables
+    {
+        get;
+        set => (field, _current) = (value, null);
+    } = map.Tunables;
 
-    public ImmutableSortedDictionary<int, CrushDevice> Devices { get; set => (field, _current) = (value, null); } = map.Devices;
+    public ImmutableSortedDictionary<int, CrushDevice> Devices
+    {
+        get;
+        set => (field, _current) = (value, null);
+    } = map.Devices;
 
-    public ImmutableSortedDictionary<int, CrushBucket> Buckets { get; set => (field, _current) = (value, null); } = map.Buckets;
+    public ImmutableSortedDictionary<int, CrushBucket> Buckets
+    {
+        get;
+        set => (field, _current) = (value, null);
+    } = map.Buckets;
 
-    public ImmutableSortedDictionary<int, CrushRule> Rules { get; set => (field, _current) = (value, null); } = map.Rules;
+    public ImmutableSortedDictionary<int, CrushRule> Rules
+    {
+        get;
+        set => (field, _current) = (value, null);
+    } = map.Rules;
 
-    public ImmutableSortedDictionary<int, string> Classes { get; set => (field, _current) = (value, null); } = map.Classes;
+    public ImmutableSortedDictionary<int, string> Classes
+    {
+        get;
+        set => (field, _current) = (value, null);
+    } = map.Classes;
 
-    public ImmutableSortedDictionary<ShadowKey, int> Shadows { get; set => (field, _current) = (value, null); } = map.Shadows;
+    public ImmutableSortedDictionary<ShadowKey, int> Shadows
+    {
+        get;
+        set => (field, _current) = (value, null);
+    } = map.Shadows;
 
-    public ImmutableSortedDictionary<long, ChooseArgs> ChooseArgs { get; set => (field, _current) = (value, null); } = map.ChooseArgs;
+    public ImmutableSortedDictionary<long, ChooseArgs> ChooseArgs
+    {
+        get;
+        set => (field, _current) = (value, null);
+    } = map.ChooseArgs;
 
     public ImmutableSortedDictionary<int, string> Types { get; } = map.Types;
 
     /// <summary>Returns the map with all changes so far.</summary>
-    public CrushMap ToMap() => _current ??= new CrushMap
-    {
-        Tunables = Tunables,
-        Devices = Devices,
-        Types = Types,
-        Buckets = Buckets,
-        Rules = Rules,
-        Classes = Classes,
-        Shadows = Shadows,
-        ChooseArgs = ChooseArgs,
-        KnownIndex = _index,
-    };
+    public CrushMap ToMap() =>
+        _current ??= new CrushMap
+        {
+            Tunables = Tunables,
+            Devices = Devices,
+            Types = Types,
+            Buckets = Buckets,
+            Rules = Rules,
+            Classes = Classes,
+            Shadows = Shadows,
+            ChooseArgs = ChooseArgs,
+            KnownIndex = _index,
+        };
 
     public CrushTree Tree
     {
@@ -66,7 +97,8 @@ internal sealed class MutableCrushMap(CrushMap map)
         (_index, Devices) = (_index?.WithoutDevice(Devices, next, id), next);
     }
 
-    public int GetItemId(string name) => Tree.FindItem(name)
+    public int GetItemId(string name) =>
+        Tree.FindItem(name)
         ?? throw new CrushException(ErrorCode.CrushItemNotFound, $"device or bucket '{name}' does not exist");
 
     public int GetBucketId(string name)
@@ -86,7 +118,9 @@ internal sealed class MutableCrushMap(CrushMap map)
         }
 
         throw new CrushException(
-            ErrorCode.CrushItemNotFound, $"unknown bucket type '{type}'; valid types are {string.Join(", ", Types.Values)}");
+            ErrorCode.CrushItemNotFound,
+            $"unknown bucket type '{type}'; valid types are {string.Join(", ", Types.Values)}"
+        );
     }
 
     public string GetShadowName(string name, int classId) => $"{name}~{Classes[classId]}";
@@ -105,8 +139,9 @@ internal sealed class MutableCrushMap(CrushMap map)
     }
 
     public CrushRule? FindRuleUsingClass(int classId) =>
-        Rules.Values.FirstOrDefault(
-            r => r.Steps.Any(s => s.Op == CrushOp.Take && Shadows.Any(p => p.Key.Class == classId && p.Value == s.Arg1)));
+        Rules.Values.FirstOrDefault(r =>
+            r.Steps.Any(s => s.Op == CrushOp.Take && Shadows.Any(p => p.Key.Class == classId && p.Value == s.Arg1))
+        );
 
     public void RebuildShadowTrees()
     {

@@ -10,21 +10,28 @@ public sealed class RuleEditor
     internal RuleEditor(MutableCrushMap draft) => _draft = draft;
 
     /// <summary>
-    /// Adds a rule that places each replica in a different failure domain below a root, like <c>osd crush rule create-replicated</c>.
+    /// Adds a rule that places each replica in a different failure domain below a root, like
+    /// <c>osd crush rule create-replicated</c>.
     /// </summary>
     /// <returns>The rule's id, which is the lowest free one.</returns>
-    /// <exception cref="CrushException">The name is already in use, or the root, type or class does not exist.</exception>
+    /// <exception cref="CrushException">
+    /// The name is already in use, or the root, type or class does not exist.
+    /// </exception>
     public int CreateReplicated(string name, string root, string failureDomain, string? deviceClass = null)
     {
         int rootId = ResolveRoot(root, deviceClass);
         int type = _draft.GetTypeId(failureDomain);
         CrushOp choose = type == 0 ? CrushOp.ChooseFirstN : CrushOp.ChooseLeafFirstN;
-        return Add(name, CrushRuleType.Replicated, [new(CrushOp.Take, rootId), new(choose, 0, type), new(CrushOp.Emit)]);
+        return Add(
+            name,
+            CrushRuleType.Replicated,
+            [new(CrushOp.Take, rootId), new(choose, 0, type), new(CrushOp.Emit)]
+        );
     }
 
     /// <summary>
-    /// Adds a rule for erasure-coded pools, in which devices keep their positions and holes are preserved, like <c>osd crush rule
-    /// create-erasure</c>.
+    /// Adds a rule for erasure-coded pools, in which devices keep their positions and holes are preserved, like
+    /// <c>osd crush rule create-erasure</c>.
     /// </summary>
     public int CreateErasure(string name, string root, string failureDomain, string? deviceClass = null)
     {
@@ -40,7 +47,8 @@ public sealed class RuleEditor
                 new(CrushOp.Take, rootId),
                 new(choose, 0, type),
                 new(CrushOp.Emit),
-            ]);
+            ]
+        );
     }
 
     /// <summary>Adds a rule with the given steps.</summary>
@@ -56,11 +64,23 @@ public sealed class RuleEditor
 
         (int min, int max) = type == CrushRuleType.Replicated ? (1, 10) : (3, 20);
         _draft.Rules = _draft.Rules.Add(
-            id, new CrushRule { Id = id, Name = name, Type = type, MinSize = min, MaxSize = max, Steps = steps });
+            id,
+            new CrushRule
+            {
+                Id = id,
+                Name = name,
+                Type = type,
+                MinSize = min,
+                MaxSize = max,
+                Steps = steps,
+            }
+        );
         return id;
     }
 
-    /// <exception cref="CrushException">The rule does not exist. The caller must check whether a pool uses it.</exception>
+    /// <exception cref="CrushException">
+    /// The rule does not exist. The caller must check whether a pool uses it.
+    /// </exception>
     public void Remove(string name)
     {
         _draft.Rules = _draft.Rules.Remove(RequireRule(name).Id);
@@ -73,14 +93,18 @@ public sealed class RuleEditor
         _draft.Rules = _draft.Rules.SetItem(rule.Id, rule with { Name = to });
     }
 
-    private CrushRule RequireRule(string name) => _draft.ToMap().FindRule(name)
+    private CrushRule RequireRule(string name) =>
+        _draft.ToMap().FindRule(name)
         ?? throw new CrushException(ErrorCode.CrushRuleNotFound, $"rule '{name}' does not exist");
 
     private void RequireUnusedRuleName(string name)
     {
         if (!CrushEditor.IsValidName(name))
         {
-            throw new CrushException(ErrorCode.InvalidName, $"invalid rule name '{name}': use only letters, digits, '-', '_' and '.'");
+            throw new CrushException(
+                ErrorCode.InvalidName,
+                $"invalid rule name '{name}': use only letters, digits, '-', '_' and '.'"
+            );
         }
 
         if (_draft.ToMap().FindRule(name) is not null)
@@ -101,6 +125,9 @@ public sealed class RuleEditor
             ?? throw new CrushException(ErrorCode.CrushItemNotFound, $"device class '{deviceClass}' does not exist");
         return _draft.Shadows.TryGetValue(new ShadowKey(id, classId), out int shadow)
             ? shadow
-            : throw new CrushException(ErrorCode.CrushItemNotFound, $"root '{root}' has no devices of class '{deviceClass}'");
+            : throw new CrushException(
+                ErrorCode.CrushItemNotFound,
+                $"root '{root}' has no devices of class '{deviceClass}'"
+            );
     }
 }

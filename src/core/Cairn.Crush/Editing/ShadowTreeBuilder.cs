@@ -2,11 +2,14 @@ using System.Collections.Immutable;
 
 namespace Cairn.Crush.Editing;
 
-/// <summary>Builds the shadow trees of the device classes. Each class gets a copy of each root, with only its own devices.</summary>
+/// <summary>
+/// Builds the shadow trees of the device classes. Each class gets a copy of each root, with only its own devices.
+/// </summary>
 /// <remarks>
-/// The order determines the ids of new shadow buckets, and ids determine placement: roots by ascending id, classes by id, children before
-/// their parent, and each new id is the free one nearest to -1. Existing shadow buckets keep their ids. If the buckets edited since the
-/// last build are known, only their shadows and those of their ancestors are rebuilt, with the same result.
+/// The order determines the ids of new shadow buckets, and ids determine placement: roots by ascending id, classes by
+/// id, children before their parent, and each new id is the free one nearest to -1. Existing shadow buckets keep their
+/// ids. If the buckets edited since the last build are known, only their shadows and those of their ancestors are
+/// rebuilt, with the same result.
 /// </remarks>
 internal sealed class ShadowTreeBuilder
 {
@@ -28,7 +31,8 @@ internal sealed class ShadowTreeBuilder
             throw new CrushException(
                 ErrorCode.CrushMapTooComplex,
                 $"too many shadow buckets: {map.Classes.Count} device classes x {map.Buckets.Count} buckets exceeds the limit of "
-                + $"{CrushMap.ShadowLimit}");
+                    + $"{CrushMap.ShadowLimit}"
+            );
         }
 
         _map = map;
@@ -37,7 +41,12 @@ internal sealed class ShadowTreeBuilder
         _chooseArgs = map.ChooseArgs.ToBuilder();
         if (stale is not null)
         {
-            ShadowKey[] keys = [.. stale.SelectMany(b => map.Classes.Keys.Select(c => new ShadowKey(b, c))).Where(_previous.ContainsKey)];
+            ShadowKey[] keys =
+            [
+                .. stale
+                    .SelectMany(b => map.Classes.Keys.Select(c => new ShadowKey(b, c)))
+                    .Where(_previous.ContainsKey),
+            ];
             _reserved = [.. keys.Select(key => _previous[key])];
             _shadows = _previous.RemoveRange(keys).ToBuilder();
             _buckets.RemoveRange(_reserved);
@@ -47,21 +56,30 @@ internal sealed class ShadowTreeBuilder
         _reserved = [.. _previous.Values];
         _shadows = ImmutableSortedDictionary.CreateBuilder<ShadowKey, int>();
         _buckets.RemoveRange(
-            _previous.Values.Where(
-                id => map.Buckets.TryGetValue(id, out CrushBucket? b) && b.Name.Contains('~', StringComparison.Ordinal)));
+            _previous.Values.Where(id =>
+                map.Buckets.TryGetValue(id, out CrushBucket? b) && b.Name.Contains('~', StringComparison.Ordinal)
+            )
+        );
         foreach ((long set, ChooseArgs args) in map.ChooseArgs)
         {
             _chooseArgs[set] = args with { Buckets = args.Buckets.RemoveRange(_previous.Values) };
         }
     }
 
-    /// <summary>Returns the map with all its shadow trees rebuilt from its regular buckets and device classes.</summary>
-    /// <param name="map">The map. Its <see cref="CrushMap.Shadows"/> specify the ids to keep; those buckets may not exist yet.</param>
+    /// <summary>
+    /// Returns the map with all its shadow trees rebuilt from its regular buckets and device classes.
+    /// </summary>
+    /// <param name="map">
+    /// The map. Its <see cref="CrushMap.Shadows"/> specify the ids to keep; those buckets may not exist yet.
+    /// </param>
     public static CrushMap Rebuild(CrushMap map)
     {
         SortedSet<int>? stale = FindStaleBuckets(map);
         var trees = new ShadowTreeBuilder(map, stale);
-        foreach (CrushBucket root in stale?.Where(b => map.Tree.GetParents(b).IsEmpty).Select(b => map.Buckets[b]) ?? map.Tree.Roots)
+        foreach (
+            CrushBucket root in stale?.Where(b => map.Tree.GetParents(b).IsEmpty).Select(b => map.Buckets[b])
+                ?? map.Tree.Roots
+        )
         {
             foreach (int classId in map.Classes.Keys)
             {
@@ -71,19 +89,22 @@ internal sealed class ShadowTreeBuilder
 
         CrushMap rebuilt = trees.ToMap();
         bool hasSameShadows = stale is not null && rebuilt.Shadows.Count == map.Shadows.Count;
-        CrushIndex index = (stale is null ? null : map.Tree.Index.Update(map.Buckets, rebuilt.Buckets, trees._created)) ?? new(rebuilt);
-        ShadowTreeBaseline? baseline = hasSameShadows
-            ? map.Tree.Index.Baseline
-            : rebuilt.ChooseArgs.IsEmpty ? new ShadowTreeBaseline(rebuilt) : null;
+        CrushIndex index = (stale is null ? null : map.Tree.Index.Update(map.Buckets, rebuilt.Buckets, trees._created))
+            ?? new(rebuilt);
+        ShadowTreeBaseline? baseline =
+            hasSameShadows ? map.Tree.Index.Baseline
+            : rebuilt.ChooseArgs.IsEmpty ? new ShadowTreeBaseline(rebuilt)
+            : null;
         return rebuilt with
         {
-            Shadows = hasSameShadows ? map.Shadows : rebuilt.Shadows, KnownIndex = index with { Baseline = baseline, EditedBuckets = [] },
+            Shadows = hasSameShadows ? map.Shadows : rebuilt.Shadows,
+            KnownIndex = index with { Baseline = baseline, EditedBuckets = [] },
         };
     }
 
     /// <summary>
-    /// Like <see cref="Rebuild"/>, for a map that was just parsed. If a tree cannot be built, it stops and keeps the trees built so far, as
-    /// Ceph's compiler does.
+    /// Like <see cref="Rebuild"/>, for a map that was just parsed. If a tree cannot be built, it stops and keeps the
+    /// trees built so far, as Ceph's compiler does.
     /// </summary>
     public static CrushMap PopulateClasses(CrushMap map)
     {
@@ -106,11 +127,16 @@ internal sealed class ShadowTreeBuilder
         return trees.ToMap();
     }
 
-    /// <returns>The buckets edited since the trees were last built, and their ancestors, or null if they are not known.</returns>
+    /// <returns>
+    /// The buckets edited since the trees were last built, and their ancestors, or null if they are not known.
+    /// </returns>
     private static SortedSet<int>? FindStaleBuckets(CrushMap map)
     {
-        if (map.Tree.Index is not { Baseline: { } baseline } index || !baseline.IsValidFor(map)
-            || index.EditedBuckets.Any(map.Tree.IsShadow))
+        if (
+            map.Tree.Index is not { Baseline: { } baseline } index
+            || !baseline.IsValidFor(map)
+            || index.EditedBuckets.Any(map.Tree.IsShadow)
+        )
         {
             return null;
         }
@@ -128,12 +154,13 @@ internal sealed class ShadowTreeBuilder
         return stale;
     }
 
-    private CrushMap ToMap() => _map with
-    {
-        Buckets = _buckets.ToImmutable(),
-        Shadows = _shadows.ToImmutable(),
-        ChooseArgs = _chooseArgs.ToImmutable(),
-    };
+    private CrushMap ToMap() =>
+        _map with
+        {
+            Buckets = _buckets.ToImmutable(),
+            Shadows = _shadows.ToImmutable(),
+            ChooseArgs = _chooseArgs.ToImmutable(),
+        };
 
     private CrushBucket BuildShadowBucket(CrushBucket original, int classId)
     {
@@ -162,12 +189,17 @@ internal sealed class ShadowTreeBuilder
             }
         }
 
-        if (original.Algorithm == BucketAlgorithm.Uniform && items.Count > 0 && items.Any(i => i.Weight != items[0].Weight))
+        if (
+            original.Algorithm == BucketAlgorithm.Uniform
+            && items.Count > 0
+            && items.Any(i => i.Weight != items[0].Weight)
+        )
         {
             throw new CrushException(
                 ErrorCode.CrushMapInvalid,
                 $"cannot build the shadow tree of uniform bucket '{original.Name}' for class '{className}': "
-                + "the bucket's items do not all have the same weight for that class");
+                    + "the bucket's items do not all have the same weight for that class"
+            );
         }
 
         int id = _previous.TryGetValue(key, out int previousId) ? previousId : AllocateId();
@@ -175,7 +207,8 @@ internal sealed class ShadowTreeBuilder
         {
             throw new CrushException(
                 ErrorCode.CrushMapInvalid,
-                $"id {id} of the shadow bucket of '{original.Name}' for class '{className}' is already used by '{_buckets[id].Name}'");
+                $"id {id} of the shadow bucket of '{original.Name}' for class '{className}' is already used by '{_buckets[id].Name}'"
+            );
         }
 
         var shadow = original with { Id = id, Name = $"{original.Name}~{className}", Items = items.ToImmutable() };
@@ -197,8 +230,8 @@ internal sealed class ShadowTreeBuilder
         return _lowest;
     }
 
-    // In the shadow's weight sets, a device has its weight from the original's set, and a bucket has the sum of its shadow's set. Ids are
-    // not carried over.
+    // In the shadow's weight sets, a device has its weight from the original's set, and a bucket has the sum of its
+    // shadow's set. Ids are not carried over.
     private void BuildShadowChooseArgs(CrushBucket original, CrushBucket shadow, List<int> origins)
     {
         foreach (long set in _map.ChooseArgs.Keys)
@@ -222,7 +255,9 @@ internal sealed class ShadowTreeBuilder
                 weightSet.Add(weights.ToImmutable());
             }
 
-            _chooseArgs[set] = new ChooseArgs(args.SetItem(shadow.Id, new ChooseArg { WeightSet = weightSet.ToImmutable() }));
+            _chooseArgs[set] = new ChooseArgs(
+                args.SetItem(shadow.Id, new ChooseArg { WeightSet = weightSet.ToImmutable() })
+            );
         }
     }
 

@@ -4,8 +4,8 @@ namespace Cairn.Crush.Editing;
 
 /// <summary>Creates and edits the weight sets of a <see cref="CrushEditor"/>'s map.</summary>
 /// <remarks>
-/// The internal methods keep the sets in step with each edit of the hierarchy. Such an edit resets the item's weight in a set to its CRUSH
-/// weight. Source: Ceph documentation, "CRUSH maps", "Weight sets".
+/// The internal methods keep the sets in step with each edit of the hierarchy. Such an edit resets the item's weight in
+/// a set to its CRUSH weight. Source: Ceph documentation, "CRUSH maps", "Weight sets".
 /// </remarks>
 public sealed class WeightSetEditor
 {
@@ -14,11 +14,13 @@ public sealed class WeightSetEditor
     internal WeightSetEditor(MutableCrushMap draft) => _draft = draft;
 
     /// <summary>
-    /// Creates a weight set that is initialized with the hierarchy's weights, like <c>osd crush weight-set create</c> and
-    /// <c>create-compat</c>.
+    /// Creates a weight set that is initialized with the hierarchy's weights, like <c>osd crush weight-set create</c>
+    /// and <c>create-compat</c>.
     /// </summary>
     /// <param name="id">A pool id, or <see cref="ChooseArgs.DefaultSet"/>.</param>
-    /// <param name="positions">How many positions of a result get their own weights. With 1, all positions share one weight.</param>
+    /// <param name="positions">
+    /// How many positions of a result get their own weights. With 1, all positions share one weight.
+    /// </param>
     /// <returns>False if the set already exists, in which case it is not changed.</returns>
     public bool Create(long id, int positions)
     {
@@ -28,7 +30,10 @@ public sealed class WeightSetEditor
             return false;
         }
 
-        var args = _draft.Buckets.Values.ToImmutableSortedDictionary(b => b.Id, b => CreateFromBucketWeights(b, positions));
+        var args = _draft.Buckets.Values.ToImmutableSortedDictionary(
+            b => b.Id,
+            b => CreateFromBucketWeights(b, positions)
+        );
         _draft.ChooseArgs = _draft.ChooseArgs.Add(id, new ChooseArgs(args));
         return true;
     }
@@ -47,7 +52,8 @@ public sealed class WeightSetEditor
     }
 
     /// <summary>
-    /// Sets the weight of an item in a weight set and updates its ancestors in that set. The hierarchy's own weights do not change.
+    /// Sets the weight of an item in a weight set and updates its ancestors in that set. The hierarchy's own weights do
+    /// not change.
     /// </summary>
     /// <param name="weights">One 16.16 weight for each position of the set.</param>
     /// <exception cref="CrushException">
@@ -64,14 +70,18 @@ public sealed class WeightSetEditor
         if (weights.Count != positions)
         {
             throw new CrushException(
-                ErrorCode.InvalidArgument, $"the weight set has {positions} position(s), but {weights.Count} weight(s) were given");
+                ErrorCode.InvalidArgument,
+                $"the weight set has {positions} position(s), but {weights.Count} weight(s) were given"
+            );
         }
 
         int found = _draft.GetItemId(item);
         if (_draft.Tree.GetParents(found).IsEmpty)
         {
             throw new CrushException(
-                ErrorCode.InvalidArgument, $"cannot set the weight of '{item}' in a weight set: it is not in any bucket");
+                ErrorCode.InvalidArgument,
+                $"cannot set the weight of '{item}' in a weight set: it is not in any bucket"
+            );
         }
 
         SetAndPropagateWeights(id, found, weights);
@@ -85,22 +95,35 @@ public sealed class WeightSetEditor
             CrushBucket bucket = _draft.Buckets[parent];
             ChooseArgs set = _draft.ChooseArgs[id];
             ChooseArg arg = set.Buckets.GetValueOrDefault(parent) ?? new ChooseArg();
-            // A bucket that was created after the set, or whose entry has fewer positions, starts from its effective weights.
+            // A bucket that was created after the set, or whose entry has fewer positions, starts from its effective
+            // weights.
             ImmutableArray<ImmutableArray<uint>> current = arg.WeightSet.IsEmpty
                 ? CreateFromBucketWeights(bucket, 1).WeightSet
                 : arg.WeightSet;
             ImmutableArray<ImmutableArray<uint>> next =
             [
-                .. weights.Select((weight, position) => WithWeight(current[Math.Min(position, current.Length - 1)], bucket, item, weight)),
+                .. weights.Select(
+                    (weight, position) =>
+                        WithWeight(current[Math.Min(position, current.Length - 1)], bucket, item, weight)
+                ),
             ];
             _draft.ChooseArgs = _draft.ChooseArgs.SetItem(
-                id, set with { Buckets = set.Buckets.SetItem(parent, arg with { WeightSet = next }) });
+                id,
+                set with
+                {
+                    Buckets = set.Buckets.SetItem(parent, arg with { WeightSet = next }),
+                }
+            );
             SetAndPropagateWeights(id, parent, [.. next.Select(position => SumChecked(bucket, position))]);
         }
     }
 
-    private static ImmutableArray<uint> WithWeight(ImmutableArray<uint> weights, CrushBucket bucket, int item, uint weight) =>
-        [.. weights.Select((current, index) => bucket.Items[index].Id == item ? weight : current)];
+    private static ImmutableArray<uint> WithWeight(
+        ImmutableArray<uint> weights,
+        CrushBucket bucket,
+        int item,
+        uint weight
+    ) => [.. weights.Select((current, index) => bucket.Items[index].Id == item ? weight : current)];
 
     private static uint SumChecked(CrushBucket bucket, ImmutableArray<uint> weights)
     {
@@ -109,13 +132,12 @@ public sealed class WeightSetEditor
             ? (uint)sum
             : throw new CrushException(
                 ErrorCode.LimitExceeded,
-                $"the total weight of bucket '{bucket.Name}' in the weight set would exceed the maximum of 65535.99998");
+                $"the total weight of bucket '{bucket.Name}' in the weight set would exceed the maximum of 65535.99998"
+            );
     }
 
-    private static ChooseArg CreateFromBucketWeights(CrushBucket bucket, int positions) => new()
-    {
-        WeightSet = [.. Enumerable.Repeat(bucket.Items.Select(i => i.Weight).ToImmutableArray(), positions)],
-    };
+    private static ChooseArg CreateFromBucketWeights(CrushBucket bucket, int positions) =>
+        new() { WeightSet = [.. Enumerable.Repeat(bucket.Items.Select(i => i.Weight).ToImmutableArray(), positions)] };
 
     private void UpdateChooseArg(int bucket, Func<ChooseArg, ChooseArg> change)
     {
@@ -123,7 +145,13 @@ public sealed class WeightSetEditor
         {
             if (args.Buckets.TryGetValue(bucket, out ChooseArg? arg))
             {
-                _draft.ChooseArgs = _draft.ChooseArgs.SetItem(id, args with { Buckets = args.Buckets.SetItem(bucket, change(arg)) });
+                _draft.ChooseArgs = _draft.ChooseArgs.SetItem(
+                    id,
+                    args with
+                    {
+                        Buckets = args.Buckets.SetItem(bucket, change(arg)),
+                    }
+                );
             }
         }
     }
@@ -135,7 +163,15 @@ public sealed class WeightSetEditor
             if (GetPositionCount(args) is > 0 and var positions)
             {
                 _draft.ChooseArgs = _draft.ChooseArgs.SetItem(
-                    id, args with { Buckets = args.Buckets.SetItem(bucket, CreateFromBucketWeights(_draft.Buckets[bucket], positions)) });
+                    id,
+                    args with
+                    {
+                        Buckets = args.Buckets.SetItem(
+                            bucket,
+                            CreateFromBucketWeights(_draft.Buckets[bucket], positions)
+                        ),
+                    }
+                );
             }
         }
     }
@@ -143,35 +179,54 @@ public sealed class WeightSetEditor
     private static int GetPositionCount(ChooseArgs set) =>
         set.Buckets.Values.Select(static a => a.WeightSet.Length).DefaultIfEmpty(0).Max();
 
-    internal void AddItem(int bucket, int item) => UpdateChooseArg(bucket, arg => arg with
-    {
-        WeightSet = [.. arg.WeightSet.Select(weights => weights.Add(0u))],
-        Ids = arg.Ids.IsEmpty ? arg.Ids : arg.Ids.Add(item),
-    });
+    internal void AddItem(int bucket, int item) =>
+        UpdateChooseArg(bucket, arg =>
+            arg with
+            {
+                WeightSet = [.. arg.WeightSet.Select(weights => weights.Add(0u))],
+                Ids = arg.Ids.IsEmpty ? arg.Ids : arg.Ids.Add(item),
+            }
+        );
 
-    internal void RemoveItem(int bucket, int index) => UpdateChooseArg(bucket, arg => arg with
-    {
-        WeightSet = [.. arg.WeightSet.Select(weights => weights.RemoveAt(index))],
-        Ids = arg.Ids.IsEmpty ? arg.Ids : arg.Ids.RemoveAt(index),
-    });
+    internal void RemoveItem(int bucket, int index) =>
+        UpdateChooseArg(bucket, arg =>
+            arg with
+            {
+                WeightSet = [.. arg.WeightSet.Select(weights => weights.RemoveAt(index))],
+                Ids = arg.Ids.IsEmpty ? arg.Ids : arg.Ids.RemoveAt(index),
+            }
+        );
 
     internal void SetWeight(int bucket, int item, uint weight)
     {
         int index = _draft.Buckets[bucket].IndexOf(item);
-        UpdateChooseArg(bucket, arg => arg with
-        {
-            // A bucket's weight in a set is the sum of its own set, if it has one.
-            WeightSet = [.. arg.WeightSet.Select((weights, position) => weights.SetItem(index, weight))],
-        });
+        UpdateChooseArg(bucket, arg =>
+            arg with
+            {
+                // A bucket's weight in a set is the sum of its own set, if it has one.
+                WeightSet = [.. arg.WeightSet.Select((weights, position) => weights.SetItem(index, weight))],
+            }
+        );
         foreach ((long id, ChooseArgs args) in _draft.ChooseArgs)
         {
-            if (item < 0 && args.Buckets.TryGetValue(bucket, out ChooseArg? arg) && args.Buckets.TryGetValue(item, out ChooseArg? below)
-                && !below.WeightSet.IsEmpty)
+            if (
+                item < 0
+                && args.Buckets.TryGetValue(bucket, out ChooseArg? arg)
+                && args.Buckets.TryGetValue(item, out ChooseArg? below)
+                && !below.WeightSet.IsEmpty
+            )
             {
                 ImmutableArray<ImmutableArray<uint>> carried =
-                    [.. arg.WeightSet.Select((weights, position) => weights.SetItem(index, SumWeights(below, position)))];
+                [
+                    .. arg.WeightSet.Select((weights, position) => weights.SetItem(index, SumWeights(below, position))),
+                ];
                 _draft.ChooseArgs = _draft.ChooseArgs.SetItem(
-                    id, args with { Buckets = args.Buckets.SetItem(bucket, arg with { WeightSet = carried }) });
+                    id,
+                    args with
+                    {
+                        Buckets = args.Buckets.SetItem(bucket, arg with { WeightSet = carried }),
+                    }
+                );
             }
         }
     }

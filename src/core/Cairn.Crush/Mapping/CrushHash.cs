@@ -1,7 +1,10 @@
 namespace Cairn.Crush.Mapping;
 
 /// <summary>CRUSH's integer hashes (rjenkins1). They are the only source of randomness in placement.</summary>
-/// <remarks>Source: Robert Jenkins' 96-bit mix function, as CRUSH combines it. It is tested against <c>hash/crush-hash32.txt</c>.</remarks>
+/// <remarks>
+/// Source: Robert Jenkins' 96-bit mix function, as CRUSH combines it. It is tested against
+/// <c>hash/crush-hash32.txt</c>.
+/// </remarks>
 public static class CrushHash
 {
     internal const uint Seed = 1315423911;
@@ -11,7 +14,9 @@ public static class CrushHash
     public static uint Hash(uint a)
     {
         uint hash = Seed ^ a;
-        uint b = a, x = X, y = Y;
+        uint b = a,
+            x = X,
+            y = Y;
         Mix(ref b, ref x, ref hash);
         Mix(ref y, ref a, ref hash);
         return hash;
@@ -20,7 +25,8 @@ public static class CrushHash
     public static uint Hash(uint a, uint b)
     {
         uint hash = Seed ^ a ^ b;
-        uint x = X, y = Y;
+        uint x = X,
+            y = Y;
         Mix(ref a, ref b, ref hash);
         Mix(ref x, ref a, ref hash);
         Mix(ref b, ref y, ref hash);
@@ -30,7 +36,8 @@ public static class CrushHash
     public static uint Hash(uint a, uint b, uint c)
     {
         uint hash = Seed ^ a ^ b ^ c;
-        uint x = X, y = Y;
+        uint x = X,
+            y = Y;
         Mix(ref a, ref b, ref hash);
         Mix(ref c, ref x, ref hash);
         Mix(ref y, ref a, ref hash);
@@ -42,7 +49,8 @@ public static class CrushHash
     public static uint Hash(uint a, uint b, uint c, uint d)
     {
         uint hash = Seed ^ a ^ b ^ c ^ d;
-        uint x = X, y = Y;
+        uint x = X,
+            y = Y;
         Mix(ref a, ref b, ref hash);
         Mix(ref c, ref d, ref hash);
         Mix(ref a, ref x, ref hash);
@@ -55,7 +63,8 @@ public static class CrushHash
     public static uint Hash(uint a, uint b, uint c, uint d, uint e)
     {
         uint hash = Seed ^ a ^ b ^ c ^ d ^ e;
-        uint x = X, y = Y;
+        uint x = X,
+            y = Y;
         Mix(ref a, ref b, ref hash);
         Mix(ref c, ref d, ref hash);
         Mix(ref e, ref x, ref hash);

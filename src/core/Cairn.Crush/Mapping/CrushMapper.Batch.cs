@@ -8,17 +8,21 @@ public sealed partial class CrushMapper
     private readonly BatchPlan?[] _plans;
     private readonly BatchTables _batchTables;
 
-    /// <summary>The native executable's replacement for the loop in <see cref="Straw2Kernel"/>, or null. It is set at startup.</summary>
+    /// <summary>
+    /// The native executable's replacement for the loop in <see cref="Straw2Kernel"/>, or null. It is set at startup.
+    /// </summary>
     public static unsafe delegate* unmanaged<void*, int, int*, float*, float*, void> NativeKernel { get; set; }
 
     /// <summary>
-    /// Maps many inputs with one rule. This is several times faster than mapping them individually if the CPU supports vectors and the rule
-    /// has the common shape.
+    /// Maps many inputs with one rule. This is several times faster than mapping them individually if the CPU supports
+    /// vectors and the rule has the common shape.
     /// </summary>
     /// <param name="rule">As for <see cref="Map"/>.</param>
     /// <param name="inputs">The inputs.</param>
     /// <param name="wanted">The number of devices requested for each input.</param>
-    /// <param name="results">Receives <paramref name="wanted"/> positions for each input. Unfilled positions are holes.</param>
+    /// <param name="results">
+    /// Receives <paramref name="wanted"/> positions for each input. Unfilled positions are holes.
+    /// </param>
     /// <param name="counts">Receives the number of positions filled for each input.</param>
     /// <param name="reweights">As for <see cref="Map"/>.</param>
     /// <param name="chooseArgs">As for <see cref="Map"/>.</param>
@@ -29,12 +33,19 @@ public sealed partial class CrushMapper
         Span<int> results,
         Span<int> counts,
         ReadOnlySpan<uint> reweights,
-        long chooseArgs = ChooseArgs.DefaultSet)
+        long chooseArgs = ChooseArgs.DefaultSet
+    )
     {
         results = results[..(inputs.Length * wanted)];
         counts = counts[..inputs.Length];
         results.Fill(CrushMap.NoItem);
-        if (Straw2Kernel.IsSupported && inputs.Length > 1 && wanted > 0 && (uint)rule < (uint)_plans.Length && _plans[rule] is { } plan)
+        if (
+            Straw2Kernel.IsSupported
+            && inputs.Length > 1
+            && wanted > 0
+            && (uint)rule < (uint)_plans.Length
+            && _plans[rule] is { } plan
+        )
         {
             int[] hosts = ArrayPool<int>.Shared.Rent(Straw2Batch.Width * wanted);
             BatchTables tables = FindChooseArgs(chooseArgs) is { } args ? args.Batch : _batchTables;

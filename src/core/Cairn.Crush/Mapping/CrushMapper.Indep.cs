@@ -5,15 +5,28 @@ public sealed partial class CrushMapper
     // Marks a position that is not filled yet. CrushMap.NoItem marks one that cannot be filled.
     internal const int Undecided = CrushMap.NoItem - 1;
 
-    private readonly record struct ChooseIndepParameters(int Wanted, int Type, int Tries, int LeafTries, bool ToLeaf, int ParentR);
+    private readonly record struct ChooseIndepParameters(
+        int Wanted,
+        int Type,
+        int Tries,
+        int LeafTries,
+        bool ToLeaf,
+        int ParentR
+    );
 
     /// <summary>
-    /// Fills positions <paramref name="first"/> to <paramref name="end"/> with distinct items of a type. Items keep their positions, and a
-    /// position that cannot be filled is a hole.
+    /// Fills positions <paramref name="first"/> to <paramref name="end"/> with distinct items of a type. Items keep
+    /// their positions, and a position that cannot be filled is a hole.
     /// </summary>
     private void ChooseIndep(
-        scoped ref RuleContext context, int start, in ChooseIndepParameters choice, scoped Span<int> chosen, int first, int end,
-        scoped Span<int> leaves)
+        scoped ref RuleContext context,
+        int start,
+        in ChooseIndepParameters choice,
+        scoped Span<int> chosen,
+        int first,
+        int end,
+        scoped Span<int> leaves
+    )
     {
         chosen[first..end].Fill(Undecided);
         if (!leaves.IsEmpty)
@@ -27,8 +40,10 @@ public sealed partial class CrushMapper
         {
             for (int position = first; position < end; position++)
             {
-                if (chosen[position] == Undecided
-                    && TryFillPosition(ref context, start, choice, round, chosen, first, end, position, leaves))
+                if (
+                    chosen[position] == Undecided
+                    && TryFillPosition(ref context, start, choice, round, chosen, first, end, position, leaves)
+                )
                 {
                     left--;
                 }
@@ -45,8 +60,16 @@ public sealed partial class CrushMapper
 
     /// <returns>Whether the position is decided: filled, or known to remain a hole.</returns>
     private bool TryFillPosition(
-        scoped ref RuleContext context, int start, in ChooseIndepParameters choice, int round,
-        scoped Span<int> chosen, int first, int end, int position, scoped Span<int> leaves)
+        scoped ref RuleContext context,
+        int start,
+        in ChooseIndepParameters choice,
+        int round,
+        scoped Span<int> chosen,
+        int first,
+        int end,
+        int position,
+        scoped Span<int> leaves
+    )
     {
         int at = start;
         while (true)
@@ -57,8 +80,12 @@ public sealed partial class CrushMapper
                 return false;
             }
 
-            // Without the extra step, a permutation of n * k items would offer each position the same few items in each round.
-            int stride = node.Algorithm == BucketAlgorithm.Uniform && node.Size % choice.Wanted == 0 ? choice.Wanted + 1 : choice.Wanted;
+            // Without the extra step, a permutation of n * k items would offer each position the same few items in each
+            // round.
+            int stride =
+                node.Algorithm == BucketAlgorithm.Uniform && node.Size % choice.Wanted == 0
+                    ? choice.Wanted + 1
+                    : choice.Wanted;
             int r = position + choice.ParentR + (stride * round);
             int index = _buckets.Choose(node, context.X, r, context.Args, first);
             int item = _buckets.Items[index];

@@ -2,7 +2,12 @@ namespace Cairn.Crush.Mapping;
 
 public sealed partial class CrushMapper
 {
-    private int ExecuteRule(CrushRule rule, scoped ref RuleContext context, scoped Span<int> result, scoped Span<int> scratch)
+    private int ExecuteRule(
+        CrushRule rule,
+        scoped ref RuleContext context,
+        scoped Span<int> result,
+        scoped Span<int> scratch
+    )
     {
         int max = result.Length;
         Span<int> from = scratch[..max];
@@ -54,7 +59,12 @@ public sealed partial class CrushMapper
     }
 
     private int ExecuteChooseStep(
-        CrushStep step, scoped ref RuleContext context, scoped ReadOnlySpan<int> from, scoped Span<int> to, scoped Span<int> leaves)
+        CrushStep step,
+        scoped ref RuleContext context,
+        scoped ReadOnlySpan<int> from,
+        scoped Span<int> to,
+        scoped Span<int> leaves
+    )
     {
         bool toLeaf = step.Op is CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;
         bool firstN = step.Op is CrushOp.ChooseFirstN or CrushOp.ChooseLeafFirstN;
@@ -70,16 +80,41 @@ public sealed partial class CrushMapper
 
             if (firstN)
             {
-                int leafTries = context.LeafTries > 0 ? context.LeafTries : _tunables.ChooseLeafDescendOnce != 0 ? 1 : context.Tries;
-                var choice = new ChooseFirstNParameters(wanted, step.Arg2, to.Length - count, context.Tries, leafTries, toLeaf, ParentR: 0);
+                int leafTries =
+                    context.LeafTries > 0 ? context.LeafTries
+                    : _tunables.ChooseLeafDescendOnce != 0 ? 1
+                    : context.Tries;
+                var choice = new ChooseFirstNParameters(
+                    wanted,
+                    step.Arg2,
+                    to.Length - count,
+                    context.Tries,
+                    leafTries,
+                    toLeaf,
+                    ParentR: 0
+                );
                 count += ChooseFirstN(ref context, node, choice, to[count..], 0, leaves[count..]);
             }
             else
             {
                 int positions = Math.Min(wanted, to.Length - count);
                 var choice = new ChooseIndepParameters(
-                    wanted, step.Arg2, context.Tries, context.LeafTries > 0 ? context.LeafTries : 1, toLeaf, ParentR: 0);
-                ChooseIndep(ref context, node, choice, to.Slice(count, positions), 0, positions, leaves.Slice(count, positions));
+                    wanted,
+                    step.Arg2,
+                    context.Tries,
+                    context.LeafTries > 0 ? context.LeafTries : 1,
+                    toLeaf,
+                    ParentR: 0
+                );
+                ChooseIndep(
+                    ref context,
+                    node,
+                    choice,
+                    to.Slice(count, positions),
+                    0,
+                    positions,
+                    leaves.Slice(count, positions)
+                );
                 count += positions;
             }
         }

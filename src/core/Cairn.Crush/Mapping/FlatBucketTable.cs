@@ -1,6 +1,8 @@
 namespace Cairn.Crush.Mapping;
 
-/// <summary>Holds the buckets of a map in flat arrays, and picks an item from a bucket by the bucket's algorithm.</summary>
+/// <summary>
+/// Holds the buckets of a map in flat arrays, and picks an item from a bucket by the bucket's algorithm.
+/// </summary>
 /// <remarks>It is a struct so that the mapper reaches the arrays without following another reference.</remarks>
 internal readonly struct FlatBucketTable
 {
@@ -45,18 +47,21 @@ internal readonly struct FlatBucketTable
     /// <summary>Returns the node of a bucket, or -1 for a device or an unknown id.</summary>
     public int FindNode(int item) => item >= 0 ? -1 : Math.Max(-1, Array.BinarySearch(_nodeIds, item));
 
-    /// <summary>Picks an item of a bucket for input x and attempt r, and returns its index in the flat arrays.</summary>
-    public int Choose(in CrushNode node, uint x, int r, ChooseArgsTable? args, int position) => node.Algorithm switch
-    {
-        _ when node.Hash != 0 => ChooseWithZeroHash(node, r, args, position),
-        BucketAlgorithm.Straw2 when args is null => ChooseStraw2(node, x, r, Items, Weights),
-        BucketAlgorithm.Straw2 => ChooseStraw2(node, x, r, args.Ids, args.GetWeights(position)),
-        BucketAlgorithm.Straw => ChooseStraw(node, x, r),
-        BucketAlgorithm.List => ChooseList(node, x, r),
-        BucketAlgorithm.Tree => ChooseTree(node, x, r),
-        BucketAlgorithm.Uniform => ChooseByPermutation(node, x, r),
-        _ => node.Offset,
-    };
+    /// <summary>
+    /// Picks an item of a bucket for input x and attempt r, and returns its index in the flat arrays.
+    /// </summary>
+    public int Choose(in CrushNode node, uint x, int r, ChooseArgsTable? args, int position) =>
+        node.Algorithm switch
+        {
+            _ when node.Hash != 0 => ChooseWithZeroHash(node, r, args, position),
+            BucketAlgorithm.Straw2 when args is null => ChooseStraw2(node, x, r, Items, Weights),
+            BucketAlgorithm.Straw2 => ChooseStraw2(node, x, r, args.Ids, args.GetWeights(position)),
+            BucketAlgorithm.Straw => ChooseStraw(node, x, r),
+            BucketAlgorithm.List => ChooseList(node, x, r),
+            BucketAlgorithm.Tree => ChooseTree(node, x, r),
+            BucketAlgorithm.Uniform => ChooseByPermutation(node, x, r),
+            _ => node.Offset,
+        };
 
     public int ChooseStraw2(in CrushNode node, uint x, int r, int[] hashIds, uint[] hashWeights)
     {
@@ -126,7 +131,9 @@ internal readonly struct FlatBucketTable
             ulong draw = ((ulong)CrushHash.Hash(x, (uint)at, (uint)r, (uint)node.Id) * weights[at]) >> 32;
             int left = TreeBucketLayout.GetLeft(at);
             int right = TreeBucketLayout.GetRight(at);
-            at = draw < weights[left] || weights[right] == 0 ? left : right; // If all weights are zero, there may be no item on the right.
+
+            // If all weights are zero, there may be no item on the right.
+            at = draw < weights[left] || weights[right] == 0 ? left : right;
         }
 
         return node.Offset + TreeBucketLayout.GetItemIndex(at);
@@ -134,9 +141,9 @@ internal readonly struct FlatBucketTable
 
     /// <summary>Picks item r (modulo the size) of a permutation that depends on x and the bucket.</summary>
     /// <remarks>
-    /// The permutation is the Fisher-Yates shuffle whose step p swaps item p with one at or after it. Instead of shuffling an array, this
-    /// traces the requested position back through the steps to its item's original position, which needs no memory and no state between
-    /// calls.
+    /// The permutation is the Fisher-Yates shuffle whose step p swaps item p with one at or after it. Instead of
+    /// shuffling an array, this traces the requested position back through the steps to its item's original position,
+    /// which needs no memory and no state between calls.
     /// </remarks>
     public int ChooseByPermutation(in CrushNode node, uint x, int r)
     {
@@ -184,9 +191,10 @@ internal readonly struct FlatBucketTable
                 int at = tree.Length >> 1;
                 while (!TreeBucketLayout.IsLeaf(at))
                 {
-                    at = tree[TreeBucketLayout.GetLeft(at)] > 0 || tree[TreeBucketLayout.GetRight(at)] == 0
-                        ? TreeBucketLayout.GetLeft(at)
-                        : TreeBucketLayout.GetRight(at);
+                    at =
+                        tree[TreeBucketLayout.GetLeft(at)] > 0 || tree[TreeBucketLayout.GetRight(at)] == 0
+                            ? TreeBucketLayout.GetLeft(at)
+                            : TreeBucketLayout.GetRight(at);
                 }
 
                 return node.Offset + TreeBucketLayout.GetItemIndex(at);
@@ -199,7 +207,8 @@ internal readonly struct FlatBucketTable
 
     private void AddNode(CrushBucket bucket, int index, int offset, List<uint> trees, CrushTunables tunables)
     {
-        uint[] treeWeights = bucket.Algorithm == BucketAlgorithm.Tree ? TreeBucketLayout.ComputeWeights(bucket.Items.AsSpan()) : [];
+        uint[] treeWeights =
+            bucket.Algorithm == BucketAlgorithm.Tree ? TreeBucketLayout.ComputeWeights(bucket.Items.AsSpan()) : [];
         Nodes[index] = new CrushNode
         {
             Id = bucket.Id,
@@ -223,8 +232,9 @@ internal readonly struct FlatBucketTable
 
         if (bucket.Algorithm == BucketAlgorithm.Straw)
         {
-            StrawLengthCalculator.Compute(tunables.StrawCalcVersion, Weights.AsSpan(offset, bucket.Items.Length)).CopyTo(
-                _extra.AsSpan(offset));
+            StrawLengthCalculator
+                .Compute(tunables.StrawCalcVersion, Weights.AsSpan(offset, bucket.Items.Length))
+                .CopyTo(_extra.AsSpan(offset));
         }
     }
 }

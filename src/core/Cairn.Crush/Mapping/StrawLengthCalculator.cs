@@ -1,9 +1,12 @@
 namespace Cairn.Crush.Mapping;
 
-/// <summary>Computes the straw lengths of a straw (version 1) bucket. They scale each draw so that shares follow weights.</summary>
+/// <summary>
+/// Computes the straw lengths of a straw (version 1) bucket. They scale each draw so that shares follow weights.
+/// </summary>
 /// <remarks>
-/// The lengths are computed in doubles, by ascending weight, each from the one before. Calculation version 0 counts items of equal or zero
-/// weight wrongly, and old maps depend on that. The results are tested against <c>hash/straw-lengths.txt</c>.
+/// The lengths are computed in doubles, by ascending weight, each from the one before. Calculation version 0 counts
+/// items of equal or zero weight wrongly, and old maps depend on that. The results are tested against
+/// <c>hash/straw-lengths.txt</c>.
 /// </remarks>
 public static class StrawLengthCalculator
 {

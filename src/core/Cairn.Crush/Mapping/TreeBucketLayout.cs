@@ -1,8 +1,8 @@
 namespace Cairn.Crush.Mapping;
 
 /// <summary>
-/// The layout of a tree bucket: a binary tree in an array, where item i is at node 2i + 1 and a node's height is its number of trailing
-/// zeros.
+/// The layout of a tree bucket: a binary tree in an array, where item i is at node 2i + 1 and a node's height is its
+/// number of trailing zeros.
 /// </summary>
 internal static class TreeBucketLayout
 {

@@ -50,8 +50,8 @@ internal sealed partial class CrushCompiler
     }
 
     /// <summary>
-    /// Returns the buckets in source order, except that a bucket that is used before its definition comes before its parent. It avoids
-    /// recursion, because the nesting may be deep.
+    /// Returns the buckets in source order, except that a bucket that is used before its definition comes before its
+    /// parent. It avoids recursion, because the nesting may be deep.
     /// </summary>
     private List<BucketSyntax> SortByDependency()
     {
@@ -92,7 +92,8 @@ internal sealed partial class CrushCompiler
             if (open.Contains(bucket))
             {
                 throw token.CreateError(
-                    $"bucket '{bucket.Name.Text}' contains itself: {string.Join(" in ", path.Select(p => p.Bucket.Name.Text))}");
+                    $"bucket '{bucket.Name.Text}' contains itself: {string.Join(" in ", path.Select(p => p.Bucket.Name.Text))}"
+                );
             }
 
             if (!done.Contains(bucket))
@@ -112,7 +113,8 @@ internal sealed partial class CrushCompiler
 
         BucketAlgorithm algorithm = BucketAlgorithmNames.Find(syntax.Algorithm.Text)
             ?? throw syntax.Algorithm.CreateError(
-                $"unknown bucket alg '{syntax.Algorithm.Text}': expected uniform, list, tree, straw or straw2");
+                $"unknown bucket alg '{syntax.Algorithm.Text}': expected uniform, list, tree, straw or straw2"
+            );
         ImmutableArray<CrushItem> items = AssignItemPositions(syntax, algorithm);
         int id = syntax.Id ?? AllocateId();
         if (_buckets.ContainsKey(id))
@@ -134,7 +136,16 @@ internal sealed partial class CrushCompiler
         _items.Add(syntax.Name.Text, id);
         _buckets.Add(
             id,
-            new CrushBucket { Id = id, Name = syntax.Name.Text, Type = type, Algorithm = algorithm, Hash = syntax.Hash, Items = items });
+            new CrushBucket
+            {
+                Id = id,
+                Name = syntax.Name.Text,
+                Type = type,
+                Algorithm = algorithm,
+                Hash = syntax.Hash,
+                Items = items,
+            }
+        );
     }
 
     /// <summary>Places the items that have a position first. The others fill the free positions in order.</summary>
@@ -151,16 +162,19 @@ internal sealed partial class CrushCompiler
             sum += next.Weight;
             if (sum > uint.MaxValue)
             {
-                throw item.Name.CreateError($"the weights in bucket '{syntax.Name.Text}' overflow: their total exceeds 65535.99998");
+                throw item.Name.CreateError(
+                    $"the weights in bucket '{syntax.Name.Text}' overflow: their total exceeds 65535.99998"
+                );
             }
 
             if (algorithm == BucketAlgorithm.Uniform && uniform is uint expected && expected != next.Weight)
             {
                 throw item.Name.CreateError(
                     $"item '{item.Name.Text}' in uniform bucket '{syntax.Name.Text}' has weight "
-                    + $"{CrushWeightFormat.FormatExact(next.Weight)} "
-                    + "but previous item(s) have weight "
-                    + $"{CrushWeightFormat.FormatExact(expected)}; uniform bucket items must all have identical weights");
+                        + $"{CrushWeightFormat.FormatExact(next.Weight)} "
+                        + "but previous item(s) have weight "
+                        + $"{CrushWeightFormat.FormatExact(expected)}; uniform bucket items must all have identical weights"
+                );
             }
 
             uniform ??= next.Weight;
@@ -170,12 +184,15 @@ internal sealed partial class CrushCompiler
             }
             else if (position >= size)
             {
-                throw item.Name.CreateError($"item '{item.Name.Text}' in bucket '{syntax.Name.Text}' has pos {position} >= size {size}");
+                throw item.Name.CreateError(
+                    $"item '{item.Name.Text}' in bucket '{syntax.Name.Text}' has pos {position} >= size {size}"
+                );
             }
             else if (placed[position] is not null)
             {
                 throw item.Name.CreateError(
-                    $"item '{item.Name.Text}' in bucket '{syntax.Name.Text}' has explicit pos {position}, which is occupied");
+                    $"item '{item.Name.Text}' in bucket '{syntax.Name.Text}' has explicit pos {position}, which is occupied"
+                );
             }
             else
             {
@@ -208,7 +225,9 @@ internal sealed partial class CrushCompiler
         uint weight = CrushWeightFormat.ParseWeight(text);
         return id < 0 || weight <= _maxDeviceWeight << 16
             ? weight
-            : throw text.CreateError($"device weight limited to {_maxDeviceWeight}, but '{item.Name.Text}' has {text.Text}");
+            : throw text.CreateError(
+                $"device weight limited to {_maxDeviceWeight}, but '{item.Name.Text}' has {text.Text}"
+            );
     }
 
     private int AllocateId()

@@ -20,7 +20,8 @@ internal sealed partial class CrushCompiler
     private CrushCompiler(CrushSyntax syntax, CrushTextDialect dialect)
     {
         _syntax = syntax;
-        _maxDeviceWeight = dialect == CrushTextDialect.Pacific ? CrushText.MaxPacificDeviceWeight : CrushText.MaxDeviceWeight;
+        _maxDeviceWeight =
+            dialect == CrushTextDialect.Pacific ? CrushText.MaxPacificDeviceWeight : CrushText.MaxDeviceWeight;
     }
 
     public static CrushMap Compile(CrushSyntax syntax, CrushTextDialect dialect)
@@ -126,15 +127,18 @@ internal sealed partial class CrushCompiler
                 throw rule.IdToken.CreateError($"rule {rule.Id} already exists");
             }
 
-            rules.Add(rule.Id, new CrushRule
-            {
-                Id = rule.Id,
-                Name = rule.Name.Text,
-                Type = rule.Type,
-                MinSize = rule.MinSize,
-                MaxSize = rule.MaxSize,
-                Steps = [.. rule.Steps.Select(s => CompileStep(map, rule, s))],
-            });
+            rules.Add(
+                rule.Id,
+                new CrushRule
+                {
+                    Id = rule.Id,
+                    Name = rule.Name.Text,
+                    Type = rule.Type,
+                    MinSize = rule.MinSize,
+                    MaxSize = rule.MaxSize,
+                    Steps = [.. rule.Steps.Select(s => CompileStep(map, rule, s))],
+                }
+            );
         }
 
         return rules.ToImmutable();
@@ -177,7 +181,8 @@ internal sealed partial class CrushCompiler
         return map.Shadows.TryGetValue(new ShadowKey(item, classId), out int shadow)
             ? shadow
             : throw deviceClass.CreateError(
-                $"in rule '{rule.Name.Text}' item '{step.Name.Text}' has no shadow tree for class '{deviceClass.Text}'");
+                $"in rule '{rule.Name.Text}' item '{step.Name.Text}' has no shadow tree for class '{deviceClass.Text}'"
+            );
     }
 
     private ImmutableSortedDictionary<long, ChooseArgs> CompileChooseArgs(CrushMap map)
@@ -218,7 +223,9 @@ internal sealed partial class CrushCompiler
         {
             if (weights.Count != size)
             {
-                throw arg.BucketToken.CreateError($"bucket {arg.Bucket} needs exactly {size} weights but got {weights.Count}");
+                throw arg.BucketToken.CreateError(
+                    $"bucket {arg.Bucket} needs exactly {size} weights but got {weights.Count}"
+                );
             }
         }
 
@@ -229,7 +236,8 @@ internal sealed partial class CrushCompiler
 
         return new ChooseArg
         {
-            WeightSet = arg.WeightSet is { } sets ? [.. sets.Select(w => w.Select(CrushWeightFormat.ParseWeight).ToImmutableArray())]
+            WeightSet = arg.WeightSet is { } sets
+                ? [.. sets.Select(w => w.Select(CrushWeightFormat.ParseWeight).ToImmutableArray())]
                 : existing.WeightSet,
             Ids = arg.Ids is { } ids ? [.. ids] : existing.Ids,
         };

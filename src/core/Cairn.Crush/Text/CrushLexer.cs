@@ -1,6 +1,8 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>Splits the text of a map into words and brackets. <c>#</c> starts a comment that extends to the end of the line.</summary>
+/// <summary>
+/// Splits the text of a map into words and brackets. <c>#</c> starts a comment that extends to the end of the line.
+/// </summary>
 internal static class CrushLexer
 {
     public static List<Token> Tokenize(string text)
@@ -31,7 +33,13 @@ internal static class CrushLexer
             else
             {
                 int start = at++;
-                while (!IsBracket(c) && at < text.Length && !IsBracket(text[at]) && text[at] != '#' && !char.IsWhiteSpace(text[at]))
+                while (
+                    !IsBracket(c)
+                    && at < text.Length
+                    && !IsBracket(text[at])
+                    && text[at] != '#'
+                    && !char.IsWhiteSpace(text[at])
+                )
                 {
                     at++;
                 }

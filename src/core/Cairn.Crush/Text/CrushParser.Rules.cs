@@ -15,7 +15,8 @@ internal sealed partial class CrushParser
         Token idToken = Next;
         int id = ParseNonNegativeInteger("a rule id");
         Expect("type");
-        CrushRuleType type = TryConsume("replicated") ? CrushRuleType.Replicated
+        CrushRuleType type =
+            TryConsume("replicated") ? CrushRuleType.Replicated
             : TryConsume("erasure") ? CrushRuleType.Erasure
             : throw CreateUnexpectedTokenError("replicated or erasure");
         (int min, int max) = ParseSizes(type);
@@ -56,7 +57,12 @@ internal sealed partial class CrushParser
             case "noop":
                 return new StepSyntax(CrushOp.Noop, 0, default, null);
             case "take":
-                return new StepSyntax(CrushOp.Take, 0, ExpectName("an item"), TryConsume("class") ? ExpectName("a device class") : null);
+                return new StepSyntax(
+                    CrushOp.Take,
+                    0,
+                    ExpectName("an item"),
+                    TryConsume("class") ? ExpectName("a device class") : null
+                );
             case "emit":
                 return new StepSyntax(CrushOp.Emit, 0, default, null);
             case "choose":
@@ -64,15 +70,20 @@ internal sealed partial class CrushParser
             case "chooseleaf":
                 return ParseChoose(CrushOp.ChooseLeafFirstN, CrushOp.ChooseLeafIndep);
             default:
-                CrushOp op = CrushStepNames.FindSetStep(token.Text) ?? throw token.CreateError(
-                    $"unknown step '{token.Text}': expected take, choose, chooseleaf, emit, noop or one of {CrushStepNames.SetStepNames}");
+                CrushOp op = CrushStepNames.FindSetStep(token.Text)
+                    ?? throw token.CreateError(
+                        $"unknown step '{token.Text}': expected take, choose, chooseleaf, emit, noop or one of {CrushStepNames.SetStepNames}"
+                    );
                 return new StepSyntax(op, ParseNonNegativeInteger("a number"), default, null);
         }
     }
 
     private StepSyntax ParseChoose(CrushOp firstN, CrushOp indep)
     {
-        CrushOp op = TryConsume("firstn") ? firstN : TryConsume("indep") ? indep : throw CreateUnexpectedTokenError("firstn or indep");
+        CrushOp op =
+            TryConsume("firstn") ? firstN
+            : TryConsume("indep") ? indep
+            : throw CreateUnexpectedTokenError("firstn or indep");
         int count = ParseInteger("a count (0 means the pool's size)");
         Expect("type");
         return new StepSyntax(op, count, ExpectName("a type"), null);

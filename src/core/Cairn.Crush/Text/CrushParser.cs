@@ -3,7 +3,9 @@ using Cairn.Crush.Editing;
 
 namespace Cairn.Crush.Text;
 
-/// <summary>Parses the grammar of <c>crushtool -d</c>: declarations, then buckets, then rules, then choose_args.</summary>
+/// <summary>
+/// Parses the grammar of <c>crushtool -d</c>: declarations, then buckets, then rules, then choose_args.
+/// </summary>
 internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect dialect)
 {
     private int _position;
@@ -27,7 +29,8 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
             else if (map.Rules.Count > 0)
             {
                 throw Next.CreateError(
-                    $"expected rule, choose_args or end of input, found '{Next.Text}': buckets must be defined before rules");
+                    $"expected rule, choose_args or end of input, found '{Next.Text}': buckets must be defined before rules"
+                );
             }
             else
             {
@@ -65,7 +68,9 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
     {
         if (!IsName(Next.Text))
         {
-            throw Next.CreateError($"expected 'tunable', 'device', 'type', 'rule', 'choose_args' or a bucket type, found '{Next.Text}'");
+            throw Next.CreateError(
+                $"expected 'tunable', 'device', 'type', 'rule', 'choose_args' or a bucket type, found '{Next.Text}'"
+            );
         }
 
         Token type = Consume();
@@ -95,9 +100,13 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
 
         while (TryConsume("item"))
         {
-            bucket.Items.Add(new ItemSyntax(
-                ExpectName("an item name"), TryConsume("weight") ? Consume() : null,
-                TryConsume("pos") ? ParseNonNegativeInteger("a position") : null));
+            bucket.Items.Add(
+                new ItemSyntax(
+                    ExpectName("an item name"),
+                    TryConsume("weight") ? Consume() : null,
+                    TryConsume("pos") ? ParseNonNegativeInteger("a position") : null
+                )
+            );
         }
 
         Expect("}", "item or }");
@@ -114,7 +123,9 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
         }
 
         // Ceph truncates the id to a signed 32-bit value; the default set -1 is written as 18446744073709551615.
-        long number = long.TryParse(id.Text, NumberStyles.None, CultureInfo.InvariantCulture, out long small) ? small : long.MaxValue;
+        long number = long.TryParse(id.Text, NumberStyles.None, CultureInfo.InvariantCulture, out long small)
+            ? small
+            : long.MaxValue;
         var set = new ChooseArgsSyntax(unchecked((int)number), id);
         Expect("{");
         while (TryConsume("{"))
@@ -155,7 +166,9 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
             var weights = new List<Token>();
             while (!TryConsume("]"))
             {
-                weights.Add(Next.IsEnd ? throw Next.CreateError("expected a weight or ], found end of input") : Consume());
+                weights.Add(
+                    Next.IsEnd ? throw Next.CreateError("expected a weight or ], found end of input") : Consume()
+                );
             }
 
             arg.WeightSet.Add(weights);
@@ -196,7 +209,9 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
     private int ParseNonNegativeInteger(string what)
     {
         Token token = Next;
-        return token.Text.Length > 0 && token.Text.All(char.IsAsciiDigit) ? ParseInteger(what) : throw CreateUnexpectedTokenError(what);
+        return token.Text.Length > 0 && token.Text.All(char.IsAsciiDigit)
+            ? ParseInteger(what)
+            : throw CreateUnexpectedTokenError(what);
     }
 
     private int ParseNegativeInteger(string what)

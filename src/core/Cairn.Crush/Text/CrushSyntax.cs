@@ -18,7 +18,9 @@ internal sealed class CrushSyntax
 
 internal sealed record BucketSyntax(Token Type, Token Name)
 {
-    /// <summary>The bucket's id, or null if the text specifies none. If it specifies several, the last one wins.</summary>
+    /// <summary>
+    /// The bucket's id, or null if the text specifies none. If it specifies several, the last one wins.
+    /// </summary>
     public int? Id { get; set; }
 
     public Token IdToken { get; set; }
@@ -52,7 +54,9 @@ internal sealed record ChooseArgsSyntax(long Id, Token IdToken)
 
 internal sealed record ChooseArgSyntax(int Bucket, Token BucketToken)
 {
-    /// <summary>The weight set, or null if the text has none. An empty set overrides that of an earlier entry for the bucket.</summary>
+    /// <summary>
+    /// The weight set, or null if the text has none. An empty set overrides that of an earlier entry for the bucket.
+    /// </summary>
     public List<List<Token>>? WeightSet { get; set; }
 
     public List<int>? Ids { get; set; }

@@ -7,7 +7,8 @@ public enum CrushTextDialect
     Any,
 
     /// <summary>
-    /// Ceph 16: a rule must have min_size and max_size, and weights are written with 3 decimals, even if that loses precision.
+    /// Ceph 16: a rule must have min_size and max_size, and weights are written with 3 decimals, even if that loses
+    /// precision.
     /// </summary>
     Pacific,
 
@@ -15,18 +16,25 @@ public enum CrushTextDialect
     Quincy,
 }
 
-/// <summary>Reads and writes the text format of a CRUSH map, as used by <c>crushtool -c</c> and <c>crushtool -d</c>.</summary>
+/// <summary>
+/// Reads and writes the text format of a CRUSH map, as used by <c>crushtool -c</c> and <c>crushtool -d</c>.
+/// </summary>
 public static class CrushText
 {
     /// <summary>The maximum weight of one device, by convention in TiB.</summary>
     public const uint MaxDeviceWeight = 10_000;
 
-    /// <summary>The maximum device weight that Ceph 16 accepts in a text map, although disks have outgrown it.</summary>
+    /// <summary>
+    /// The maximum device weight that Ceph 16 accepts in a text map, although disks have outgrown it.
+    /// </summary>
     public const uint MaxPacificDeviceWeight = 100;
 
-    /// <exception cref="CrushTextException">The text is not valid. The message gives the line, the column and the problem.</exception>
+    /// <exception cref="CrushTextException">
+    /// The text is not valid. The message gives the line, the column and the problem.
+    /// </exception>
     public static CrushMap Read(string text, CrushTextDialect dialect = CrushTextDialect.Any) =>
         CrushCompiler.Compile(new CrushParser(CrushLexer.Tokenize(text), dialect).Parse(), dialect);
 
-    public static string Write(CrushMap map, CrushTextDialect dialect = CrushTextDialect.Any) => new CrushTextWriter(map, dialect).Write();
+    public static string Write(CrushMap map, CrushTextDialect dialect = CrushTextDialect.Any) =>
+        new CrushTextWriter(map, dialect).Write();
 }

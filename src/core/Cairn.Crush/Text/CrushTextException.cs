@@ -1,8 +1,11 @@
 namespace Cairn.Crush.Text;
 
-/// <summary>The exception that is thrown when the text of a CRUSH map cannot be parsed. It gives the position and the reason.</summary>
+/// <summary>
+/// The exception that is thrown when the text of a CRUSH map cannot be parsed. It gives the position and the reason.
+/// </summary>
 public sealed class CrushTextException(ErrorCode code, int line, int column, string problem)
-    : Exception($"line {line}, column {column}: {problem}"), IHasErrorCode
+    : Exception($"line {line}, column {column}: {problem}"),
+        IHasErrorCode
 {
     public ErrorCode Code { get; } = code;
 

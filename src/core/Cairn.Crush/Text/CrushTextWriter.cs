@@ -4,7 +4,9 @@ using System.Text;
 
 namespace Cairn.Crush.Text;
 
-/// <summary>Writes a map as <c>crushtool -d</c> does. It omits defaults, and writes children before their parents.</summary>
+/// <summary>
+/// Writes a map as <c>crushtool -d</c> does. It omits defaults, and writes children before their parents.
+/// </summary>
 internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
 {
     private readonly StringBuilder _text = new();
@@ -44,19 +46,24 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
         return _text.ToString();
     }
 
-    private void WriteLine(FormattableString line) => _text.Append(line.ToString(CultureInfo.InvariantCulture)).Append('\n');
+    private void WriteLine(FormattableString line) =>
+        _text.Append(line.ToString(CultureInfo.InvariantCulture)).Append('\n');
 
-    private string FormatWeight(uint weight) => dialect switch
-    {
-        CrushTextDialect.Pacific => CrushWeightFormat.Format(weight, 3),
-        CrushTextDialect.Quincy => CrushWeightFormat.Format(weight, 5),
-        _ => CrushWeightFormat.FormatExact(weight),
-    };
+    private string FormatWeight(uint weight) =>
+        dialect switch
+        {
+            CrushTextDialect.Pacific => CrushWeightFormat.Format(weight, 3),
+            CrushTextDialect.Quincy => CrushWeightFormat.Format(weight, 5),
+            _ => CrushWeightFormat.FormatExact(weight),
+        };
 
     private void WriteTunables()
     {
-        foreach (((string name, int value), (_, int legacy)) in CrushTunableNames.List(map.Tunables)
-            .Zip(CrushTunableNames.List(CrushTunables.Legacy)))
+        foreach (
+            ((string name, int value), (_, int legacy)) in CrushTunableNames
+                .List(map.Tunables)
+                .Zip(CrushTunableNames.List(CrushTunables.Legacy))
+        )
         {
             if (value != legacy)
             {

@@ -5,5 +5,6 @@ internal readonly record struct Token(string Text, int Line, int Column)
 {
     public bool IsEnd => Text.Length == 0;
 
-    public CrushTextException CreateError(string problem, ErrorCode code = ErrorCode.CrushMapInvalid) => new(code, Line, Column, problem);
+    public CrushTextException CreateError(string problem, ErrorCode code = ErrorCode.CrushMapInvalid) =>
+        new(code, Line, Column, problem);
 }

@@ -33,8 +33,8 @@ public sealed record CrushTestOptions
     public bool ShowUtilization { get; init; }
 
     /// <summary>
-    /// Whether to show utilization including devices with no stored or expected data. <see cref="ShowUtilization"/> takes precedence if
-    /// both are set.
+    /// Whether to show utilization including devices with no stored or expected data. <see cref="ShowUtilization"/>
+    /// takes precedence if both are set.
     /// </summary>
     public bool ShowUtilizationAll { get; init; }
 

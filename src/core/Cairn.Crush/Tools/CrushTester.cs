@@ -19,7 +19,9 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
     public const int DeviceLimit = 1 << 24;
 
     private readonly StringBuilder _line = new();
-    private readonly long[] _tries = new long[options.ShowChooseTries ? Math.Clamp(map.Tunables.ChooseTotalTries, 0, 1 << 20) : 0];
+    private readonly long[] _tries = new long[
+        options.ShowChooseTries ? Math.Clamp(map.Tunables.ChooseTotalTries, 0, 1 << 20) : 0
+    ];
 
     private bool ShowsUtilization => options.ShowUtilization || options.ShowUtilizationAll;
 
@@ -32,7 +34,8 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         if (options.ShowUtilizationAll)
         {
             error.Write(
-                $"devices weights (hex): [{string.Join(',', weights.Select(w => w.ToString("x", CultureInfo.InvariantCulture)))}]\n");
+                $"devices weights (hex): [{string.Join(',', weights.Select(w => w.ToString("x", CultureInfo.InvariantCulture)))}]\n"
+            );
         }
 
         bool every = options.MinRule is null or < 0 || options.MaxRule is null or < 0;
@@ -52,12 +55,13 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
 
         for (int i = 0; i < _tries.Length; i++)
         {
-            Print($"{i,2}: {_tries[i],9}");
+            Print($"{i, 2}: {_tries[i], 9}");
         }
     }
 
     /// <summary>
-    /// Returns the initial override weights of a test: the given ones, and 1.0 for every other device that is in a bucket.
+    /// Returns the initial override weights of a test: the given ones, and 1.0 for every other device that is in a
+    /// bucket.
     /// </summary>
     /// <exception cref="CrushException">A device id is beyond <see cref="DeviceLimit"/>.</exception>
     public static uint[] BuildWeights(CrushMap map, IReadOnlyDictionary<int, uint> given)
@@ -66,7 +70,8 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         {
             throw new CrushException(
                 ErrorCode.CrushMapTooComplex,
-                $"cannot test a map with device id {map.Mapper.MaxDevices - 1}: the maximum is {DeviceLimit - 1}");
+                $"cannot test a map with device id {map.Mapper.MaxDevices - 1}: the maximum is {DeviceLimit - 1}"
+            );
         }
 
         var weights = new uint[map.Mapper.MaxDevices];
@@ -140,7 +145,14 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         }
     }
 
-    private void Map(CrushRule rule, ReadOnlySpan<uint> inputs, int numRep, Span<int> results, Span<int> counts, uint[] weights)
+    private void Map(
+        CrushRule rule,
+        ReadOnlySpan<uint> inputs,
+        int numRep,
+        Span<int> results,
+        Span<int> counts,
+        uint[] weights
+    )
     {
         if (_tries.Length == 0)
         {
@@ -150,12 +162,25 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
 
         for (int i = 0; i < inputs.Length; i++)
         {
-            counts[i] = map.Mapper.Map(rule.Id, inputs[i], results.Slice(i * numRep, numRep), weights, chooseArgs: 0, _tries);
+            counts[i] = map.Mapper.Map(
+                rule.Id,
+                inputs[i],
+                results.Slice(i * numRep, numRep),
+                weights,
+                chooseArgs: 0,
+                _tries
+            );
         }
     }
 
     private void RecordMapping(
-        CrushRule rule, int numRep, int x, ReadOnlySpan<int> result, SortedDictionary<int, long> sizes, long[] stored)
+        CrushRule rule,
+        int numRep,
+        int x,
+        ReadOnlySpan<int> result,
+        SortedDictionary<int, long> sizes,
+        long[] stored
+    )
     {
         if (options.ShowMappings)
         {
@@ -179,12 +204,21 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         sizes[result.Length] = sizes.GetValueOrDefault(result.Length) + 1;
         if (options.ShowBadMappings && placed != numRep)
         {
-            _line.Clear().Append(CultureInfo.InvariantCulture, $"bad mapping rule {rule.Id} x {x} num_rep {numRep} result ");
+            _line
+                .Clear()
+                .Append(CultureInfo.InvariantCulture, $"bad mapping rule {rule.Id} x {x} num_rep {numRep} result ");
             PrintResultSet(result);
         }
     }
 
-    private void PrintTotals(CrushRule rule, int numRep, long total, SortedDictionary<int, long> sizes, long[] stored, uint[] weights)
+    private void PrintTotals(
+        CrushRule rule,
+        int numRep,
+        long total,
+        SortedDictionary<int, long> sizes,
+        long[] stored,
+        uint[] weights
+    )
     {
         foreach ((int size, long count) in sizes)
         {
@@ -214,12 +248,14 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
     {
         string text = ((double)value).ToString("G6", CultureInfo.InvariantCulture);
         int exponent = text.IndexOf('E', StringComparison.Ordinal);
-        return exponent < 0 ? text : text[..exponent] + "e" + text[exponent + 1] + text[(exponent + 2)..].PadLeft(2, '0');
+        return exponent < 0
+            ? text
+            : text[..exponent] + "e" + text[exponent + 1] + text[(exponent + 2)..].PadLeft(2, '0');
     }
 
     /// <summary>
-    /// Returns the maximum result size of the rule: the smallest number of buckets of any type that it chooses, or its count if that is
-    /// lower.
+    /// Returns the maximum result size of the rule: the smallest number of buckets of any type that it chooses, or its
+    /// count if that is lower.
     /// </summary>
     private int GetMaxResultSize(CrushRule rule)
     {
@@ -227,7 +263,8 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         CrushStep[] choices = [.. rule.Steps.Where(s => s.IsChoose)];
         foreach (IGrouping<int, CrushStep> steps in choices.GroupBy(s => s.Arg2))
         {
-            // The tool counts the buckets of a type once for each step that chooses the type, and takes the number wanted from the last.
+            // The tool counts the buckets of a type once for each step that chooses the type, and takes the number
+            // wanted from the last.
             int have = map.Buckets.Values.Count(b => b.Type == steps.Key) * steps.Count();
             int wanted = steps.Last().Arg1;
             int can = wanted > 0 ? Math.Min(wanted, have) : have;

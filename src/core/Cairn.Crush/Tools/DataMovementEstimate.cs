@@ -7,7 +7,14 @@ namespace Cairn.Crush.Tools;
 /// <param name="PositionsChanged">The number of positions whose device changed.</param>
 /// <param name="InputsTouched">The number of PGs in which at least one position changed.</param>
 /// <param name="Ideal">The share of all weight that shifted between devices. No algorithm can move less.</param>
-public sealed record DataMovementEstimate(long Inputs, long Replicas, long Moved, long PositionsChanged, long InputsTouched, double Ideal)
+public sealed record DataMovementEstimate(
+    long Inputs,
+    long Replicas,
+    long Moved,
+    long PositionsChanged,
+    long InputsTouched,
+    double Ideal
+)
 {
     public double MovedShare => Replicas == 0 ? 0 : (double)Moved / Replicas;
 
@@ -23,8 +30,14 @@ public sealed record DataMovementEstimate(long Inputs, long Replicas, long Moved
     /// <param name="numRep">The number of replicas or shards.</param>
     /// <param name="inputs">The CRUSH inputs of the PGs.</param>
     public static DataMovementEstimate Compare(
-        CrushMap before, ReadOnlySpan<uint> beforeWeights, CrushMap after,
-        ReadOnlySpan<uint> afterWeights, int rule, int numRep, ReadOnlySpan<uint> inputs)
+        CrushMap before,
+        ReadOnlySpan<uint> beforeWeights,
+        CrushMap after,
+        ReadOnlySpan<uint> afterWeights,
+        int rule,
+        int numRep,
+        ReadOnlySpan<uint> inputs
+    )
     {
         var old = new int[inputs.Length * numRep];
         var now = new int[inputs.Length * numRep];
@@ -51,12 +64,22 @@ public sealed record DataMovementEstimate(long Inputs, long Replicas, long Moved
         }
 
         return new DataMovementEstimate(
-            inputs.Length, replicas, moved, changed, touched, ComputeMinimumMovedFraction(before, beforeWeights, after, afterWeights));
+            inputs.Length,
+            replicas,
+            moved,
+            changed,
+            touched,
+            ComputeMinimumMovedFraction(before, beforeWeights, after, afterWeights)
+        );
     }
 
     // Half the sum of the changes in each device's share of the total weight.
     private static double ComputeMinimumMovedFraction(
-        CrushMap before, ReadOnlySpan<uint> beforeWeights, CrushMap after, ReadOnlySpan<uint> afterWeights)
+        CrushMap before,
+        ReadOnlySpan<uint> beforeWeights,
+        CrushMap after,
+        ReadOnlySpan<uint> afterWeights
+    )
     {
         Dictionary<int, double> old = ComputeWeightFractions(before, beforeWeights);
         Dictionary<int, double> now = ComputeWeightFractions(after, afterWeights);

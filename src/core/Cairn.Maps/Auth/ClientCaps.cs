@@ -1,15 +1,20 @@
 namespace Cairn.Maps.Auth;
 
-/// <summary>The capabilities of one client, as the administrator wrote them: <c>mon 'allow r' osd 'allow rw pool=x'</c>.</summary>
+/// <summary>
+/// The capabilities of one client, as the administrator wrote them: <c>mon 'allow r' osd 'allow rw pool=x'</c>.
+/// </summary>
 /// <remarks>
-/// Capabilities are part of the OSDMap, so OSDs can check them without a lookup. Removing one takes effect at an epoch, like a blocklist
-/// entry. A client's certificate proves its identity. Daemons need no capabilities. Source: Ceph documentation, "User management".
+/// Capabilities are part of the OSDMap, so OSDs can check them without a lookup. Removing one takes effect at an epoch,
+/// like a blocklist entry. A client's certificate proves its identity. Daemons need no capabilities. Source: Ceph
+/// documentation, "User management".
 /// </remarks>
 /// <param name="Mon">The monitor capabilities. An empty string grants nothing.</param>
 /// <param name="Osd">The OSD capabilities. An empty string grants nothing.</param>
 public sealed record ClientCaps(string Mon, string Osd)
 {
-    /// <summary>The client that grants capabilities to others. It has all capabilities unless the map restricts them.</summary>
+    /// <summary>
+    /// The client that grants capabilities to others. It has all capabilities unless the map restricts them.
+    /// </summary>
     public const string Administrator = "client.admin";
 
     /// <summary>The client of the backup service. While it exists, the monitors expect its reports.</summary>
@@ -24,9 +29,13 @@ public sealed record ClientCaps(string Mon, string Osd)
 
     private static ClientCaps All { get; } = new(AllowAll, AllowAll);
 
-    /// <summary>Returns a client's capabilities. An entity that is not listed in the map has none, except for the administrator.</summary>
+    /// <summary>
+    /// Returns a client's capabilities. An entity that is not listed in the map has none, except for the administrator.
+    /// </summary>
     public static ClientCaps Get(OsdMap map, string entity) =>
-        map.Auth.TryGetValue(entity, out ClientCaps? caps) ? caps : entity == Administrator ? All : None;
+        map.Auth.TryGetValue(entity, out ClientCaps? caps) ? caps
+        : entity == Administrator ? All
+        : None;
 
     public static bool Exists(OsdMap map, string entity) => entity == Administrator || map.Auth.ContainsKey(entity);
 }

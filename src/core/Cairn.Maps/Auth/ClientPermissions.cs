@@ -6,10 +6,12 @@ using Cairn.Common;
 namespace Cairn.Maps.Auth;
 
 /// <summary>
-/// The effective object permissions of one entity: its capabilities, unless it is blocklisted. The result for the most recent map is
-/// cached, because every operation checks it and capabilities must be parsed from text.
+/// The effective object permissions of one entity: its capabilities, unless it is blocklisted. The result for the most
+/// recent map is cached, because every operation checks it and capabilities must be parsed from text.
 /// </summary>
-/// <param name="entity">The name in the entity's certificate, such as <c>client.backup</c>. Daemons have full access.</param>
+/// <param name="entity">
+/// The name in the entity's certificate, such as <c>client.backup</c>. Daemons have full access.
+/// </param>
 /// <param name="generation">The generation of the entity's certificate.</param>
 /// <param name="keyId">The ID of the certificate's key.</param>
 /// <param name="gateway">The client that acts for the entity, or null. The certificate is then the gateway's.</param>
@@ -21,7 +23,8 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
     public string Entity { get; } = entity;
 
     /// <summary>
-    /// A hash that distinguishes this entity's requests from those of other entities with the same client number. Never 0.
+    /// A hash that distinguishes this entity's requests from those of other entities with the same client number. Never
+    /// 0.
     /// </summary>
     public uint EntityHash { get; } = GetEntityHash(entity);
 
@@ -29,22 +32,32 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
 
     private bool IsClient { get; } = entity.StartsWith("client.", StringComparison.Ordinal);
 
-    /// <summary>Daemons share a value that no client can have. The monitors keep the clients' values distinct.</summary>
+    /// <summary>
+    /// Daemons share a value that no client can have. The monitors keep the clients' values distinct.
+    /// </summary>
     public static uint GetEntityHash(string name) =>
-        name.StartsWith("client.", StringComparison.Ordinal) ? Math.Max(2, Crc32C.Compute(Encoding.UTF8.GetBytes(name))) : 1;
+        name.StartsWith("client.", StringComparison.Ordinal)
+            ? Math.Max(2, Crc32C.Compute(Encoding.UTF8.GetBytes(name)))
+            : 1;
 
     public OsdCaps GetCaps(OsdMap map) => GetCacheEntry(map).Caps;
 
     /// <summary>
-    /// Returns an error message if the entity's certificate was revoked, in which case it has no capabilities, or null if the certificate
-    /// is valid.
+    /// Returns an error message if the entity's certificate was revoked, in which case it has no capabilities, or null
+    /// if the certificate is valid.
     /// </summary>
     public string? GetRevocationMessage(OsdMap map) => GetCacheEntry(map).Revocation;
 
-    /// <param name="incarnation">The random number that the client chose at startup. It allows a single process to be blocklisted.</param>
+    /// <param name="incarnation">
+    /// The random number that the client chose at startup. It allows a single process to be blocklisted.
+    /// </param>
     public bool IsBlocklisted(OsdMap map, ulong incarnation) =>
-        !map.Blocklist.IsEmpty && IsClient
-            && (GetCacheEntry(map) is { IsBlocklisted: true } || GetCacheEntry(map).BlocklistedIncarnations.Contains(incarnation));
+        !map.Blocklist.IsEmpty
+        && IsClient
+        && (
+            GetCacheEntry(map) is { IsBlocklisted: true }
+            || GetCacheEntry(map).BlocklistedIncarnations.Contains(incarnation)
+        );
 
     /// <summary>Whether the client has no access at all, in which case its requests are not worth buffering.</summary>
     public bool HasNoAccess(OsdMap map) =>
@@ -53,8 +66,12 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
     private CacheEntry GetCacheEntry(OsdMap map)
     {
         CacheEntry? cacheEntry = _cacheEntry;
-        if (cacheEntry is null || !ReferenceEquals(cacheEntry.Auth, map.Auth) || !ReferenceEquals(cacheEntry.Blocklist, map.Blocklist)
-            || !ReferenceEquals(cacheEntry.Revocations, map.Revocations))
+        if (
+            cacheEntry is null
+            || !ReferenceEquals(cacheEntry.Auth, map.Auth)
+            || !ReferenceEquals(cacheEntry.Blocklist, map.Blocklist)
+            || !ReferenceEquals(cacheEntry.Revocations, map.Revocations)
+        )
         {
             string? revocation = map.Revocations.GetRevocationMessage(gateway ?? Entity, generation, keyId, map.Epoch)
                 ?? (gateway is null ? null : MonCaps.GetActAsDenial(map, gateway, Entity));
@@ -63,9 +80,12 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
                 map.Blocklist,
                 map.Revocations,
                 revocation,
-                revocation is not null ? OsdCaps.Parse("") : IsClient ? OsdCaps.Parse(ClientCaps.Get(map, Entity).Osd) : OsdCaps.All,
+                revocation is not null ? OsdCaps.Parse("")
+                    : IsClient ? OsdCaps.Parse(ClientCaps.Get(map, Entity).Osd)
+                    : OsdCaps.All,
                 map.Blocklist.ContainsKey(Entity) || map.Blocklist.ContainsKey(gateway ?? Entity),
-                FindBlocklistedIncarnations(map));
+                FindBlocklistedIncarnations(map)
+            );
         }
 
         return cacheEntry;
@@ -76,9 +96,18 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
         string prefix = Entity + ":";
         return
         [
-            .. map.Blocklist.Keys.Where(k => k.StartsWith(prefix, StringComparison.Ordinal))
+            .. map
+                .Blocklist.Keys.Where(k => k.StartsWith(prefix, StringComparison.Ordinal))
                 .Select(k =>
-                    ulong.TryParse(k.AsSpan(prefix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out ulong number) ? number : 0)
+                    ulong.TryParse(
+                        k.AsSpan(prefix.Length),
+                        NumberStyles.None,
+                        CultureInfo.InvariantCulture,
+                        out ulong number
+                    )
+                        ? number
+                        : 0
+                ),
         ];
     }
 
@@ -89,5 +118,6 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
         string? Revocation,
         OsdCaps Caps,
         bool IsBlocklisted,
-        ImmutableArray<ulong> BlocklistedIncarnations);
+        ImmutableArray<ulong> BlocklistedIncarnations
+    );
 }

@@ -4,7 +4,9 @@ using Cairn.Maps.Wire;
 
 namespace Cairn.Maps.Auth;
 
-/// <summary>The IDs by which certificates and join tokens are listed and revoked. Both are the first 8 bytes of a hash.</summary>
+/// <summary>
+/// The IDs by which certificates and join tokens are listed and revoked. Both are the first 8 bytes of a hash.
+/// </summary>
 public static class CredentialIds
 {
     public static ulong FromHash(ReadOnlySpan<byte> hash) => BinaryPrimitives.ReadUInt64BigEndian(hash);
@@ -14,5 +16,7 @@ public static class CredentialIds
     public static string Format(ulong id) => id.ToString("x16", CultureInfo.InvariantCulture);
 
     public static bool TryParse(string text, out ulong id) =>
-        ulong.TryParse(text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out id) && text.Length == 16 && id != 0;
+        ulong.TryParse(text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out id)
+        && text.Length == 16
+        && id != 0;
 }

@@ -8,11 +8,14 @@ namespace Cairn.Maps.Auth;
 public readonly record struct DiskKeyName(Guid Osd, uint Epoch)
 {
     /// <returns>Null if this is not the name of a disk key.</returns>
-    public static DiskKeyName? Parse(string name) => name.Split('/') is ["luks", var osd, var epoch]
-        && Guid.TryParse(osd, out Guid uuid) && uint.TryParse(epoch, CultureInfo.InvariantCulture, out uint number)
-        && new DiskKeyName(uuid, number) is var parsed && $"{parsed}" == name
-        ? parsed
-        : null;
+    public static DiskKeyName? Parse(string name) =>
+        name.Split('/') is ["luks", var osd, var epoch]
+        && Guid.TryParse(osd, out Guid uuid)
+        && uint.TryParse(epoch, CultureInfo.InvariantCulture, out uint number)
+        && new DiskKeyName(uuid, number) is var parsed
+        && $"{parsed}" == name
+            ? parsed
+            : null;
 
     /// <inheritdoc/>
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"luks/{Osd}/{Epoch}");

@@ -3,13 +3,17 @@ using Cairn.Maps.Volumes;
 
 namespace Cairn.Maps.Auth;
 
-/// <summary>One <c>allow</c> clause of a capability with its restrictions, or a profile that stands for several clauses.</summary>
+/// <summary>
+/// One <c>allow</c> clause of a capability with its restrictions, or a profile that stands for several clauses.
+/// </summary>
 /// <param name="Pool">The pool name, or null for any pool.</param>
 /// <param name="Namespace">The namespace, or null for any namespace. A trailing <c>*</c> matches any suffix.</param>
 /// <param name="ObjectPrefix">The prefix that the object name must start with.</param>
 internal sealed record Grant(Access Access, string? Pool = null, string? Namespace = null, string ObjectPrefix = "")
 {
-    /// <summary>For a volume profile, which covers only the pool's volumes and their directory: what it allows.</summary>
+    /// <summary>
+    /// For a volume profile, which covers only the pool's volumes and their directory: what it allows.
+    /// </summary>
     public VolumeAccess VolumeAccess { get; init; }
 
     public bool IsVolumeProfile => VolumeAccess != VolumeAccess.None;
@@ -17,7 +21,9 @@ internal sealed record Grant(Access Access, string? Pool = null, string? Namespa
     /// <summary>The role that the grant confers, if any.</summary>
     public Role Role { get; init; }
 
-    /// <summary>The client that a gateway can act for, or that an issuer can add. A trailing <c>*</c> matches any suffix.</summary>
+    /// <summary>
+    /// The client that a gateway can act for, or that an issuer can add. A trailing <c>*</c> matches any suffix.
+    /// </summary>
     public string? User { get; init; }
 
     public bool IsRestricted => Pool is not null || Namespace is not null || ObjectPrefix.Length > 0;
@@ -32,6 +38,7 @@ internal sealed record Grant(Access Access, string? Pool = null, string? Namespa
         ns is not null && (VolumeNamespace.IsVolume(ns) || VolumeDirectory.IsDirectory(ns, name));
 
     private bool MatchesNamespace(string ns) =>
-        Namespace!.EndsWith('*') ? ns.AsSpan().StartsWith(Namespace.AsSpan(0, Namespace.Length - 1), StringComparison.Ordinal)
+        Namespace!.EndsWith('*')
+            ? ns.AsSpan().StartsWith(Namespace.AsSpan(0, Namespace.Length - 1), StringComparison.Ordinal)
             : ns == Namespace || StripeNamespace.BelongsTo(ns, Namespace);
 }

@@ -6,9 +6,10 @@ using Cairn.Maps.Volumes;
 namespace Cairn.Maps.Auth;
 
 /// <summary>
-/// Parses Ceph's capability syntax: <c>allow rw pool=a namespace=b, allow r</c>. Values may be quoted, and a space may replace the equals
-/// sign. The profiles are <c>profile volumes pool=vms [volume=db]</c> with its variants (see <see cref="VolumeAccess"/>), and those of
-/// <see cref="Role"/>. An invalid string grants nothing, because a partially parsed capability could grant more than was intended.
+/// Parses Ceph's capability syntax: <c>allow rw pool=a namespace=b, allow r</c>. Values may be quoted, and a space may
+/// replace the equals sign. The profiles are <c>profile volumes pool=vms [volume=db]</c> with its variants (see
+/// <see cref="VolumeAccess"/>), and those of <see cref="Role"/>. An invalid string grants nothing, because a partially
+/// parsed capability could grant more than was intended.
 /// </summary>
 internal static class GrantParser
 {
@@ -45,8 +46,20 @@ internal static class GrantParser
 
     private static Grant? ParseGrant(ReadOnlySpan<string> words, bool allowRestrictions, ref string error)
     {
-        if (words is ["profile", "osd-host" or "viewer" or "operator" or "pool-owner" or "gateway" or "volume-host" or "volume-host-issuer",
-            ..])
+        if (
+            words
+            is [
+                "profile",
+                "osd-host"
+                or "viewer"
+                or "operator"
+                or "pool-owner"
+                or "gateway"
+                or "volume-host"
+                or "volume-host-issuer",
+                ..,
+            ]
+        )
         {
             return ParseRole(words, isMonitor: !allowRestrictions, ref error);
         }
@@ -72,11 +85,18 @@ internal static class GrantParser
         for (int at = 2; at < words.Length; at++)
         {
             string key = words[at].Split('=')[0];
-            string? value = words[at].Length > key.Length ? words[at][(key.Length + 1)..] : at + 1 < words.Length ? words[++at] : null;
-            if (!allowRestrictions || string.IsNullOrEmpty(value)
-                || ApplyRestriction(grant, key, value.Trim('"', '\'')) is not { } restricted)
+            string? value =
+                words[at].Length > key.Length ? words[at][(key.Length + 1)..]
+                : at + 1 < words.Length ? words[++at]
+                : null;
+            if (
+                !allowRestrictions
+                || string.IsNullOrEmpty(value)
+                || ApplyRestriction(grant, key, value.Trim('"', '\'')) is not { } restricted
+            )
             {
-                error = allowRestrictions ? $"expected {RestrictionSyntax}, found '{words[at]}'"
+                error = allowRestrictions
+                    ? $"expected {RestrictionSyntax}, found '{words[at]}'"
                     : $"unexpected '{words[at]}' after the permissions";
                 return null;
             }
@@ -94,30 +114,47 @@ internal static class GrantParser
             ("osd-host", 2, true) => new Grant(Access.Read) { Role = Role.OsdHost },
             ("viewer", 2, true) => new Grant(Access.Read) { Role = Role.Viewer },
             ("operator", 2, true) => new Grant(Access.Read) { Role = Role.Viewer | Role.Operator },
-            ("pool-owner", 3, _) when GetValue(words, 2, "pool") is { } pool => new Grant(Access.Read | Access.Write, pool)
+            ("pool-owner", 3, _) when GetValue(words, 2, "pool") is { } pool => new Grant(
+                Access.Read | Access.Write,
+                pool
+            )
             {
-                Role = Role.PoolOwner, VolumeAccess = isMonitor ? VolumeAccess.Manage : VolumeAccess.None,
+                Role = Role.PoolOwner,
+                VolumeAccess = isMonitor ? VolumeAccess.Manage : VolumeAccess.None,
             },
-            ("gateway" or "volume-host-issuer", 3, true) when GetValue(words, 2, "user") is { } user && IsUserPattern(user) =>
-                new Grant(Access.None) { Role = words[1] == "gateway" ? Role.Gateway : Role.VolumeHostIssuer, User = user },
+            ("gateway" or "volume-host-issuer", 3, true)
+                when GetValue(words, 2, "user") is { } user && IsUserPattern(user) => new Grant(Access.None)
+            {
+                Role = words[1] == "gateway" ? Role.Gateway : Role.VolumeHostIssuer,
+                User = user,
+            },
             // No pool has an empty name, so only publications give this client access to objects.
-            ("volume-host", 2, _) => new Grant(isMonitor ? Access.None : Access.Read | Access.Write, Pool: "") { Role = Role.VolumeHost },
+            ("volume-host", 2, _) => new Grant(isMonitor ? Access.None : Access.Read | Access.Write, Pool: "")
+            {
+                Role = Role.VolumeHost,
+            },
             _ => null,
         };
-        error = grant is not null ? error
+        error =
+            grant is not null ? error
             : words[1] == "pool-owner" ? "expected 'profile pool-owner pool=NAME'"
             : !isMonitor && words[1] != "volume-host" ? $"profile {words[1]} is a mon capability"
-            : words[1] is "gateway" or "volume-host-issuer" ? $"expected 'profile {words[1]} user=client.NAME', where NAME may end with *"
+            : words[1] is "gateway" or "volume-host-issuer"
+                ? $"expected 'profile {words[1]} user=client.NAME', where NAME may end with *"
             : $"unexpected '{words[2]}' after profile {words[1]}";
         return grant;
     }
 
     private static bool IsUserPattern(string user) =>
-        EntityName.TryParse(user.EndsWith('*') ? user[..^1] + "x" : user, out EntityName name) && name.Type == EntityType.Client;
+        EntityName.TryParse(user.EndsWith('*') ? user[..^1] + "x" : user, out EntityName name)
+        && name.Type == EntityType.Client;
 
     private static string? GetValue(ReadOnlySpan<string> words, int at, string key) =>
-        at < words.Length && words[at].StartsWith(key + "=", StringComparison.Ordinal)
-            && words[at][(key.Length + 1)..].Trim('"', '\'') is { Length: > 0 } value ? value : null;
+        at < words.Length
+        && words[at].StartsWith(key + "=", StringComparison.Ordinal)
+        && words[at][(key.Length + 1)..].Trim('"', '\'') is { Length: > 0 } value
+            ? value
+            : null;
 
     private static Grant? ParseProfile(ReadOnlySpan<string> words, ref string error)
     {
@@ -128,11 +165,25 @@ internal static class GrantParser
             "volumes-admin" => VolumeAccess.Manage,
             _ => VolumeAccess.None,
         };
-        (string? pool, string? volume, string? id) = (GetValue(words, 2, "pool"), GetValue(words, 3, "volume"), GetValue(words, 4, "id"));
-        if (access == VolumeAccess.None || pool is null || words.Length != (volume is null ? 3 : id is null ? 4 : 5)
-            || (id is not null && !VolumeNames.IsValidId(id)))
+        (string? pool, string? volume, string? id) = (
+            GetValue(words, 2, "pool"),
+            GetValue(words, 3, "volume"),
+            GetValue(words, 4, "id")
+        );
+        if (
+            access == VolumeAccess.None
+            || pool is null
+            || words.Length
+                != (
+                    volume is null ? 3
+                    : id is null ? 4
+                    : 5
+                )
+            || (id is not null && !VolumeNames.IsValidId(id))
+        )
         {
-            error = "expected 'profile volumes pool=NAME [volume=NAME]' (or volumes-read-only, volumes-backup or volumes-admin) "
+            error =
+                "expected 'profile volumes pool=NAME [volume=NAME]' (or volumes-read-only, volumes-backup or volumes-admin) "
                 + "or one of the profiles viewer, operator, pool-owner, osd-host, gateway, volume-host and volume-host-issuer, "
                 + $"found '{string.Join(' ', words!)}'";
             return null;
@@ -142,17 +193,19 @@ internal static class GrantParser
         string? ns = volume is null ? null : VolumeNamespace.GetName(id ?? "unresolved");
         return new Grant(access == VolumeAccess.Read ? Access.Read : Access.Read | Access.Write, pool, ns)
         {
-            VolumeAccess = access, Role = words[1] == "volumes-backup" ? Role.VolumeBackup : Role.None,
+            VolumeAccess = access,
+            Role = words[1] == "volumes-backup" ? Role.VolumeBackup : Role.None,
         };
     }
 
-    private static Grant? ApplyRestriction(Grant grant, string key, string value) => key switch
-    {
-        "pool" => grant with { Pool = value },
-        "namespace" => grant with { Namespace = value },
-        "object_prefix" => grant with { ObjectPrefix = value },
-        _ => null,
-    };
+    private static Grant? ApplyRestriction(Grant grant, string key, string value) =>
+        key switch
+        {
+            "pool" => grant with { Pool = value },
+            "namespace" => grant with { Namespace = value },
+            "object_prefix" => grant with { ObjectPrefix = value },
+            _ => null,
+        };
 
     private static Access? ParseAccess(string text)
     {

@@ -14,7 +14,9 @@ public sealed class OsdCaps
     {
         _grants = grants;
         IsVolumeHost = grants.Any(static g => g.Role == Role.VolumeHost);
-        _unrestricted = grants.Where(static g => !g.IsRestricted).Aggregate(Access.None, static (all, grant) => all | grant.Access);
+        _unrestricted = grants
+            .Where(static g => !g.IsRestricted)
+            .Aggregate(Access.None, static (all, grant) => all | grant.Access);
     }
 
     /// <summary>Full access, which daemons have.</summary>

@@ -1,6 +1,8 @@
 namespace Cairn.Maps.Auth;
 
-/// <summary>The roles that capability profiles confer. <c>CommandPolicy</c> in Cairn.Monitor.State lists the commands of each.</summary>
+/// <summary>
+/// The roles that capability profiles confer. <c>CommandPolicy</c> in Cairn.Monitor.State lists the commands of each.
+/// </summary>
 [Flags]
 public enum Role
 {
@@ -9,14 +11,17 @@ public enum Role
     /// <summary>Reads the state of the cluster and of its daemons (<c>profile viewer</c>).</summary>
     Viewer = 1,
 
-    /// <summary>Maintains disks and hosts, but cannot destroy data or grant access (<c>profile operator</c>). Includes Viewer.</summary>
+    /// <summary>
+    /// Maintains disks and hosts, but cannot destroy data or grant access (<c>profile operator</c>). Includes Viewer.
+    /// </summary>
     Operator = 2,
 
     /// <summary>Manages the objects, volumes and settings of a pool (<c>profile pool-owner pool=NAME</c>).</summary>
     PoolOwner = 4,
 
     /// <summary>
-    /// Creates OSDs, gets their certificates or releases them until they first boot, and adds its own monitor (<c>profile osd-host</c>).
+    /// Creates OSDs, gets their certificates or releases them until they first boot, and adds its own monitor
+    /// (<c>profile osd-host</c>).
     /// </summary>
     OsdHost = 8,
 
@@ -29,6 +34,8 @@ public enum Role
     /// <summary>Adds volume hosts and gets their certificates (<c>profile volume-host-issuer user=NAME</c>).</summary>
     VolumeHostIssuer = 64,
 
-    /// <summary>Reads the volumes of a pool, and manages the snapshots of backups (<c>profile volumes-backup pool=NAME</c>).</summary>
+    /// <summary>
+    /// Reads the volumes of a pool, and manages the snapshots of backups (<c>profile volumes-backup pool=NAME</c>).
+    /// </summary>
     VolumeBackup = 128,
 }

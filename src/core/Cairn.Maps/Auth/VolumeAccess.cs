@@ -11,6 +11,8 @@ public enum VolumeAccess
     /// <summary>Write, create, clone, snapshot, restore and move to the trash (<c>profile volumes</c>).</summary>
     Use,
 
-    /// <summary>Remove snapshots, set schedules and limits, skip the trash and force changes (<c>profile volumes-admin</c>).</summary>
+    /// <summary>
+    /// Remove snapshots, set schedules and limits, skip the trash and force changes (<c>profile volumes-admin</c>).
+    /// </summary>
     Manage,
 }

@@ -7,8 +7,8 @@ using Google.Protobuf;
 namespace Cairn.Maps.Codecs;
 
 /// <summary>
-/// The canonical encoding of one map, split into segments. Segments that are unchanged from the previous map are reused, so an epoch with
-/// few changes is cheap to encode regardless of the number of OSDs.
+/// The canonical encoding of one map, split into segments. Segments that are unchanged from the previous map are
+/// reused, so an epoch with few changes is cheap to encode regardless of the number of OSDs.
 /// </summary>
 internal sealed class MapEncoding
 {
@@ -37,14 +37,29 @@ internal sealed class MapEncoding
         AddSegment(wire => wire.MaxPoolId = map.MaxPoolId);
         AddCachedSegment(map.Crush, wire => wire.Crush = CrushCodec.Encode(map.Crush));
         AddCachedSegment(map.PgTemp, () => EncodePgTemp(map.PgTemp));
-        AddCachedSegment(map.PrimaryTemp, wire => wire.PrimaryTemp.AddRange(map.PrimaryTemp.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
-        AddCachedSegment(map.PgUpmap, wire => wire.PgUpmap.AddRange(map.PgUpmap.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
-        AddCachedSegment(
-            map.PgUpmapItems, wire => wire.PgUpmapItems.AddRange(map.PgUpmapItems.Select(p => PoolCodec.ToWire(p.Key, p.Value))));
-        AddCachedSegment(map.Blocklist, wire => wire.Blocklist.AddRange(
-            map.Blocklist.Select(b => new Wire.BlocklistEntry { Entity = b.Key, UntilUnixMs = b.Value })));
-        AddCachedSegment(map.ErasureProfiles, wire => wire.ErasureProfiles.AddRange(
-            map.ErasureProfiles.Select(p => new Wire.ErasureProfile { Name = p.Key, Options = { PoolCodec.ToWire(p.Value) } })));
+        AddCachedSegment(map.PrimaryTemp, wire =>
+            wire.PrimaryTemp.AddRange(map.PrimaryTemp.Select(p => PoolCodec.ToWire(p.Key, p.Value)))
+        );
+        AddCachedSegment(map.PgUpmap, wire =>
+            wire.PgUpmap.AddRange(map.PgUpmap.Select(p => PoolCodec.ToWire(p.Key, p.Value)))
+        );
+        AddCachedSegment(map.PgUpmapItems, wire =>
+            wire.PgUpmapItems.AddRange(map.PgUpmapItems.Select(p => PoolCodec.ToWire(p.Key, p.Value)))
+        );
+        AddCachedSegment(map.Blocklist, wire =>
+            wire.Blocklist.AddRange(
+                map.Blocklist.Select(b => new Wire.BlocklistEntry { Entity = b.Key, UntilUnixMs = b.Value })
+            )
+        );
+        AddCachedSegment(map.ErasureProfiles, wire =>
+            wire.ErasureProfiles.AddRange(
+                map.ErasureProfiles.Select(p => new Wire.ErasureProfile
+                {
+                    Name = p.Key,
+                    Options = { PoolCodec.ToWire(p.Value) },
+                })
+            )
+        );
         AddSegment(wire =>
         {
             wire.FullRatio = map.FullRatio;
@@ -53,7 +68,13 @@ internal sealed class MapEncoding
             wire.MaxOsd = (uint)map.Osds.Length;
         });
         AddCachedSegment(map.Auth, wire => wire.Auth.AddRange(
-            map.Auth.Select(a => new Wire.AuthEntry { Entity = a.Key, Mon = a.Value.Mon, Osd = a.Value.Osd })));
+                map.Auth.Select(a => new Wire.AuthEntry
+                {
+                    Entity = a.Key,
+                    Mon = a.Value.Mon,
+                    Osd = a.Value.Osd,
+                })
+            ));
         _firstHistorySegment = _segments.Count;
         AddSegment(wire =>
         {
@@ -70,13 +91,21 @@ internal sealed class MapEncoding
             wire.NewestSnapshot = map.NewestSnapshot;
             wire.LastSnapshotEpoch = map.LastSnapshotEpoch.Value;
             wire.SnapshotTrims.AddRange(
-                map.SnapshotTrims.Select(static t => new Wire.SnapshotTrim { Pool = t.Key, Since = t.Value.Value }));
+                map.SnapshotTrims.Select(static t => new Wire.SnapshotTrim { Pool = t.Key, Since = t.Value.Value })
+            );
         });
-        AddCachedSegment(map.SnapshotSchedules,
-            wire => wire.SnapshotSchedules.AddRange(map.SnapshotSchedules.Values.Select(SnapshotScheduleCodec.ToWire)));
-        AddCachedSegment(map.PoolIdentities, wire => wire.PoolIdentities.AddRange(PoolCodec.ToWire(map.PoolIdentities)));
-        AddCachedSegment(map.VolumeFences ?? (object)"", wire => wire.VolumeFences = map.VolumeFences?.ToWire(Epoch.None));
-        AddCachedSegment(map.Revocations, wire => wire.Keys = map.Revocations.IsEmpty ? null : map.Revocations.ToWire());
+        AddCachedSegment(map.SnapshotSchedules, wire =>
+            wire.SnapshotSchedules.AddRange(map.SnapshotSchedules.Values.Select(SnapshotScheduleCodec.ToWire))
+        );
+        AddCachedSegment(map.PoolIdentities, wire =>
+            wire.PoolIdentities.AddRange(PoolCodec.ToWire(map.PoolIdentities))
+        );
+        AddCachedSegment(map.VolumeFences ?? (object)"", wire =>
+            wire.VolumeFences = map.VolumeFences?.ToWire(Epoch.None)
+        );
+        AddCachedSegment(map.Revocations, wire =>
+            wire.Keys = map.Revocations.IsEmpty ? null : map.Revocations.ToWire()
+        );
         _previous = null;
     }
 
@@ -84,7 +113,9 @@ internal sealed class MapEncoding
 
     public byte[] ToArray() => Join(_segments);
 
-    /// <summary>Computes the CRC, which stored incrementals contain. Only the digest covers the remaining segments.</summary>
+    /// <summary>
+    /// Computes the CRC, which stored incrementals contain. Only the digest covers the remaining segments.
+    /// </summary>
     public uint ComputeCrc()
     {
         uint crc = 0;
@@ -112,11 +143,14 @@ internal sealed class MapEncoding
 
     public bool IsSameAs(MapEncoding other)
     {
-        // Maps with the same number of OSD slots are split into the same segments. Other maps differ in at least one segment.
+        // Maps with the same number of OSD slots are split into the same segments. Other maps differ in at least one
+        // segment.
         bool same = _segments.Count == other._segments.Count;
         for (int i = 0; same && i < _segments.Count; i++)
         {
-            same = ReferenceEquals(_segments[i], other._segments[i]) || _segments[i].AsSpan().SequenceEqual(other._segments[i]);
+            same =
+                ReferenceEquals(_segments[i], other._segments[i])
+                || _segments[i].AsSpan().SequenceEqual(other._segments[i]);
         }
 
         return same;
@@ -130,8 +164,8 @@ internal sealed class MapEncoding
     }
 
     /// <summary>
-    /// Encodes pg_temp. A backfill has tens of thousands of entries and changes a few in each epoch, so one message object is reused for
-    /// all of them.
+    /// Encodes pg_temp. A backfill has tens of thousands of entries and changes a few in each epoch, so one message
+    /// object is reused for all of them.
     /// </summary>
     private static byte[] EncodePgTemp(ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>> temps)
     {
@@ -172,13 +206,15 @@ internal sealed class MapEncoding
 
     private void AddSegment(Action<Wire.OsdMapFull> fill) => _segments.Add(Encode(fill));
 
-    private void AddCachedSegment(object source, Action<Wire.OsdMapFull> fill) => AddCachedSegment(source, () => Encode(fill));
+    private void AddCachedSegment(object source, Action<Wire.OsdMapFull> fill) =>
+        AddCachedSegment(source, () => Encode(fill));
 
     private void AddCachedSegment(object source, Func<byte[]> encode)
     {
-        byte[] bytes = _previous is { } previous && ReferenceEquals(previous._parts[_parts.Count].Source, source)
-            ? previous._parts[_parts.Count].Bytes
-            : encode();
+        byte[] bytes =
+            _previous is { } previous && ReferenceEquals(previous._parts[_parts.Count].Source, source)
+                ? previous._parts[_parts.Count].Bytes
+                : encode();
         _segments.Add(bytes);
         _parts.Add((source, bytes));
     }
@@ -189,8 +225,10 @@ internal sealed class MapEncoding
         for (int first = 0; first < osds.Length; first += OsdsPerSegment)
         {
             int end = Math.Min(first + OsdsPerSegment, osds.Length);
-            if (end == Math.Min(first + OsdsPerSegment, previousOsds.Length)
-                && AreSame(osds.AsSpan()[first..end], previousOsds.AsSpan()[first..end]))
+            if (
+                end == Math.Min(first + OsdsPerSegment, previousOsds.Length)
+                && AreSame(osds.AsSpan()[first..end], previousOsds.AsSpan()[first..end])
+            )
             {
                 _segments.Add(_previous!._segments[_segments.Count]);
                 continue;

@@ -7,14 +7,10 @@ namespace Cairn.Maps.Codecs;
 public sealed class MapFormatException : Exception
 {
     public MapFormatException(string message)
-        : base(message)
-    {
-    }
+        : base(message) { }
 
     public MapFormatException(string message, Exception inner)
-        : base(message, inner)
-    {
-    }
+        : base(message, inner) { }
 
     /// <summary>Runs a decoder and converts any error caused by malformed input into this exception.</summary>
     internal static TResult DecodeOrThrow<TInput, TResult>(string what, TInput input, Func<TInput, TResult> decode)
@@ -24,8 +20,13 @@ public sealed class MapFormatException : Exception
             return decode(input);
         }
         catch (Exception e)
-            when (
-                e is InvalidProtocolBufferException or CrushException or ArgumentException or IndexOutOfRangeException or OverflowException)
+            when (e
+                    is InvalidProtocolBufferException
+                        or CrushException
+                        or ArgumentException
+                        or IndexOutOfRangeException
+                        or OverflowException
+            )
         {
             throw new MapFormatException($"invalid {what}: {e.Message}", e);
         }

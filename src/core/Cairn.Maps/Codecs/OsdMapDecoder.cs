@@ -26,17 +26,34 @@ internal static class OsdMapDecoder
             Flags = (OsdMapFlags)wire.Flags,
             Osds = ImmutableArray.Create(osds),
             Pools = wire.Pools.ToImmutableSortedDictionary(p => p.Id, PoolCodec.FromWire),
-            PoolIdentities = wire.PoolIdentities.ToImmutableSortedDictionary(static p => p.Pool, static p => p.Identity),
+            PoolIdentities = wire.PoolIdentities.ToImmutableSortedDictionary(
+                static p => p.Pool,
+                static p => p.Identity
+            ),
             MaxPoolId = wire.MaxPoolId,
             Crush = CrushCodec.Decode(wire.Crush),
             PgTemp = wire.PgTemp.ToImmutableSortedDictionary(PoolCodec.DecodePg, PoolCodec.DecodeOsds),
             PrimaryTemp = wire.PrimaryTemp.ToImmutableSortedDictionary(PoolCodec.DecodePg, PoolCodec.DecodeOsd),
             PgUpmap = wire.PgUpmap.ToImmutableSortedDictionary(PoolCodec.DecodePg, PoolCodec.DecodeOsds),
-            PgUpmapItems = wire.PgUpmapItems.ToImmutableSortedDictionary(PoolCodec.DecodePg, PoolCodec.DecodeUpmapItems),
-            Blocklist = wire.Blocklist.ToImmutableSortedDictionary(b => b.Entity, b => b.UntilUnixMs, StringComparer.Ordinal),
-            Auth = wire.Auth.ToImmutableSortedDictionary(a => a.Entity, a => new ClientCaps(a.Mon, a.Osd), StringComparer.Ordinal),
+            PgUpmapItems = wire.PgUpmapItems.ToImmutableSortedDictionary(
+                PoolCodec.DecodePg,
+                PoolCodec.DecodeUpmapItems
+            ),
+            Blocklist = wire.Blocklist.ToImmutableSortedDictionary(
+                b => b.Entity,
+                b => b.UntilUnixMs,
+                StringComparer.Ordinal
+            ),
+            Auth = wire.Auth.ToImmutableSortedDictionary(
+                a => a.Entity,
+                a => new ClientCaps(a.Mon, a.Osd),
+                StringComparer.Ordinal
+            ),
             ErasureProfiles = wire.ErasureProfiles.ToImmutableSortedDictionary(
-                p => p.Name, p => PoolCodec.FromWire(p.Options), StringComparer.Ordinal),
+                p => p.Name,
+                p => PoolCodec.FromWire(p.Options),
+                StringComparer.Ordinal
+            ),
             FullRatio = wire.FullRatio,
             NearfullRatio = wire.NearfullRatio,
             BackfillfullRatio = wire.BackfillfullRatio,
@@ -44,14 +61,22 @@ internal static class OsdMapDecoder
             Milestone = wire.Milestone,
             RemovedPools = IdRangeSet.FromWire(wire.RemovedPools),
             Monitors = MonitorMap.FromWire(wire.Monitors),
-            Namespaces = NamespaceCodec.Apply(ImmutableSortedDictionary<NamespaceId, NamespaceState>.Empty, wire.Namespaces),
+            Namespaces = NamespaceCodec.Apply(
+                ImmutableSortedDictionary<NamespaceId, NamespaceState>.Empty,
+                wire.Namespaces
+            ),
             NamespacesPrunedIn = new Epoch(wire.NamespacesPrunedIn),
-            Snapshots = SnapshotSetCodec.Apply(ImmutableSortedDictionary<NamespaceId, SnapshotSet>.Empty, wire.Snapshots),
+            Snapshots = SnapshotSetCodec.Apply(
+                ImmutableSortedDictionary<NamespaceId, SnapshotSet>.Empty,
+                wire.Snapshots
+            ),
             NewestSnapshot = wire.NewestSnapshot,
             LastSnapshotEpoch = new Epoch(wire.LastSnapshotEpoch),
             SnapshotTrims = OsdMap.ApplySnapshotTrims(ImmutableSortedDictionary<long, Epoch>.Empty, wire.SnapshotTrims),
             SnapshotSchedules = SnapshotScheduleCodec.Apply(
-                ImmutableSortedDictionary<NamespaceId, SnapshotSchedule>.Empty, wire.SnapshotSchedules),
+                ImmutableSortedDictionary<NamespaceId, SnapshotSchedule>.Empty,
+                wire.SnapshotSchedules
+            ),
             VolumeFences = Volumes.VolumeFences.Apply(null, wire.VolumeFences),
             Revocations = RevocationList.FromWire(wire.Keys),
         };

@@ -21,16 +21,31 @@ internal static class OsdMapDiff
         AddScalars(delta, old, current);
         AddOsds(delta, old.Osds, current.Osds);
         AddPools(delta, old.Pools, current.Pools);
-        if (!ReferenceEquals(old.Crush, current.Crush) && !CrushCodec.Encode(old.Crush).Equals(CrushCodec.Encode(current.Crush)))
+        if (
+            !ReferenceEquals(old.Crush, current.Crush)
+            && !CrushCodec.Encode(old.Crush).Equals(CrushCodec.Encode(current.Crush))
+        )
         {
             delta.Crush = CrushCodec.Encode(current.Crush);
         }
 
-        delta.PgTemp.AddRange(DiffEntries(old.PgTemp, current.PgTemp, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire));
-        delta.PrimaryTemp.AddRange(DiffEntries(old.PrimaryTemp, current.PrimaryTemp, (a, b) => a == b, PoolCodec.ToWire));
-        delta.PgUpmap.AddRange(DiffEntries(old.PgUpmap, current.PgUpmap, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire));
+        delta.PgTemp.AddRange(
+            DiffEntries(old.PgTemp, current.PgTemp, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire)
+        );
+        delta.PrimaryTemp.AddRange(
+            DiffEntries(old.PrimaryTemp, current.PrimaryTemp, (a, b) => a == b, PoolCodec.ToWire)
+        );
+        delta.PgUpmap.AddRange(
+            DiffEntries(old.PgUpmap, current.PgUpmap, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire)
+        );
         delta.PgUpmapItems.AddRange(
-            DiffEntries(old.PgUpmapItems, current.PgUpmapItems, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire));
+            DiffEntries(
+                old.PgUpmapItems,
+                current.PgUpmapItems,
+                (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()),
+                PoolCodec.ToWire
+            )
+        );
         AddBlocklist(delta, old.Blocklist, current.Blocklist);
         AddAuth(delta, old.Auth, current.Auth);
         AddErasureProfiles(delta, old, current);
@@ -54,7 +69,9 @@ internal static class OsdMapDiff
             delta.Keys = current.Revocations.ToWire();
         }
 
-        delta.VolumeFences = ReferenceEquals(old.VolumeFences, current.VolumeFences) ? null : current.VolumeFences?.ToWire(old.Epoch);
+        delta.VolumeFences = ReferenceEquals(old.VolumeFences, current.VolumeFences)
+            ? null
+            : current.VolumeFences?.ToWire(old.Epoch);
         AddNamespaces(delta, old.Namespaces, current.Namespaces);
         AddSnapshots(delta, old, current);
         return delta;
@@ -113,7 +130,11 @@ internal static class OsdMapDiff
         }
     }
 
-    private static void AddOsds(Wire.OsdMapDelta delta, ImmutableArray<OsdState?> old, ImmutableArray<OsdState?> current)
+    private static void AddOsds(
+        Wire.OsdMapDelta delta,
+        ImmutableArray<OsdState?> old,
+        ImmutableArray<OsdState?> current
+    )
     {
         if (old == current)
         {
@@ -140,7 +161,10 @@ internal static class OsdMapDiff
     }
 
     private static void AddPools(
-        Wire.OsdMapDelta delta, ImmutableSortedDictionary<long, Pool> old, ImmutableSortedDictionary<long, Pool> current)
+        Wire.OsdMapDelta delta,
+        ImmutableSortedDictionary<long, Pool> old,
+        ImmutableSortedDictionary<long, Pool> current
+    )
     {
         if (ReferenceEquals(old, current))
         {
@@ -148,26 +172,37 @@ internal static class OsdMapDiff
         }
 
         delta.Pools.AddRange(
-            current.Values.Where(p => !old.TryGetValue(p.Id, out Pool? before) || !PoolCodec.AreEqual(before, p)).Select(PoolCodec.ToWire));
+            current
+                .Values.Where(p => !old.TryGetValue(p.Id, out Pool? before) || !PoolCodec.AreEqual(before, p))
+                .Select(PoolCodec.ToWire)
+        );
         delta.RemovedPools.AddRange(old.Keys.Where(id => !current.ContainsKey(id)));
     }
 
     // Returns new and changed entries. A removed entry is returned as an entry without OSDs.
     private static IEnumerable<Wire.PgOsds> DiffEntries<T>(
-        ImmutableSortedDictionary<PgId, T> old, ImmutableSortedDictionary<PgId, T> current, Func<T, T, bool> same,
-        Func<PgId, T, Wire.PgOsds> encode)
+        ImmutableSortedDictionary<PgId, T> old,
+        ImmutableSortedDictionary<PgId, T> current,
+        Func<T, T, bool> same,
+        Func<PgId, T, Wire.PgOsds> encode
+    )
     {
         if (ReferenceEquals(old, current))
         {
             yield break;
         }
 
-        // Both are sorted, so they are merged in one pass. A backfill has tens of thousands of entries and changes a few in each epoch.
-        using IEnumerator<KeyValuePair<PgId, T>> before = old.GetEnumerator(), after = current.GetEnumerator();
+        // Both are sorted, so they are merged in one pass. A backfill has tens of thousands of entries and changes a
+        // few in each epoch.
+        using IEnumerator<KeyValuePair<PgId, T>> before = old.GetEnumerator(),
+            after = current.GetEnumerator();
         (bool hasBefore, bool hasAfter) = (before.MoveNext(), after.MoveNext());
         while (hasBefore || hasAfter)
         {
-            int order = !hasAfter ? -1 : !hasBefore ? 1 : before.Current.Key.CompareTo(after.Current.Key);
+            int order =
+                !hasAfter ? -1
+                : !hasBefore ? 1
+                : before.Current.Key.CompareTo(after.Current.Key);
             if (order < 0)
             {
                 yield return new Wire.PgOsds { Pool = before.Current.Key.Pool, Seed = before.Current.Key.Seed };
@@ -183,7 +218,10 @@ internal static class OsdMapDiff
     }
 
     private static void AddBlocklist(
-        Wire.OsdMapDelta delta, ImmutableSortedDictionary<string, long> old, ImmutableSortedDictionary<string, long> current)
+        Wire.OsdMapDelta delta,
+        ImmutableSortedDictionary<string, long> old,
+        ImmutableSortedDictionary<string, long> current
+    )
     {
         if (ReferenceEquals(old, current))
         {
@@ -191,13 +229,18 @@ internal static class OsdMapDiff
         }
 
         delta.Blocklist.AddRange(
-            current.Where(b => !old.TryGetValue(b.Key, out long until) || until != b.Value)
-                .Select(b => new Wire.BlocklistEntry { Entity = b.Key, UntilUnixMs = b.Value }));
+            current
+                .Where(b => !old.TryGetValue(b.Key, out long until) || until != b.Value)
+                .Select(b => new Wire.BlocklistEntry { Entity = b.Key, UntilUnixMs = b.Value })
+        );
         delta.RemovedBlocklist.AddRange(old.Keys.Where(b => !current.ContainsKey(b)));
     }
 
     private static void AddAuth(
-        Wire.OsdMapDelta delta, ImmutableSortedDictionary<string, ClientCaps> old, ImmutableSortedDictionary<string, ClientCaps> current)
+        Wire.OsdMapDelta delta,
+        ImmutableSortedDictionary<string, ClientCaps> old,
+        ImmutableSortedDictionary<string, ClientCaps> current
+    )
     {
         if (ReferenceEquals(old, current))
         {
@@ -205,15 +248,23 @@ internal static class OsdMapDiff
         }
 
         delta.Auth.AddRange(
-            current.Where(a => !old.TryGetValue(a.Key, out ClientCaps? before) || before != a.Value)
-                .Select(a => new Wire.AuthEntry { Entity = a.Key, Mon = a.Value.Mon, Osd = a.Value.Osd }));
+            current
+                .Where(a => !old.TryGetValue(a.Key, out ClientCaps? before) || before != a.Value)
+                .Select(a => new Wire.AuthEntry
+                {
+                    Entity = a.Key,
+                    Mon = a.Value.Mon,
+                    Osd = a.Value.Osd,
+                })
+        );
         delta.RemovedAuth.AddRange(old.Keys.Where(a => !current.ContainsKey(a)));
     }
 
     private static void AddNamespaces(
         Wire.OsdMapDelta delta,
         ImmutableSortedDictionary<NamespaceId, NamespaceState> old,
-        ImmutableSortedDictionary<NamespaceId, NamespaceState> current)
+        ImmutableSortedDictionary<NamespaceId, NamespaceState> current
+    )
     {
         if (ReferenceEquals(old, current))
         {
@@ -221,9 +272,13 @@ internal static class OsdMapDiff
         }
 
         delta.Namespaces.AddRange(
-            current.Where(n => !old.TryGetValue(n.Key, out NamespaceState? before) || !ReferenceEquals(before, n.Value))
-                .Select(static n => NamespaceCodec.ToWire(n.Value)));
-        delta.Namespaces.AddRange(old.Keys.Where(id => !current.ContainsKey(id)).Select(NamespaceCodec.CreateRemovalEntry));
+            current
+                .Where(n => !old.TryGetValue(n.Key, out NamespaceState? before) || !ReferenceEquals(before, n.Value))
+                .Select(static n => NamespaceCodec.ToWire(n.Value))
+        );
+        delta.Namespaces.AddRange(
+            old.Keys.Where(id => !current.ContainsKey(id)).Select(NamespaceCodec.CreateRemovalEntry)
+        );
     }
 
     private static void AddSnapshots(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
@@ -235,17 +290,22 @@ internal static class OsdMapDiff
 
         if (!ReferenceEquals(old.SnapshotSchedules, current.SnapshotSchedules))
         {
-            delta.SnapshotSchedules.AddRange(SnapshotScheduleCodec.Diff(old.SnapshotSchedules, current.SnapshotSchedules));
+            delta.SnapshotSchedules.AddRange(
+                SnapshotScheduleCodec.Diff(old.SnapshotSchedules, current.SnapshotSchedules)
+            );
         }
 
         if (!ReferenceEquals(old.SnapshotTrims, current.SnapshotTrims))
         {
             delta.SnapshotTrims.AddRange(
-                current.SnapshotTrims.Where(t => old.SnapshotTrims.GetValueOrDefault(t.Key) != t.Value)
-                    .Select(static t => new Wire.SnapshotTrim { Pool = t.Key, Since = t.Value.Value }));
+                current
+                    .SnapshotTrims.Where(t => old.SnapshotTrims.GetValueOrDefault(t.Key) != t.Value)
+                    .Select(static t => new Wire.SnapshotTrim { Pool = t.Key, Since = t.Value.Value })
+            );
             delta.SnapshotTrims.AddRange(
                 old.SnapshotTrims.Keys.Where(p => !current.SnapshotTrims.ContainsKey(p))
-                    .Select(static p => new Wire.SnapshotTrim { Pool = p }));
+                    .Select(static p => new Wire.SnapshotTrim { Pool = p })
+            );
         }
     }
 
@@ -257,8 +317,14 @@ internal static class OsdMapDiff
         }
 
         delta.ErasureProfiles.AddRange(
-            current.ErasureProfiles.Where(p => !old.ErasureProfiles.TryGetValue(p.Key, out var before) || !before.SequenceEqual(p.Value))
-                .Select(p => new Wire.ErasureProfile { Name = p.Key, Options = { PoolCodec.ToWire(p.Value) } }));
-        delta.RemovedErasureProfiles.AddRange(old.ErasureProfiles.Keys.Where(p => !current.ErasureProfiles.ContainsKey(p)));
+            current
+                .ErasureProfiles.Where(p =>
+                    !old.ErasureProfiles.TryGetValue(p.Key, out var before) || !before.SequenceEqual(p.Value)
+                )
+                .Select(p => new Wire.ErasureProfile { Name = p.Key, Options = { PoolCodec.ToWire(p.Value) } })
+        );
+        delta.RemovedErasureProfiles.AddRange(
+            old.ErasureProfiles.Keys.Where(p => !current.ErasureProfiles.ContainsKey(p))
+        );
     }
 }

@@ -3,8 +3,8 @@ using Google.Protobuf;
 namespace Cairn.Maps.Codecs;
 
 /// <summary>
-/// Encodes an OSD's state as the fields that differ from a base state: a blank state in a full map, or the previous state in an
-/// incremental.
+/// Encodes an OSD's state as the fields that differ from a base state: a blank state in a full map, or the previous
+/// state in an incremental.
 /// </summary>
 internal static class OsdStateCodec
 {
@@ -122,8 +122,10 @@ internal static class OsdStateCodec
     }
 
     private static Status GetStatus(OsdState state) =>
-        (state.Up ? Status.Up : 0) | (state.New ? Status.New : 0) | (state.AutoOut ? Status.AutoOut : 0)
-            | (state.Destroyed ? Status.Destroyed : 0);
+        (state.Up ? Status.Up : 0)
+        | (state.New ? Status.New : 0)
+        | (state.AutoOut ? Status.AutoOut : 0)
+        | (state.Destroyed ? Status.Destroyed : 0);
 
     [Flags]
     private enum Status : uint

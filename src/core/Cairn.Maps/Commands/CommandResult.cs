@@ -2,12 +2,16 @@ namespace Cairn.Maps.Commands;
 
 public sealed partial class CommandResult
 {
-    /// <summary>The reason for a failure. Without a known code from the monitor, the status determines a general one.</summary>
-    public ErrorCode Code => ErrorCodes.FromNumber(ErrorNumber) ?? Status switch
-    {
-        CommandStatus.Invalid => ErrorCode.InvalidArgument,
-        CommandStatus.NotFound => ErrorCode.NotFound,
-        CommandStatus.Exists => ErrorCode.AlreadyExists,
-        _ => ErrorCode.Refused,
-    };
+    /// <summary>
+    /// The reason for a failure. Without a known code from the monitor, the status determines a general one.
+    /// </summary>
+    public ErrorCode Code =>
+        ErrorCodes.FromNumber(ErrorNumber)
+        ?? Status switch
+        {
+            CommandStatus.Invalid => ErrorCode.InvalidArgument,
+            CommandStatus.NotFound => ErrorCode.NotFound,
+            CommandStatus.Exists => ErrorCode.AlreadyExists,
+            _ => ErrorCode.Refused,
+        };
 }

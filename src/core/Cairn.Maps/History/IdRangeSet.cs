@@ -4,8 +4,8 @@ using Cairn.Maps.Codecs;
 namespace Cairn.Maps.History;
 
 /// <summary>
-/// A set of IDs stored as ranges. Pool IDs are assigned in ascending order, so the removed pools form at most one more range than there are
-/// remaining pools.
+/// A set of IDs stored as ranges. Pool IDs are assigned in ascending order, so the removed pools form at most one more
+/// range than there are remaining pools.
 /// </summary>
 public sealed class IdRangeSet
 {

@@ -1,29 +1,35 @@
 namespace Cairn.Maps.History;
 
 /// <summary>
-/// Checks whether a map descends from the current one. Monitors whose disks were restored from an older backup reuse the same epochs with
-/// different contents. A daemon that followed them would delete the pools that they do not know, or expose the objects of one pool in
-/// another. A higher epoch alone is therefore not enough.
+/// Checks whether a map descends from the current one. Monitors whose disks were restored from an older backup reuse
+/// the same epochs with different contents. A daemon that followed them would delete the pools that they do not know,
+/// or expose the objects of one pool in another. A higher epoch alone is therefore not enough.
 /// </summary>
 public static class MapLineage
 {
     /// <param name="current">The newest map that this process has.</param>
     /// <param name="offered">A map of the same or a later epoch.</param>
     /// <param name="ancestor">
-    /// A map from the sender's history, at the epoch of <paramref name="current"/> or at the preceding milestone. Null if none was sent.
+    /// A map from the sender's history, at the epoch of <paramref name="current"/> or at the preceding milestone. Null
+    /// if none was sent.
     /// </param>
-    /// <exception cref="DivergentMapException">The offered map does not descend from <paramref name="current"/>.</exception>
+    /// <exception cref="DivergentMapException">
+    /// The offered map does not descend from <paramref name="current"/>.
+    /// </exception>
     public static void RequireDescendant(OsdMap current, OsdMap offered, MapVersion? ancestor)
     {
         if (!IsDescendant(current, offered, ancestor))
         {
-            throw new DivergentMapException($"map {offered.Version} is not a successor of the local map {current.Version}");
+            throw new DivergentMapException(
+                $"map {offered.Version} is not a successor of the local map {current.Version}"
+            );
         }
     }
 
     /// <inheritdoc cref="RequireDescendant"/>
     /// <returns>
-    /// False only if there is evidence of a divergent history. Rebuilt monitors have no history older than the map that they started from.
+    /// False only if there is evidence of a divergent history. Rebuilt monitors have no history older than the map that
+    /// they started from.
     /// </returns>
     public static bool IsDescendant(OsdMap current, OsdMap offered, MapVersion? ancestor)
     {
@@ -47,6 +53,7 @@ public static class MapLineage
 
     /// <summary>Whether a history that contains the known map can also contain the current map.</summary>
     private static bool IsConsistentWith(MapVersion known, OsdMap current) =>
-        known.Epoch == current.Epoch ? known.Digest == current.Digest
-        : known.Epoch != current.MilestoneEpoch || current.Milestone == 0 || known.Digest == current.Milestone;
+        known.Epoch == current.Epoch
+            ? known.Digest == current.Digest
+            : known.Epoch != current.MilestoneEpoch || current.Milestone == 0 || known.Digest == current.Milestone;
 }

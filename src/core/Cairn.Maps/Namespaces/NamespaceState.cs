@@ -3,8 +3,8 @@ using System.Collections.Immutable;
 namespace Cairn.Maps.Namespaces;
 
 /// <summary>
-/// The state that the map holds for a namespace: which processes can write it, and whether it is being removed. Most namespaces have no
-/// such state.
+/// The state that the map holds for a namespace: which processes can write it, and whether it is being removed. Most
+/// namespaces have no such state.
 /// </summary>
 public sealed record NamespaceState(NamespaceId Id)
 {
@@ -12,21 +12,23 @@ public sealed record NamespaceState(NamespaceId Id)
     private CachedEncoding? _encoding;
 
     /// <summary>
-    /// The epoch of the most recent change. A request based on an older map is rejected, so at most one of two concurrent takeovers
-    /// succeeds.
+    /// The epoch of the most recent change. A request based on an older map is rejected, so at most one of two
+    /// concurrent takeovers succeeds.
     /// </summary>
     public Epoch Generation { get; init; }
 
     /// <summary>
-    /// The processes that are allowed to write, in order of arrival. If there are none, any client with the capability can write, unless
-    /// the namespace belongs to a volume.
+    /// The processes that are allowed to write, in order of arrival. If there are none, any client with the capability
+    /// can write, unless the namespace belongs to a volume.
     /// </summary>
     public ImmutableArray<NamespaceWriter> Writers { get; init; } = [];
 
     /// <summary>The endpoints at which clients of previous writers may reconnect, newest first.</summary>
     public ImmutableArray<PreviousServer> PreviousServers { get; init; } = [];
 
-    /// <summary>The hosts that can access the volume or one of its snapshots. The messages are never modified.</summary>
+    /// <summary>
+    /// The hosts that can access the volume or one of its snapshots. The messages are never modified.
+    /// </summary>
     public ImmutableArray<Wire.Publication> Publications { get; init; } = [];
 
     /// <summary>Null unless the namespace is in the trash.</summary>
@@ -36,15 +38,17 @@ public sealed record NamespaceState(NamespaceId Id)
     public bool IsEmpty => Writers.IsEmpty && PreviousServers.IsEmpty && Publications.IsEmpty && Removal is null;
 
     /// <summary>
-    /// This state's part of the map encoding. It is cached, because an epoch changes only a few of thousands of namespaces.
+    /// This state's part of the map encoding. It is cached, because an epoch changes only a few of thousands of
+    /// namespaces.
     /// </summary>
-    internal byte[] Encoding => _encoding is { } cached && ReferenceEquals(cached.State, this)
-        ? cached.Bytes
-        : (_encoding = new CachedEncoding(this, NamespaceCodec.Encode(this))).Bytes;
+    internal byte[] Encoding =>
+        _encoding is { } cached && ReferenceEquals(cached.State, this)
+            ? cached.Bytes
+            : (_encoding = new CachedEncoding(this, NamespaceCodec.Encode(this))).Bytes;
 
     /// <summary>
-    /// Whether another writer has taken over the namespace from the server at this endpoint. Clients that reconnect there are unaware of
-    /// the takeover.
+    /// Whether another writer has taken over the namespace from the server at this endpoint. Clients that reconnect
+    /// there are unaware of the takeover.
     /// </summary>
     public bool WasTakenOverFrom(string endpoint) => PreviousServers.Any(f => f.IsTakenOver && f.Name == endpoint);
 

@@ -6,17 +6,19 @@ namespace Cairn.Maps.Namespaces;
 /// <param name="Host">The host that the process reports it runs on. For display only.</param>
 /// <param name="SinceUnixMs">When the process became a writer, by the monitors' wall clock. For display only.</param>
 /// <param name="Since">
-/// Only requests sent with a map of this epoch or later are accepted. Reacquiring a namespace therefore also fences the process's own
-/// earlier requests.
+/// Only requests sent with a map of this epoch or later are accepted. Reacquiring a namespace therefore also fences the
+/// process's own earlier requests.
 /// </param>
 public sealed record NamespaceWriter(string Entity, ulong Incarnation, string Host, long SinceUnixMs, Epoch Since)
 {
-    /// <summary>The <see cref="Since"/> of a writer that keeps the lock, but must acquire it again before it can write.</summary>
+    /// <summary>
+    /// The <see cref="Since"/> of a writer that keeps the lock, but must acquire it again before it can write.
+    /// </summary>
     public static Epoch Suspended { get; } = new(uint.MaxValue);
 
     /// <summary>
-    /// For a server, the endpoint at which its clients reconnect after losing it. The next process at that endpoint continues to serve
-    /// them. Empty if the writer is not a server.
+    /// For a server, the endpoint at which its clients reconnect after losing it. The next process at that endpoint
+    /// continues to serve them. Empty if the writer is not a server.
     /// </summary>
     public string Endpoint { get; init; } = "";
 
@@ -30,5 +32,6 @@ public sealed record NamespaceWriter(string Entity, ulong Incarnation, string Ho
 
     public bool Matches(string entity, ulong incarnation) => Incarnation == incarnation && Entity == entity;
 
-    public override string ToString() => Host.Length > 0 ? $"{Entity}:{Incarnation} on {Host}" : $"{Entity}:{Incarnation}";
+    public override string ToString() =>
+        Host.Length > 0 ? $"{Entity}:{Incarnation} on {Host}" : $"{Entity}:{Incarnation}";
 }

@@ -3,14 +3,14 @@ using Cairn.Maps.Commands;
 namespace Cairn.Maps.Namespaces;
 
 /// <summary>
-/// The protocol by which a process takes over a namespace. First, the monitors record it as the writer in a new epoch. Then every PG of the
-/// pool replies to one request sent with that epoch: by then its primary has the map, rejects new operations from the previous writer, and
-/// has completed those in progress. From that point on, no write of the previous writer can still take effect, wherever it is queued, so
-/// reads are stable.
+/// The protocol by which a process takes over a namespace. First, the monitors record it as the writer in a new epoch.
+/// Then every PG of the pool replies to one request sent with that epoch: by then its primary has the map, rejects new
+/// operations from the previous writer, and has completed those in progress. From that point on, no write of the
+/// previous writer can still take effect, wherever it is queued, so reads are stable.
 /// </summary>
 /// <remarks>
-/// A primary that is partitioned together with the previous writer cannot commit anything on its own. The PG's next primary replies
-/// instead.
+/// A primary that is partitioned together with the previous writer cannot commit anything on its own. The PG's next
+/// primary replies instead.
 /// </remarks>
 public static class TakeoverProtocol
 {
@@ -26,31 +26,34 @@ public static class TakeoverProtocol
         string host,
         bool join,
         string endpoint = "",
-        bool isShared = false) => new()
-    {
-        NamespaceAcquire = new NamespaceAcquire
+        bool isShared = false
+    ) =>
+        new()
         {
-            Pool = id.Pool,
-            Namespace = id.Name,
-            SeenEpoch = seen.Value,
-            Entity = entity,
-            Incarnation = incarnation,
-            Host = host,
-            KeepWriters = join,
-            Endpoint = endpoint,
-            Shared = isShared,
-        },
-    };
+            NamespaceAcquire = new NamespaceAcquire
+            {
+                Pool = id.Pool,
+                Namespace = id.Name,
+                SeenEpoch = seen.Value,
+                Entity = entity,
+                Incarnation = incarnation,
+                Host = host,
+                KeepWriters = join,
+                Endpoint = endpoint,
+                Shared = isShared,
+            },
+        };
 
     /// <summary>
-    /// Whether a decision based on the map of the given epoch is still current. It is not for the later of two clients that take over a
-    /// namespace from the same owner, or for a client that has not seen the namespace's removal.
+    /// Whether a decision based on the map of the given epoch is still current. It is not for the later of two clients
+    /// that take over a namespace from the same owner, or for a client that has not seen the namespace's removal.
     /// </summary>
     public static bool IsUnchangedSince(OsdMap map, NamespaceId id, Epoch seen) =>
         (map.Namespaces.GetValueOrDefault(id)?.Generation ?? map.NamespacesPrunedIn) <= seen;
 
     /// <summary>
-    /// Returns the PGs that must reply before the new writer can start. PGs that split off later have their parent's map or a newer one.
+    /// Returns the PGs that must reply before the new writer can start. PGs that split off later have their parent's
+    /// map or a newer one.
     /// </summary>
     /// <param name="map">The map of the epoch in which the namespace was acquired, or a later one.</param>
     public static IEnumerable<PgId> GetBarrierPgs(OsdMap map, long pool)

@@ -1,8 +1,8 @@
 namespace Cairn.Maps.Namespaces;
 
 /// <summary>
-/// The namespace that stores a volume's data. Only the writers listed in the map can write it, so a write that was in flight when the
-/// volume was removed cannot create an orphaned object.
+/// The namespace that stores a volume's data. Only the writers listed in the map can write it, so a write that was in
+/// flight when the volume was removed cannot create an orphaned object.
 /// </summary>
 public static class VolumeNamespace
 {
@@ -12,5 +12,6 @@ public static class VolumeNamespace
 
     public static bool IsVolume(string ns) => ns.StartsWith(Prefix, StringComparison.Ordinal);
 
-    internal static string FormatNotLockedError(string ns) => $"namespace '{ns}' belongs to a volume and is not locked for writing";
+    internal static string FormatNotLockedError(string ns) =>
+        $"namespace '{ns}' belongs to a volume and is not locked for writing";
 }

@@ -3,10 +3,12 @@ using System.Globalization;
 namespace Cairn.Maps.Snapshots;
 
 /// <summary>
-/// A snapshot retention rule. For example, "daily=7" takes one snapshot a day and keeps the newest seven. All periods are in UTC, and weeks
-/// start on Monday.
+/// A snapshot retention rule. For example, "daily=7" takes one snapshot a day and keeps the newest seven. All periods
+/// are in UTC, and weeks start on Monday.
 /// </summary>
-/// <param name="PeriodSeconds">The length of a period in seconds, or 0 if <paramref name="PeriodMonths"/> specifies the length.</param>
+/// <param name="PeriodSeconds">
+/// The length of a period in seconds, or 0 if <paramref name="PeriodMonths"/> specifies the length.
+/// </param>
 /// <param name="PeriodMonths">The length of a period in calendar months.</param>
 /// <param name="Count">The number of periods whose snapshots are kept.</param>
 public readonly record struct RetentionRule(uint PeriodSeconds, uint PeriodMonths, uint Count)
@@ -24,15 +26,28 @@ public readonly record struct RetentionRule(uint PeriodSeconds, uint PeriodMonth
 
     private static readonly (string Name, uint Seconds, uint Months)[] Periods =
     [
-        ("hourly", Hour, 0), ("daily", Day, 0), ("weekly", Week, 0), ("monthly", 0, 1), ("yearly", 0, 12),
+        ("hourly", Hour, 0),
+        ("daily", Day, 0),
+        ("weekly", Week, 0),
+        ("monthly", 0, 1),
+        ("yearly", 0, 12),
     ];
 
-    private static readonly (char Unit, uint Seconds)[] Units = [('w', Week), ('d', Day), ('h', Hour), ('m', Minute), ('s', 1)];
+    private static readonly (char Unit, uint Seconds)[] Units =
+    [
+        ('w', Week),
+        ('d', Day),
+        ('h', Hour),
+        ('m', Minute),
+        ('s', 1),
+    ];
 
     /// <summary>The reason why the rule is invalid, or null if it is valid.</summary>
     public string? ValidationError =>
-        PeriodSeconds == 0 == (PeriodMonths == 0) ? "the retention period must be specified in either seconds or months, but not both"
-        : PeriodSeconds is > 0 and < MinPeriodSeconds ? $"the retention period must be at least {MinPeriodSeconds} seconds"
+        PeriodSeconds == 0 == (PeriodMonths == 0)
+            ? "the retention period must be specified in either seconds or months, but not both"
+        : PeriodSeconds is > 0 and < MinPeriodSeconds
+            ? $"the retention period must be at least {MinPeriodSeconds} seconds"
         : Count is 0 or > MaxCount ? $"the number of snapshots to keep must be between 1 and {MaxCount}, not {Count}"
         : null;
 
@@ -40,8 +55,10 @@ public readonly record struct RetentionRule(uint PeriodSeconds, uint PeriodMonth
     public static bool TryParse(string text, out RetentionRule rule)
     {
         rule = default;
-        if (text.Split('=') is not [var period, var number]
-            || !uint.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out uint count))
+        if (
+            text.Split('=') is not [var period, var number]
+            || !uint.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out uint count)
+        )
         {
             return false;
         }
@@ -50,9 +67,12 @@ public readonly record struct RetentionRule(uint PeriodSeconds, uint PeriodMonth
         {
             rule = new RetentionRule(named.Seconds, named.Months, count);
         }
-        else if (period.Length > 1 && Array.Find(Units, u => u.Unit == period[^1]) is { Seconds: > 0 } unit
+        else if (
+            period.Length > 1
+            && Array.Find(Units, u => u.Unit == period[^1]) is { Seconds: > 0 } unit
             && uint.TryParse(period[..^1], NumberStyles.None, CultureInfo.InvariantCulture, out uint multiplier)
-            && (ulong)multiplier * unit.Seconds <= uint.MaxValue)
+            && (ulong)multiplier * unit.Seconds <= uint.MaxValue
+        )
         {
             rule = new RetentionRule(multiplier * unit.Seconds, 0, count);
         }

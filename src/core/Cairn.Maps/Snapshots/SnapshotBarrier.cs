@@ -4,8 +4,8 @@ namespace Cairn.Maps.Snapshots;
 
 /// <summary>Decides whether clients must pause so that a snapshot is the same point in time for all of them.</summary>
 /// <remarks>
-/// A single process needs no pause: the reply to a write that is not in the snapshot informs it of the snapshot, and it passes that on to
-/// the next OSD. Two processes, however, may communicate in ways that the cluster cannot observe.
+/// A single process needs no pause: the reply to a write that is not in the snapshot informs it of the snapshot, and it
+/// passes that on to the next OSD. Two processes, however, may communicate in ways that the cluster cannot observe.
 /// </remarks>
 public static class SnapshotBarrier
 {
@@ -28,7 +28,8 @@ public static class SnapshotBarrier
     }
 
     /// <summary>
-    /// Whether a snapshot that was created without a pause really did not need one. Writers may have been added since the decision.
+    /// Whether a snapshot that was created without a pause really did not need one. Writers may have been added since
+    /// the decision.
     /// </summary>
     /// <param name="map">A map that contains the snapshot.</param>
     /// <param name="decidedIn">The epoch of the map that was passed to <see cref="NeedsPause"/>.</param>

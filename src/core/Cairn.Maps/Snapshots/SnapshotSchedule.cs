@@ -4,16 +4,18 @@ using Cairn.Maps.Namespaces;
 namespace Cairn.Maps.Snapshots;
 
 /// <summary>
-/// Decides which snapshots of a namespace the monitors create and remove automatically. The logic is pure: the time is passed in.
+/// Decides which snapshots of a namespace the monitors create and remove automatically. The logic is pure: the time is
+/// passed in.
 /// </summary>
 /// <remarks>
-/// No snapshot is removed because of its age. Each rule keeps a number of the most recent periods that have a snapshot, so a wall clock
-/// jump or a long monitor outage costs at most a few snapshots.
+/// No snapshot is removed because of its age. Each rule keeps a number of the most recent periods that have a snapshot,
+/// so a wall clock jump or a long monitor outage costs at most a few snapshots.
 /// </remarks>
 public sealed record SnapshotSchedule(NamespaceId Id, ImmutableArray<RetentionRule> Rules)
 {
     /// <summary>
-    /// The IDs of the snapshots that this schedule created and manages, in ascending order. Some may have been removed manually.
+    /// The IDs of the snapshots that this schedule created and manages, in ascending order. Some may have been removed
+    /// manually.
     /// </summary>
     public ImmutableArray<ulong> SnapshotIds { get; init; } = [];
 
@@ -21,13 +23,15 @@ public sealed record SnapshotSchedule(NamespaceId Id, ImmutableArray<RetentionRu
     public long LastUnixMs { get; init; }
 
     /// <summary>Whether a new period of any rule has begun since the last snapshot.</summary>
-    public bool IsDue(long unixMs) => LastUnixMs == 0 || Rules.Any(rule =>
-    {
-        // The monitors' clocks differ slightly, and one that lags must not create a second snapshot for the previous period. If it lags by
-        // more than a period, assume that the earlier clock was wrong.
-        long elapsed = rule.GetPeriodIndex(unixMs) - rule.GetPeriodIndex(LastUnixMs);
-        return elapsed is > 0 or < -1;
-    });
+    public bool IsDue(long unixMs) =>
+        LastUnixMs == 0
+        || Rules.Any(rule =>
+        {
+            // The monitors' clocks differ slightly, and one that lags must not create a second snapshot for the
+            // previous period. If it lags by more than a period, assume that the earlier clock was wrong.
+            long elapsed = rule.GetPeriodIndex(unixMs) - rule.GetPeriodIndex(LastUnixMs);
+            return elapsed is > 0 or < -1;
+        });
 
     /// <summary>Returns the snapshots in <see cref="SnapshotIds"/> that no rule retains any longer.</summary>
     /// <param name="live">The namespace's live snapshots.</param>

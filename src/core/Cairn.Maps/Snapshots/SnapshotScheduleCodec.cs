@@ -4,13 +4,19 @@ using Cairn.Maps.Namespaces;
 namespace Cairn.Maps.Snapshots;
 
 /// <summary>
-/// Encodes and decodes snapshot schedules. An incremental contains each changed schedule in full, and each removed one without rules.
+/// Encodes and decodes snapshot schedules. An incremental contains each changed schedule in full, and each removed one
+/// without rules.
 /// </summary>
 public static class SnapshotScheduleCodec
 {
     public static Wire.SnapshotSchedule ToWire(SnapshotSchedule schedule)
     {
-        var wire = new Wire.SnapshotSchedule { Pool = schedule.Id.Pool, Name = schedule.Id.Name, LastUnixMs = schedule.LastUnixMs };
+        var wire = new Wire.SnapshotSchedule
+        {
+            Pool = schedule.Id.Pool,
+            Name = schedule.Id.Name,
+            LastUnixMs = schedule.LastUnixMs,
+        };
         wire.Rules.AddRange(schedule.Rules.Select(ToWire));
         ulong previous = 0;
         foreach (ulong snapshotId in schedule.SnapshotIds)
@@ -23,13 +29,21 @@ public static class SnapshotScheduleCodec
     }
 
     public static IEnumerable<Wire.SnapshotSchedule> Diff(
-        ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> old, ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> current) =>
-        current.Where(s => !ReferenceEquals(old.GetValueOrDefault(s.Key), s.Value)).Select(static s => ToWire(s.Value))
-            .Concat(old.Keys.Where(id => !current.ContainsKey(id))
-                .Select(static id => new Wire.SnapshotSchedule { Pool = id.Pool, Name = id.Name }));
+        ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> old,
+        ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> current
+    ) =>
+        current
+            .Where(s => !ReferenceEquals(old.GetValueOrDefault(s.Key), s.Value))
+            .Select(static s => ToWire(s.Value))
+            .Concat(
+                old.Keys.Where(id => !current.ContainsKey(id))
+                    .Select(static id => new Wire.SnapshotSchedule { Pool = id.Pool, Name = id.Name })
+            );
 
     public static ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> Apply(
-        ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> old, IReadOnlyCollection<Wire.SnapshotSchedule> changes)
+        ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> old,
+        IReadOnlyCollection<Wire.SnapshotSchedule> changes
+    )
     {
         ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> current = old;
         foreach (Wire.SnapshotSchedule change in changes)
@@ -42,9 +56,15 @@ public static class SnapshotScheduleCodec
     }
 
     public static Wire.SnapshotRetention ToWire(RetentionRule rule) =>
-        new() { EverySeconds = rule.PeriodSeconds, EveryMonths = rule.PeriodMonths, Count = rule.Count };
+        new()
+        {
+            EverySeconds = rule.PeriodSeconds,
+            EveryMonths = rule.PeriodMonths,
+            Count = rule.Count,
+        };
 
-    public static RetentionRule FromWire(Wire.SnapshotRetention rule) => new(rule.EverySeconds, rule.EveryMonths, rule.Count);
+    public static RetentionRule FromWire(Wire.SnapshotRetention rule) =>
+        new(rule.EverySeconds, rule.EveryMonths, rule.Count);
 
     private static SnapshotSchedule FromWire(NamespaceId id, Wire.SnapshotSchedule wire)
     {

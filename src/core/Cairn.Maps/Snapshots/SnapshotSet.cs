@@ -4,8 +4,8 @@ using Cairn.Maps.Namespaces;
 namespace Cairn.Maps.Snapshots;
 
 /// <summary>
-/// The immutable set of live snapshots of a namespace, in ascending order. The map lists only existing snapshots, not removed ones, so it
-/// stays small regardless of turnover and does not depend on what a client has seen before.
+/// The immutable set of live snapshots of a namespace, in ascending order. The map lists only existing snapshots, not
+/// removed ones, so it stays small regardless of turnover and does not depend on what a client has seen before.
 /// </summary>
 public sealed class SnapshotSet
 {
@@ -44,7 +44,9 @@ public sealed class SnapshotSet
 
     public bool Contains(ulong snapshot) => Array.BinarySearch(_ids, snapshot) >= 0;
 
-    /// <summary>Whether any snapshot is newer than <paramref name="since"/> and not newer than <paramref name="upTo"/>.</summary>
+    /// <summary>
+    /// Whether any snapshot is newer than <paramref name="since"/> and not newer than <paramref name="upTo"/>.
+    /// </summary>
     public bool HasAnyInRange(ulong since, ulong upTo)
     {
         int at = Array.BinarySearch(_ids, since);
@@ -68,7 +70,8 @@ public sealed class SnapshotSet
     }
 
     /// <summary>
-    /// Returns this set's part of the map encoding. It is cached, because an epoch changes only a few of thousands of sets.
+    /// Returns this set's part of the map encoding. It is cached, because an epoch changes only a few of thousands of
+    /// sets.
     /// </summary>
     internal byte[] GetEncoding(NamespaceId id) => _encoding ??= SnapshotSetCodec.Encode(id, this);
 }

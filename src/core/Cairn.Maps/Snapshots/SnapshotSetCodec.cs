@@ -7,8 +7,8 @@ using Google.Protobuf.Collections;
 namespace Cairn.Maps.Snapshots;
 
 /// <summary>
-/// Encodes and decodes live snapshots. IDs are delta-encoded, so a snapshot takes about four bytes. An incremental contains only the
-/// snapshots that were added or removed.
+/// Encodes and decodes live snapshots. IDs are delta-encoded, so a snapshot takes about four bytes. An incremental
+/// contains only the snapshots that were added or removed.
 /// </summary>
 internal static class SnapshotSetCodec
 {
@@ -20,7 +20,9 @@ internal static class SnapshotSetCodec
     }
 
     public static IEnumerable<Wire.NamespaceSnapshots> Diff(
-        ImmutableSortedDictionary<NamespaceId, SnapshotSet> old, ImmutableSortedDictionary<NamespaceId, SnapshotSet> now)
+        ImmutableSortedDictionary<NamespaceId, SnapshotSet> old,
+        ImmutableSortedDictionary<NamespaceId, SnapshotSet> now
+    )
     {
         foreach (NamespaceId id in now.Keys.Union(old.Keys).Order())
         {
@@ -34,7 +36,9 @@ internal static class SnapshotSetCodec
     }
 
     public static ImmutableSortedDictionary<NamespaceId, SnapshotSet> Apply(
-        ImmutableSortedDictionary<NamespaceId, SnapshotSet> old, IReadOnlyCollection<Wire.NamespaceSnapshots> changes)
+        ImmutableSortedDictionary<NamespaceId, SnapshotSet> old,
+        IReadOnlyCollection<Wire.NamespaceSnapshots> changes
+    )
     {
         if (changes.Count == 0)
         {
@@ -102,14 +106,20 @@ internal static class SnapshotSetCodec
         {
             if (ids[i] <= ids[i - 1])
             {
-                throw new MapFormatException($"the snapshots of {change.Pool}:{change.Name} are not in ascending order");
+                throw new MapFormatException(
+                    $"the snapshots of {change.Pool}:{change.Name} are not in ascending order"
+                );
             }
         }
 
         return new SnapshotSet(ids, created);
     }
 
-    private static void AppendSnapshots(Wire.NamespaceSnapshots wire, ReadOnlySpan<ulong> ids, ReadOnlySpan<long> createdUnixS)
+    private static void AppendSnapshots(
+        Wire.NamespaceSnapshots wire,
+        ReadOnlySpan<ulong> ids,
+        ReadOnlySpan<long> createdUnixS
+    )
     {
         for (int i = 0; i < ids.Length; i++)
         {

@@ -24,30 +24,34 @@ public enum PgStates
     Repair = 1 << 14,
 }
 
-/// <summary>The only place that interprets the names which OSDs report, such as <c>active+undersized+degraded</c>.</summary>
+/// <summary>
+/// The only place that interprets the names which OSDs report, such as <c>active+undersized+degraded</c>.
+/// </summary>
 public static class PgStateNames
 {
-    public static PgStates Parse(string text) => text.Split('+').Aggregate(PgStates.None, static (all, name) => all | ParseStateName(name));
+    public static PgStates Parse(string text) =>
+        text.Split('+').Aggregate(PgStates.None, static (all, name) => all | ParseStateName(name));
 
-    private static PgStates ParseStateName(string name) => name switch
-    {
-        "active" => PgStates.Active,
-        "clean" => PgStates.Clean,
-        "peering" => PgStates.Peering,
-        "down" => PgStates.Down,
-        "incomplete" => PgStates.Incomplete,
-        "degraded" => PgStates.Degraded,
-        "undersized" => PgStates.Undersized,
-        "scrubbing" => PgStates.Scrubbing,
-        "repair" => PgStates.Repair,
-        "stale" => PgStates.Stale,
-        "inconsistent" => PgStates.Inconsistent,
-        "recovery_unfound" or "backfill_unfound" => PgStates.RecoveryUnfound,
-        "backfill_toofull" => PgStates.BackfillTooFull,
-        "recovery_toofull" => PgStates.RecoveryTooFull,
-        "unknown" => PgStates.Unknown,
-        _ => PgStates.None, // No check needs the other states: remapped, backfilling, ...
-    };
+    private static PgStates ParseStateName(string name) =>
+        name switch
+        {
+            "active" => PgStates.Active,
+            "clean" => PgStates.Clean,
+            "peering" => PgStates.Peering,
+            "down" => PgStates.Down,
+            "incomplete" => PgStates.Incomplete,
+            "degraded" => PgStates.Degraded,
+            "undersized" => PgStates.Undersized,
+            "scrubbing" => PgStates.Scrubbing,
+            "repair" => PgStates.Repair,
+            "stale" => PgStates.Stale,
+            "inconsistent" => PgStates.Inconsistent,
+            "recovery_unfound" or "backfill_unfound" => PgStates.RecoveryUnfound,
+            "backfill_toofull" => PgStates.BackfillTooFull,
+            "recovery_toofull" => PgStates.RecoveryTooFull,
+            "unknown" => PgStates.Unknown,
+            _ => PgStates.None, // No check needs the other states: remapped, backfilling, ...
+        };
 }
 
 public sealed partial class PgStat

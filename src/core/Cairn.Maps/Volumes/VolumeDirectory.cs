@@ -5,8 +5,9 @@ using Google.Protobuf;
 namespace Cairn.Maps.Volumes;
 
 /// <summary>
-/// The format of a pool's volume directory, as described in volumes.proto. Clients can write it until the monitors reserve it, so its
-/// content is hostile input: a record that fails validation becomes a damaged volume, which can be listed and removed but not opened.
+/// The format of a pool's volume directory, as described in volumes.proto. Clients can write it until the monitors
+/// reserve it, so its content is hostile input: a record that fails validation becomes a damaged volume, which can be
+/// listed and removed but not opened.
 /// </summary>
 public static class VolumeDirectory
 {
@@ -26,10 +27,14 @@ public static class VolumeDirectory
     public static string GetSnapshotKey(string id, ulong snapshot) => $"snapshot/{id}/{FormatSnapshotId(snapshot)}";
 
     /// <summary>Returns the value of the entry <see cref="VersionKey"/>.</summary>
-    public static byte[] EncodeVersion(ulong version) => Encoding.UTF8.GetBytes(version.ToString(CultureInfo.InvariantCulture));
+    public static byte[] EncodeVersion(ulong version) =>
+        Encoding.UTF8.GetBytes(version.ToString(CultureInfo.InvariantCulture));
 
     /// <summary>Returns the omap entries of a volume.</summary>
-    public static IEnumerable<KeyValuePair<string, byte[]>> Encode(VolumeRecord record, IEnumerable<SnapshotRecord> snapshots)
+    public static IEnumerable<KeyValuePair<string, byte[]>> Encode(
+        VolumeRecord record,
+        IEnumerable<SnapshotRecord> snapshots
+    )
     {
         yield return new(record.Trash is null ? GetRecordKey(record.Id) : "trash/" + record.Id, record.ToByteArray());
 
@@ -39,7 +44,9 @@ public static class VolumeDirectory
         }
     }
 
-    /// <summary>Decodes and validates the volumes in a directory, in order of ID. Entries that belong to no volume are ignored.</summary>
+    /// <summary>
+    /// Decodes and validates the volumes in a directory, in order of ID. Entries that belong to no volume are ignored.
+    /// </summary>
     public static IReadOnlyList<VolumeState> Decode(long pool, IEnumerable<KeyValuePair<string, byte[]>> entries)
     {
         SortedDictionary<string, VolumeState> volumes = new(StringComparer.Ordinal);
@@ -51,8 +58,9 @@ public static class VolumeDirectory
                 case ["volume" or "trash", var id] when VolumeNames.IsValidId(id):
                     volumes[id] = new VolumeState { Pool = pool, Record = DecodeRecord(pool, id, value) };
                     break;
-                case ["snapshot", var id, _] when TryParse(SnapshotRecord.Parser, value) is { } snapshot
-                    && key == GetSnapshotKey(id, snapshot.Snapshot):
+                case ["snapshot", var id, _]
+                    when TryParse(SnapshotRecord.Parser, value) is { } snapshot
+                        && key == GetSnapshotKey(id, snapshot.Snapshot):
                     snapshots.Add((id, snapshot));
                     break;
             }
@@ -61,7 +69,10 @@ public static class VolumeDirectory
         HashSet<(string, string)> names = [];
         foreach ((string id, SnapshotRecord snapshot) in snapshots.OrderByDescending(static s => s.Record.Snapshot))
         {
-            snapshot.Name = VolumeNames.ValidateSnapshot(snapshot.Name) is null && names.Add((id, snapshot.Name)) ? snapshot.Name : "";
+            snapshot.Name =
+                VolumeNames.ValidateSnapshot(snapshot.Name) is null && names.Add((id, snapshot.Name))
+                    ? snapshot.Name
+                    : "";
             if (volumes.TryGetValue(id, out VolumeState? volume))
             {
                 volume.Snapshots.Add(snapshot);
@@ -73,7 +84,14 @@ public static class VolumeDirectory
 
     /// <summary>Returns the record of a volume about which only the ID is known.</summary>
     public static VolumeRecord CreateDamagedRecord(string id, string damage) =>
-        new() { Id = id, Name = "damaged-" + id, Size = VolumeNames.BlockBytes, ObjectSize = 4 << 20, Damage = damage };
+        new()
+        {
+            Id = id,
+            Name = "damaged-" + id,
+            Size = VolumeNames.BlockBytes,
+            ObjectSize = 4 << 20,
+            Damage = damage,
+        };
 
     private static VolumeRecord DecodeRecord(long pool, string id, byte[] bytes)
     {
@@ -103,17 +121,24 @@ public static class VolumeDirectory
         IEnumerable<SizeHistoryEntry> sizes = record.SizeHistory.Append(SizeHistory.GetAtSnapshot(record, 0));
         long[] times =
         [
-            record.CreatedUnixMs, record.Job?.StartedUnixMs ?? 0, record.Trash?.RemovedUnixMs ?? 0, record.Mirror?.SynchronizedUnixMs ?? 0,
+            record.CreatedUnixMs,
+            record.Job?.StartedUnixMs ?? 0,
+            record.Trash?.RemovedUnixMs ?? 0,
+            record.Mirror?.SynchronizedUnixMs ?? 0,
         ];
         return record.Id != id ? "it has the ID of another volume"
             : VolumeNames.Validate(record.Name) is not null ? "the name is invalid"
             : VolumeNames.ValidateObjectSize(record.ObjectSize) is { } error ? error
-            : sizes.Any(static s => s.Size is 0 or > VolumeNames.MaxSize || s.PreviousSize > VolumeNames.MaxSize || s.ParentSize > s.Size)
+            : sizes.Any(static s =>
+                s.Size is 0 or > VolumeNames.MaxSize || s.PreviousSize > VolumeNames.MaxSize || s.ParentSize > s.Size
+            )
                 ? "a size is out of range"
             : times.Any(static t => t is < 0 or > MaxTimeMs) ? "a time is out of range"
             : new[] { record.OperationsPerSecond, record.BytesPerSecond }.Max() > long.MaxValue
-                || Math.Max(record.Version, record.ValidFrom) > MaxCounter ? "a limit or a version is out of range"
-            : record.Parent is { } parent && (!VolumeNames.IsValidId(parent.Id) || (parent.Pool, parent.Id) == (pool, id))
+            || Math.Max(record.Version, record.ValidFrom) > MaxCounter
+                ? "a limit or a version is out of range"
+            : record.Parent is { } parent
+            && (!VolumeNames.IsValidId(parent.Id) || (parent.Pool, parent.Id) == (pool, id))
                 ? "the parent is invalid"
             : record.Job is { } job && !IsValidJob(job) ? "its unfinished operation is invalid"
             : null;

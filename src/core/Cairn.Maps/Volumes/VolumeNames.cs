@@ -14,20 +14,26 @@ public static class VolumeNames
 
     public static bool IsValidId(string id) => id.Length == 32 && id.All(char.IsAsciiHexDigitLower);
 
-    /// <summary>Names appear in paths, URIs and unit names, so they must not contain characters that are special there.</summary>
+    /// <summary>
+    /// Names appear in paths, URIs and unit names, so they must not contain characters that are special there.
+    /// </summary>
     /// <returns>The validation error, or null.</returns>
     public static string? Validate(string name) =>
-        name.Length is > 0 and <= MaxChars && char.IsAsciiLetterOrDigit(name[0])
-            && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.')
+        name.Length is > 0 and <= MaxChars
+        && char.IsAsciiLetterOrDigit(name[0])
+        && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.')
             ? null
             : $"invalid volume name '{name}': it must start with a letter or digit, contain only letters, digits, '-', '_' and '.', "
                 + $"and be at most {MaxChars} characters long";
 
-    /// <summary>Names that are common in Ceph, such as timestamps, are allowed. Only digits would be ambiguous with an ID.</summary>
+    /// <summary>
+    /// Names that are common in Ceph, such as timestamps, are allowed. Only digits would be ambiguous with an ID.
+    /// </summary>
     /// <returns>The validation error, or null.</returns>
     public static string? ValidateSnapshot(string name) =>
-        name.Length is > 0 and <= MaxChars && !name.All(char.IsAsciiDigit)
-            && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.' or '+' or ':')
+        name.Length is > 0 and <= MaxChars
+        && !name.All(char.IsAsciiDigit)
+        && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.' or '+' or ':')
             ? null
             : $"invalid snapshot name '{name}': it must contain only letters, digits, '-', '_', '.', '+' and ':', "
                 + $"must not be all digits, and must be at most {MaxChars} characters long";
@@ -37,9 +43,10 @@ public static class VolumeNames
         size is > 0 and <= MaxSize ? null : $"invalid volume size {(long)size}: it must be between 1 byte and 1 EiB";
 
     /// <returns>The validation error, or null.</returns>
-    public static string? ValidateObjectSize(uint size) => size is >= MinObjectBytes and <= MaxObjectBytes && uint.IsPow2(size)
-        ? null
-        : $"invalid object size {(int)size}: it must be a power of two between 64 KiB and 32 MiB";
+    public static string? ValidateObjectSize(uint size) =>
+        size is >= MinObjectBytes and <= MaxObjectBytes && uint.IsPow2(size)
+            ? null
+            : $"invalid object size {(int)size}: it must be a power of two between 64 KiB and 32 MiB";
 
     public static ulong AlignSize(ulong size) => (size + BlockBytes - 1) / BlockBytes * BlockBytes;
 }

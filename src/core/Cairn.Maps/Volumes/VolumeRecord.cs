@@ -8,7 +8,8 @@ public sealed partial class VolumeRecord
     public const int MaxAncestors = 64;
 
     /// <summary>Whether an unfinished job has left a mixture of old and new data.</summary>
-    public bool IsInconsistent => Job?.Kind is VolumeJobKind.Import or VolumeJobKind.ImportDiff or VolumeJobKind.Restore;
+    public bool IsInconsistent =>
+        Job?.Kind is VolumeJobKind.Import or VolumeJobKind.ImportDiff or VolumeJobKind.Restore;
 
     /// <summary>Whether the volume has been removed, but its snapshots have not.</summary>
     public bool IsKeptForSnapshots => Trash is { HasRetentionAfterSnapshotsMs: true };
@@ -19,7 +20,8 @@ public sealed partial class VolumeRecord
     /// <summary>Returns why a handle on the current content is invalid, or null if it is valid.</summary>
     public string? GetInvalidationReason(ulong openedVersion, string entity, string host) =>
         Trash is not null ? $"volume '{Name}' has been removed"
-        : openedVersion < ValidFrom ? $"volume '{Name}' was restored, shrunk, overwritten by an import or removed after it was opened"
+        : openedVersion < ValidFrom
+            ? $"volume '{Name}' was restored, shrunk, overwritten by an import or removed after it was opened"
         : Fences.FirstOrDefault(f => f.Version > openedVersion && (f.Host == host || f.Host == entity)) is { } fence
             ? $"{fence.Host} was fenced from volume '{Name}' after opening the volume"
         : null;
@@ -28,8 +30,9 @@ public sealed partial class VolumeRecord
 public sealed partial class VolumeHandle
 {
     /// <summary>
-    /// How long a confirmation allows a process to answer reads from its own knowledge, without asking an OSD. Clients and monitors of all
-    /// releases must agree on it, because a forced change waits exactly this long for the processes that it evicts.
+    /// How long a confirmation allows a process to answer reads from its own knowledge, without asking an OSD. Clients
+    /// and monitors of all releases must agree on it, because a forced change waits exactly this long for the processes
+    /// that it evicts.
     /// </summary>
     public const long LeaseMs = 5_000;
 }

@@ -2,4 +2,8 @@ namespace Cairn.Monitor.State.Applying;
 
 /// <summary>The outcome of applying a log entry.</summary>
 /// <param name="Results">One result for each change, in order.</param>
-public sealed record AppliedEntry(MonitorState State, IReadOnlyList<ChangeResult> Results, IReadOnlyList<StateEvent> Events);
+public sealed record AppliedEntry(
+    MonitorState State,
+    IReadOnlyList<ChangeResult> Results,
+    IReadOnlyList<StateEvent> Events
+);

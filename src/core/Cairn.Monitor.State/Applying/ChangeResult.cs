@@ -17,7 +17,9 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     /// <summary>The ID of the snapshot that the change created, or 0 if it created none.</summary>
     public ulong Snapshot { get; init; }
 
-    /// <summary>The generation that a new certificate needs after keys were revoked or a join token was redeemed; otherwise 0.</summary>
+    /// <summary>
+    /// The generation that a new certificate needs after keys were revoked or a join token was redeemed; otherwise 0.
+    /// </summary>
     public uint Generation { get; init; }
 
     /// <summary>The entity whose join token was redeemed; otherwise empty.</summary>
@@ -32,7 +34,9 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     /// <summary>The epoch that contains the change, or the current epoch if nothing had to change.</summary>
     public uint Epoch { get; init; }
 
-    /// <summary>Whether the change cannot be applied yet and should be proposed again after <see cref="RetryAfterMs"/>.</summary>
+    /// <summary>
+    /// Whether the change cannot be applied yet and should be proposed again after <see cref="RetryAfterMs"/>.
+    /// </summary>
     public bool Retry { get; init; }
 
     public long RetryAfterMs { get; init; }
@@ -44,31 +48,57 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
 
     public static ChangeResult Invalid(string message) => Invalid(ErrorCode.InvalidArgument, message);
 
-    public static ChangeResult Invalid(ErrorCode code, string message) => new(CommandStatus.Invalid, message) { Code = code };
+    public static ChangeResult Invalid(ErrorCode code, string message) =>
+        new(CommandStatus.Invalid, message) { Code = code };
 
-    public static ChangeResult NotFound(ErrorCode code, string message) => new(CommandStatus.NotFound, message) { Code = code };
+    public static ChangeResult NotFound(ErrorCode code, string message) =>
+        new(CommandStatus.NotFound, message) { Code = code };
 
     public static ChangeResult Exists(string message) => Exists(ErrorCode.AlreadyExists, message);
 
-    public static ChangeResult Exists(ErrorCode code, string message) => new(CommandStatus.Exists, message) { Code = code };
+    public static ChangeResult Exists(ErrorCode code, string message) =>
+        new(CommandStatus.Exists, message) { Code = code };
 
-    public static ChangeResult Refused(ErrorCode code, string message) => new(CommandStatus.Refused, message) { Code = code };
+    public static ChangeResult Refused(ErrorCode code, string message) =>
+        new(CommandStatus.Refused, message) { Code = code };
 
-    public static ChangeResult RetryLater(string message, long afterMs = 0) => RetryLater(ErrorCode.Unavailable, message, afterMs);
+    public static ChangeResult RetryLater(string message, long afterMs = 0) =>
+        RetryLater(ErrorCode.Unavailable, message, afterMs);
 
     public static ChangeResult RetryLater(ErrorCode code, string message, long afterMs = 0) =>
-        Refused(code, message) with { Retry = true, RetryAfterMs = afterMs };
+        Refused(code, message) with
+        {
+            Retry = true,
+            RetryAfterMs = afterMs,
+        };
 
-    public CommandResult ToWire() => new()
-    {
-        Status = Status, Message = Message, Epoch = Epoch, Osd = Osd, Pool = Pool, Snapshot = Snapshot, Operation = Operation,
-        Generation = Generation, RedeemedEntity = RedeemedEntity, ErrorNumber = (uint)(Code ?? 0), Volume = Volume,
-    };
+    public CommandResult ToWire() =>
+        new()
+        {
+            Status = Status,
+            Message = Message,
+            Epoch = Epoch,
+            Osd = Osd,
+            Pool = Pool,
+            Snapshot = Snapshot,
+            Operation = Operation,
+            Generation = Generation,
+            RedeemedEntity = RedeemedEntity,
+            ErrorNumber = (uint)(Code ?? 0),
+            Volume = Volume,
+        };
 
-    public static ChangeResult FromWire(CommandResult result) => new(result.Status, result.Message)
-    {
-        Osd = result.Osd, Pool = result.Pool, Snapshot = result.Snapshot, Epoch = result.Epoch, Volume = result.Volume,
-        Operation = result.Operation,
-        Generation = result.Generation, RedeemedEntity = result.RedeemedEntity, Code = ErrorCodes.FromNumber(result.ErrorNumber),
-    };
+    public static ChangeResult FromWire(CommandResult result) =>
+        new(result.Status, result.Message)
+        {
+            Osd = result.Osd,
+            Pool = result.Pool,
+            Snapshot = result.Snapshot,
+            Epoch = result.Epoch,
+            Volume = result.Volume,
+            Operation = result.Operation,
+            Generation = result.Generation,
+            RedeemedEntity = result.RedeemedEntity,
+            Code = ErrorCodes.FromNumber(result.ErrorNumber),
+        };
 }

@@ -9,14 +9,16 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Applying;
 
-/// <summary>The pending state while a log entry is applied. Handlers modify it, and the result becomes one epoch.</summary>
+/// <summary>
+/// The pending state while a log entry is applied. Handlers modify it, and the result becomes one epoch.
+/// </summary>
 internal sealed class Draft
 {
     private readonly SortedDictionary<OsdId, string> _reasons = [];
     private OsdMap _map;
 
-    // A mutable copy of all OSDs, if any were set since the map was last read. A thousand consecutive changes therefore copy the array only
-    // once.
+    // A mutable copy of all OSDs, if any were set since the map was last read. A thousand consecutive changes therefore
+    // copy the array only once.
     private OsdState?[]? _newOsds;
 
     public Draft(MonitorState previousState, OsdMap map, Limits limits, uint featureLevel)
@@ -55,7 +57,6 @@ internal sealed class Draft
 
             return _map;
         }
-
         set => (_map, _newOsds) = (value, null);
     }
 
@@ -103,10 +104,13 @@ internal sealed class Draft
     public void SetOsdRecord(OsdId osd, OsdRecord record) => Osds = Osds.SetItem(osd, record);
 
     /// <summary>
-    /// Returns the state of an OSD in <see cref="Map"/>. Between calls to <see cref="SetOsd"/>, this is cheaper than reading the map.
+    /// Returns the state of an OSD in <see cref="Map"/>. Between calls to <see cref="SetOsd"/>, this is cheaper than
+    /// reading the map.
     /// </summary>
     public OsdState? GetOsd(OsdId osd) =>
-        _newOsds is null ? _map.GetOsd(osd) : (uint)osd.Value < _newOsds.Length ? _newOsds[osd.Value] : null;
+        _newOsds is null ? _map.GetOsd(osd)
+        : (uint)osd.Value < _newOsds.Length ? _newOsds[osd.Value]
+        : null;
 
     public void SetOsd(OsdId osd, OsdState? state)
     {
@@ -124,10 +128,13 @@ internal sealed class Draft
     /// <summary>Stores a namespace's state, or removes it from the map if the state is empty.</summary>
     public void SetNamespace(NamespaceState state) => Map = Map.WithNamespace(state, NextEpoch);
 
-    /// <summary>Records why an OSD went up, down, in or out. The reason appears in the change's event and in the cluster log.</summary>
+    /// <summary>
+    /// Records why an OSD went up, down, in or out. The reason appears in the change's event and in the cluster log.
+    /// </summary>
     public void SetChangeReason(OsdId osd, string reason) => _reasons[osd] = reason;
 
     public string? GetChangeReason(OsdId osd) => _reasons.GetValueOrDefault(osd);
 
-    public string FormatChangeReason(OsdId osd) => _reasons.TryGetValue(osd, out string? reason) && reason.Length > 0 ? $": {reason}" : "";
+    public string FormatChangeReason(OsdId osd) =>
+        _reasons.TryGetValue(osd, out string? reason) && reason.Length > 0 ? $": {reason}" : "";
 }

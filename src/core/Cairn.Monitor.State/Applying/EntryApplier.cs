@@ -21,12 +21,15 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Applying;
 
-/// <summary>Applies one log entry to the state. Each change edits the draft, and the draft becomes at most one new epoch.</summary>
+/// <summary>
+/// Applies one log entry to the state. Each change edits the draft, and the draft becomes at most one new epoch.
+/// </summary>
 internal static class EntryApplier
 {
     public static AppliedEntry Apply(MonitorState state, LogEntry entry)
     {
-        // A new leader that has not applied the entire log may underestimate the current level, and write an entry at a lower one.
+        // A new leader that has not applied the entire log may underestimate the current level, and write an entry at a
+        // lower one.
         uint featureLevel = Math.Max(state.ActiveFeatureLevel, entry.FeatureLevel);
         bool isProvisional = ProvisionalLevel.Matches(featureLevel, entry.ClockMs);
         if (!isProvisional)
@@ -35,7 +38,12 @@ internal static class EntryApplier
         }
 
         long clock = Math.Max(state.ClockMs, entry.ClockMs);
-        state = state with { ClockMs = clock, StampUnixMs = isProvisional ? clock : entry.StampUnixMs, ActiveFeatureLevel = featureLevel };
+        state = state with
+        {
+            ClockMs = clock,
+            StampUnixMs = isProvisional ? clock : entry.StampUnixMs,
+            ActiveFeatureLevel = featureLevel,
+        };
         return state.Map is null
             ? ApplyToUninitializedState(state, entry, featureLevel)
             : ApplyChanges(state, state.Map, entry, featureLevel);
@@ -43,10 +51,15 @@ internal static class EntryApplier
 
     private static AppliedEntry ApplyToUninitializedState(MonitorState state, LogEntry entry, uint featureLevel)
     {
-        var results = entry.Changes.Select(_ => ChangeResult.Refused(ErrorCode.Unavailable, "the cluster has not been initialized yet"))
+        var results = entry
+            .Changes.Select(_ =>
+                ChangeResult.Refused(ErrorCode.Unavailable, "the cluster has not been initialized yet")
+            )
             .ToArray();
         // Commands may arrive before the first leader has created the cluster.
-        int genesis = Enumerable.Range(0, entry.Changes.Count).FirstOrDefault(i => entry.Changes[i].Genesis is not null, -1);
+        int genesis = Enumerable
+            .Range(0, entry.Changes.Count)
+            .FirstOrDefault(i => entry.Changes[i].Genesis is not null, -1);
         if (genesis < 0)
         {
             return new AppliedEntry(state, results, []);
@@ -58,13 +71,19 @@ internal static class EntryApplier
             Epoch = new Epoch(1),
             ModifiedUnixMs = state.StampUnixMs,
             Crush = CrushMap.CreateDefault(),
-            Monitors = featureLevel == ProvisionalLevel.Level
-                ? MonitorMap.None
-                : MonitorMap.FromWire(entry.Changes[genesis].Genesis.Monitors),
+            Monitors =
+                featureLevel == ProvisionalLevel.Level
+                    ? MonitorMap.None
+                    : MonitorMap.FromWire(entry.Changes[genesis].Genesis.Monitors),
         };
         results[genesis] = ChangeResult.Ok("created the cluster") with { Epoch = 1 };
         StateEvent created = new(
-            StateEventKind.Map, Maps.Stats.HealthSeverity.HealthOk, $"cluster {map.Fsid} created", map.Epoch, OsdId.NoPrimary)
+            StateEventKind.Map,
+            Maps.Stats.HealthSeverity.HealthOk,
+            $"cluster {map.Fsid} created",
+            map.Epoch,
+            OsdId.NoPrimary
+        )
         {
             UnixMs = state.StampUnixMs,
         };
@@ -81,11 +100,19 @@ internal static class EntryApplier
         for (int i = 0; i < results.Length; i++)
         {
             Change change = entry.Changes[i];
-            bool isDestructive = !isProvisional
-                && (change.HasCheckedRevision || (change.Command is { } command && SafetyPolicy.IsForced(command) is not null));
-            results[i] = isDestructive && change.HasCheckedRevision && change.CheckedRevision != draft.SafetyRevision
-                ? ChangeResult.RetryLater(ErrorCode.ConcurrentChange, "another destructive change was applied after the safety check")
-                : ApplyChange(draft, change, resultCache, newCommands, results, i);
+            bool isDestructive =
+                !isProvisional
+                && (
+                    change.HasCheckedRevision
+                    || (change.Command is { } command && SafetyPolicy.IsForced(command) is not null)
+                );
+            results[i] =
+                isDestructive && change.HasCheckedRevision && change.CheckedRevision != draft.SafetyRevision
+                    ? ChangeResult.RetryLater(
+                        ErrorCode.ConcurrentChange,
+                        "another destructive change was applied after the safety check"
+                    )
+                    : ApplyChange(draft, change, resultCache, newCommands, results, i);
             draft.SafetyRevision += isDestructive && results[i].Status == CommandStatus.Ok ? 1u : 0;
         }
 
@@ -126,7 +153,10 @@ internal static class EntryApplier
         {
             Map = next,
             History = draft.TrimBefore > Epoch.None ? history.TrimTo(draft.TrimBefore) : history.TrimToLimit(),
-            Digests = ReferenceEquals(next, map) || next.Parent == 0 ? state.Digests : state.Digests.WithMap(map).WithMap(next),
+            Digests =
+                ReferenceEquals(next, map) || next.Parent == 0
+                    ? state.Digests
+                    : state.Digests.WithMap(map).WithMap(next),
             PgTempCache = pgTempCache,
             Osds = draft.Osds,
             Commands = resultCache,
@@ -149,44 +179,69 @@ internal static class EntryApplier
     }
 
     private static ChangeResult ApplyChange(
-        Draft draft, Change change, CommandResultCache resultCache, List<(Guid Id, int Index)> newCommands, ChangeResult[] results,
-        int index) => change.KindCase switch
-    {
-        Change.KindOneofCase.Command => ApplyCommand(draft, change, resultCache, newCommands, results, index),
-        Change.KindOneofCase.Refused => CheckDuplicateCommand(change.Refused.Id, resultCache, newCommands, results, index)
-            ?? ChangeResult.FromWire(change.Refused.Result),
-        Change.KindOneofCase.OsdBooted => OsdBootHandler.Apply(draft, change.OsdBooted),
-        Change.KindOneofCase.OsdMarkDown => OsdDownHandler.Apply(draft, change.OsdMarkDown),
-        Change.KindOneofCase.OsdMarkOut => OsdOutHandler.Apply(draft, change.OsdMarkOut),
-        Change.KindOneofCase.OsdAlive => OsdAliveHandler.Apply(draft, change.OsdAlive),
-        Change.KindOneofCase.PgTemp => PgTempHandler.Apply(draft, change.PgTemp),
-        Change.KindOneofCase.PoolFull => PoolFullHandler.Apply(draft, change.PoolFull),
-        Change.KindOneofCase.OsdFeatureLevel => OsdFeatureLevelHandler.Apply(draft, change.OsdFeatureLevel),
-        Change.KindOneofCase.RequireOsdLevel => OsdFeatureLevelHandler.Require(draft, change.RequireOsdLevel),
-        Change.KindOneofCase.MonitorMapInit => MonitorMembershipHandler.Initialize(draft, change.MonitorMapInit),
-        Change.KindOneofCase.MonitorReady => MonitorMembershipHandler.PromoteToMember(draft, change.MonitorReady),
-        Change.KindOneofCase.NamespacesRemoved => TrashHandler.RemovePurgedNamespaces(draft, change.NamespacesRemoved),
-        Change.KindOneofCase.SnapshotsTrimmed => SnapshotHandler.RecordTrimCompletion(draft, change.SnapshotsTrimmed),
-        Change.KindOneofCase.SnapshotsDue => SnapshotScheduleHandler.RunSchedules(draft),
-        Change.KindOneofCase.HealthUpdate => ClusterLogRecorder.RecordHealth(draft, change.HealthUpdate),
-        Change.KindOneofCase.Crash => CrashHandler.Record(draft, change.Crash),
-        Change.KindOneofCase.CatalogEnable => CatalogLoader.Enable(draft),
-        Change.KindOneofCase.CatalogFreeze => CatalogLoader.Freeze(draft, change.CatalogFreeze),
-        Change.KindOneofCase.CatalogLoad => CatalogLoader.Load(draft, change.CatalogLoad),
-        Change.KindOneofCase.HandlesExpired => VolumeOpenHandler.Expire(draft, change.HandlesExpired),
-        Change.KindOneofCase.OperationStep => OperationHandler.Advance(draft, change.OperationStep),
-        Change.KindOneofCase.TrimMaps => RequestMapTrim(draft, change.TrimMaps),
-        Change.KindOneofCase.Genesis => ChangeResult.Exists("the cluster has already been created"),
-        Change.KindOneofCase.Expire => ChangeResult.Ok(),
-        _ => ChangeResult.Invalid(ErrorCode.UpgradeRequired, "this monitor's release does not support this type of Raft log entry"),
-    };
+        Draft draft,
+        Change change,
+        CommandResultCache resultCache,
+        List<(Guid Id, int Index)> newCommands,
+        ChangeResult[] results,
+        int index
+    ) =>
+        change.KindCase switch
+        {
+            Change.KindOneofCase.Command => ApplyCommand(draft, change, resultCache, newCommands, results, index),
+            Change.KindOneofCase.Refused => CheckDuplicateCommand(
+                change.Refused.Id,
+                resultCache,
+                newCommands,
+                results,
+                index
+            ) ?? ChangeResult.FromWire(change.Refused.Result),
+            Change.KindOneofCase.OsdBooted => OsdBootHandler.Apply(draft, change.OsdBooted),
+            Change.KindOneofCase.OsdMarkDown => OsdDownHandler.Apply(draft, change.OsdMarkDown),
+            Change.KindOneofCase.OsdMarkOut => OsdOutHandler.Apply(draft, change.OsdMarkOut),
+            Change.KindOneofCase.OsdAlive => OsdAliveHandler.Apply(draft, change.OsdAlive),
+            Change.KindOneofCase.PgTemp => PgTempHandler.Apply(draft, change.PgTemp),
+            Change.KindOneofCase.PoolFull => PoolFullHandler.Apply(draft, change.PoolFull),
+            Change.KindOneofCase.OsdFeatureLevel => OsdFeatureLevelHandler.Apply(draft, change.OsdFeatureLevel),
+            Change.KindOneofCase.RequireOsdLevel => OsdFeatureLevelHandler.Require(draft, change.RequireOsdLevel),
+            Change.KindOneofCase.MonitorMapInit => MonitorMembershipHandler.Initialize(draft, change.MonitorMapInit),
+            Change.KindOneofCase.MonitorReady => MonitorMembershipHandler.PromoteToMember(draft, change.MonitorReady),
+            Change.KindOneofCase.NamespacesRemoved => TrashHandler.RemovePurgedNamespaces(
+                draft,
+                change.NamespacesRemoved
+            ),
+            Change.KindOneofCase.SnapshotsTrimmed => SnapshotHandler.RecordTrimCompletion(
+                draft,
+                change.SnapshotsTrimmed
+            ),
+            Change.KindOneofCase.SnapshotsDue => SnapshotScheduleHandler.RunSchedules(draft),
+            Change.KindOneofCase.HealthUpdate => ClusterLogRecorder.RecordHealth(draft, change.HealthUpdate),
+            Change.KindOneofCase.Crash => CrashHandler.Record(draft, change.Crash),
+            Change.KindOneofCase.CatalogEnable => CatalogLoader.Enable(draft),
+            Change.KindOneofCase.CatalogFreeze => CatalogLoader.Freeze(draft, change.CatalogFreeze),
+            Change.KindOneofCase.CatalogLoad => CatalogLoader.Load(draft, change.CatalogLoad),
+            Change.KindOneofCase.HandlesExpired => VolumeOpenHandler.Expire(draft, change.HandlesExpired),
+            Change.KindOneofCase.OperationStep => OperationHandler.Advance(draft, change.OperationStep),
+            Change.KindOneofCase.TrimMaps => RequestMapTrim(draft, change.TrimMaps),
+            Change.KindOneofCase.Genesis => ChangeResult.Exists("the cluster has already been created"),
+            Change.KindOneofCase.Expire => ChangeResult.Ok(),
+            _ => ChangeResult.Invalid(
+                ErrorCode.UpgradeRequired,
+                "this monitor's release does not support this type of Raft log entry"
+            ),
+        };
 
     /// <returns>
-    /// The earlier result if the command is a duplicate, or an error if it has no ID. Null if the command is new, in which case its result
-    /// will be cached.
+    /// The earlier result if the command is a duplicate, or an error if it has no ID. Null if the command is new, in
+    /// which case its result will be cached.
     /// </returns>
     private static ChangeResult? CheckDuplicateCommand(
-        ByteString commandId, CommandResultCache resultCache, List<(Guid Id, int Index)> newCommands, ChangeResult[] results, int index)
+        ByteString commandId,
+        CommandResultCache resultCache,
+        List<(Guid Id, int Index)> newCommands,
+        ChangeResult[] results,
+        int index
+    )
     {
         if (commandId.Length != 16)
         {
@@ -212,8 +267,13 @@ internal static class EntryApplier
     }
 
     private static ChangeResult ApplyCommand(
-        Draft draft, Change change, CommandResultCache resultCache, List<(Guid Id, int Index)> newCommands, ChangeResult[] results,
-        int index)
+        Draft draft,
+        Change change,
+        CommandResultCache resultCache,
+        List<(Guid Id, int Index)> newCommands,
+        ChangeResult[] results,
+        int index
+    )
     {
         Command command = change.Command;
         if (CheckDuplicateCommand(command.Id, resultCache, newCommands, results, index) is { } earlierResult)
@@ -237,7 +297,8 @@ internal static class EntryApplier
             string entity = sender?.Entity ?? "";
             ChangeResult result = command.Volume is not null
                 ? VolumeCommandHandler.Apply(draft, command, entity, sender?.Salt ?? 0)
-                : PoolIdentityHandler.Validate(draft, command) ?? CatalogLoader.RefuseCatalogBypass(draft, command)
+                : PoolIdentityHandler.Validate(draft, command)
+                    ?? CatalogLoader.RefuseCatalogBypass(draft, command)
                     ?? CommandDispatcher.Apply(draft, command, entity);
             OperationHandler.TrackCaRotation(draft, map.Revocations.TrustedCas, entity);
             return result;

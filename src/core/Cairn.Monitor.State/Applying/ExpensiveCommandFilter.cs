@@ -4,9 +4,9 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Applying;
 
 /// <summary>
-/// Keeps commands that were expensive to refuse out of the Raft log, such as a CRUSH map of many megabytes or one with slow rules.
-/// Otherwise every monitor would evaluate them again, and again on each restart. The log records the result instead, so that a retry gets
-/// the same reply.
+/// Keeps commands that were expensive to refuse out of the Raft log, such as a CRUSH map of many megabytes or one with
+/// slow rules. Otherwise every monitor would evaluate them again, and again on each restart. The log records the result
+/// instead, so that a retry gets the same reply.
 /// </summary>
 public static class ExpensiveCommandFilter
 {
@@ -19,10 +19,16 @@ public static class ExpensiveCommandFilter
         bool hasAny = false;
         for (int i = 0; i < trialResults.Count; i++)
         {
-            if (entry.Changes[i].Command is { } command && trialResults[i].Status != CommandStatus.Ok
-                && (trialResults[i].WasExpensive || command.CrushSetMap is not null))
+            if (
+                entry.Changes[i].Command is { } command
+                && trialResults[i].Status != CommandStatus.Ok
+                && (trialResults[i].WasExpensive || command.CrushSetMap is not null)
+            )
             {
-                entry.Changes[i] = new Change { Refused = new RememberedCommand { Id = command.Id, Result = trialResults[i].ToWire() } };
+                entry.Changes[i] = new Change
+                {
+                    Refused = new RememberedCommand { Id = command.Id, Result = trialResults[i].ToWire() },
+                };
                 hasAny = true;
             }
         }

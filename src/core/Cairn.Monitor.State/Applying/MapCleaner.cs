@@ -6,7 +6,8 @@ namespace Cairn.Monitor.State.Applying;
 
 /// <summary>Removes stale placement overrides from a map.</summary>
 /// <remarks>
-/// Source: Ceph, <c>OSDMap::clean_temps</c> and <c>maybe_remove_pg_upmaps</c>. A stale override would pin data to the wrong OSDs.
+/// Source: Ceph, <c>OSDMap::clean_temps</c> and <c>maybe_remove_pg_upmaps</c>. A stale override would pin data to the
+/// wrong OSDs.
 /// </remarks>
 internal static class MapCleaner
 {
@@ -27,7 +28,9 @@ internal static class MapCleaner
                 : map.Snapshots.RemoveRange(map.Snapshots.Keys.Where(n => map.RemovedPools.Contains(n.Pool))),
             SnapshotSchedules = ReferenceEquals(before.RemovedPools, map.RemovedPools)
                 ? map.SnapshotSchedules
-                : map.SnapshotSchedules.RemoveRange(map.SnapshotSchedules.Keys.Where(n => map.RemovedPools.Contains(n.Pool))),
+                : map.SnapshotSchedules.RemoveRange(
+                    map.SnapshotSchedules.Keys.Where(n => map.RemovedPools.Contains(n.Pool))
+                ),
             SnapshotTrims = ReferenceEquals(before.RemovedPools, map.RemovedPools)
                 ? map.SnapshotTrims
                 : map.SnapshotTrims.RemoveRange(map.SnapshotTrims.Keys.Where(map.RemovedPools.Contains)),
@@ -35,7 +38,8 @@ internal static class MapCleaner
         Func<OsdId, bool> isUp = map.IsUp;
         foreach ((PgId pg, ImmutableArray<OsdId> acting) in map.PgTemp)
         {
-            // A pg_temp below min_size serves no clients, but its OSDs may be the only source for backfilling the up set.
+            // A pg_temp below min_size serves no clients, but its OSDs may be the only source for backfilling the up
+            // set.
             if (!acting.Any(isUp))
             {
                 map = map with { PgTemp = map.PgTemp.Remove(pg) };
@@ -67,15 +71,24 @@ internal static class MapCleaner
             var kept = items.RemoveAll(i => map.GetOsd(i.From) is null || map.GetOsd(i.To) is not { In: true });
             if (kept.Length != items.Length)
             {
-                map = map with { PgUpmapItems = kept.IsEmpty ? map.PgUpmapItems.Remove(pg) : map.PgUpmapItems.SetItem(pg, kept) };
+                map = map with
+                {
+                    PgUpmapItems = kept.IsEmpty ? map.PgUpmapItems.Remove(pg) : map.PgUpmapItems.SetItem(pg, kept),
+                };
             }
         }
 
-        return map with { PgUpmapItems = map.PgUpmapItems.RemoveRange(UpmapValidator.FindInvalid(before, map)) };
+        return map with
+        {
+            PgUpmapItems = map.PgUpmapItems.RemoveRange(UpmapValidator.FindInvalid(before, map)),
+        };
     }
 
-    private static bool PgExists(OsdMap map, PgId pg) => map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum;
+    private static bool PgExists(OsdMap map, PgId pg) =>
+        map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum;
 
-    private static ImmutableSortedDictionary<PgId, T> Filter<T>(ImmutableSortedDictionary<PgId, T> all, Func<PgId, bool> predicate) =>
-        all.RemoveRange(all.Keys.Where(pg => !predicate(pg)));
+    private static ImmutableSortedDictionary<PgId, T> Filter<T>(
+        ImmutableSortedDictionary<PgId, T> all,
+        Func<PgId, bool> predicate
+    ) => all.RemoveRange(all.Keys.Where(pg => !predicate(pg)));
 }

@@ -7,7 +7,9 @@ using Cairn.Monitor.State.Namespaces;
 
 namespace Cairn.Monitor.State.Applying;
 
-/// <summary>Emits events that describe what a new epoch changed. It compares the two maps, so that no change is missed.</summary>
+/// <summary>
+/// Emits events that describe what a new epoch changed. It compares the two maps, so that no change is missed.
+/// </summary>
 internal static class MapEventWriter
 {
     public static void Write(Draft draft, OsdMap before, OsdMap after)
@@ -23,8 +25,13 @@ internal static class MapEventWriter
         {
             string set = OsdMapFlagNames.Format(after.Flags & ~before.Flags);
             string unset = OsdMapFlagNames.Format(before.Flags & ~after.Flags);
-            AddEvent(draft, StateEventKind.Flags, HealthSeverity.HealthOk,
-                $"flags{(set.Length > 0 ? $" set: {set}" : "")}{(unset.Length > 0 ? $" unset: {unset}" : "")}", OsdId.NoPrimary);
+            AddEvent(
+                draft,
+                StateEventKind.Flags,
+                HealthSeverity.HealthOk,
+                $"flags{(set.Length > 0 ? $" set: {set}" : "")}{(unset.Length > 0 ? $" unset: {unset}" : "")}",
+                OsdId.NoPrimary
+            );
         }
 
         if (!before.Crush.Equals(after.Crush))
@@ -62,7 +69,13 @@ internal static class MapEventWriter
         }
         else if (before is { Up: true } && !after.Up)
         {
-            AddEvent(draft, StateEventKind.OsdDown, HealthSeverity.HealthWarn, $"{osd} marked down{draft.FormatChangeReason(osd)}", osd);
+            AddEvent(
+                draft,
+                StateEventKind.OsdDown,
+                HealthSeverity.HealthWarn,
+                $"{osd} marked down{draft.FormatChangeReason(osd)}",
+                osd
+            );
         }
 
         if (before is not { In: true } && after.In)
@@ -71,7 +84,13 @@ internal static class MapEventWriter
         }
         else if (before is { In: true } && !after.In)
         {
-            AddEvent(draft, StateEventKind.OsdOut, HealthSeverity.HealthWarn, $"{osd} marked out{draft.FormatChangeReason(osd)}", osd);
+            AddEvent(
+                draft,
+                StateEventKind.OsdOut,
+                HealthSeverity.HealthWarn,
+                $"{osd} marked out{draft.FormatChangeReason(osd)}",
+                osd
+            );
         }
     }
 
@@ -81,17 +100,35 @@ internal static class MapEventWriter
         {
             if (!before.Pools.TryGetValue(pool.Id, out Pool? old))
             {
-                AddEvent(draft, StateEventKind.PoolCreated, HealthSeverity.HealthOk, $"pool '{pool.Name}' created", OsdId.NoPrimary);
+                AddEvent(
+                    draft,
+                    StateEventKind.PoolCreated,
+                    HealthSeverity.HealthOk,
+                    $"pool '{pool.Name}' created",
+                    OsdId.NoPrimary
+                );
             }
             else if (!old.Equals(pool))
             {
-                AddEvent(draft, StateEventKind.PoolChanged, HealthSeverity.HealthOk, $"pool '{pool.Name}' changed", OsdId.NoPrimary);
+                AddEvent(
+                    draft,
+                    StateEventKind.PoolChanged,
+                    HealthSeverity.HealthOk,
+                    $"pool '{pool.Name}' changed",
+                    OsdId.NoPrimary
+                );
             }
         }
 
         foreach (Pool pool in before.Pools.Values.Where(p => !after.Pools.ContainsKey(p.Id)))
         {
-            AddEvent(draft, StateEventKind.PoolRemoved, HealthSeverity.HealthOk, $"pool '{pool.Name}' removed", OsdId.NoPrimary);
+            AddEvent(
+                draft,
+                StateEventKind.PoolRemoved,
+                HealthSeverity.HealthOk,
+                $"pool '{pool.Name}' removed",
+                OsdId.NoPrimary
+            );
         }
     }
 
@@ -106,14 +143,25 @@ internal static class MapEventWriter
         {
             if (!before.Auth.TryGetValue(entity, out ClientCaps? oldCaps) || oldCaps != caps)
             {
-                AddEvent(draft, StateEventKind.Config, HealthSeverity.HealthOk,
-                    $"capabilities of {entity} set to mon '{caps.Mon}' osd '{caps.Osd}'", OsdId.NoPrimary);
+                AddEvent(
+                    draft,
+                    StateEventKind.Config,
+                    HealthSeverity.HealthOk,
+                    $"capabilities of {entity} set to mon '{caps.Mon}' osd '{caps.Osd}'",
+                    OsdId.NoPrimary
+                );
             }
         }
 
         foreach (string entity in before.Auth.Keys.Where(e => !after.Auth.ContainsKey(e)))
         {
-            AddEvent(draft, StateEventKind.Config, HealthSeverity.HealthOk, $"capabilities of {entity} removed", OsdId.NoPrimary);
+            AddEvent(
+                draft,
+                StateEventKind.Config,
+                HealthSeverity.HealthOk,
+                $"capabilities of {entity} removed",
+                OsdId.NoPrimary
+            );
         }
     }
 
@@ -131,7 +179,8 @@ internal static class MapEventWriter
                 StateEventKind.Monitors,
                 HealthSeverity.HealthOk,
                 $"mon.{member.Name} at {member.Address} added to the monitor map",
-                OsdId.NoPrimary);
+                OsdId.NoPrimary
+            );
         }
 
         foreach (MonitorEntry member in before.Members.Except(after.Members))
@@ -141,14 +190,19 @@ internal static class MapEventWriter
                 StateEventKind.Monitors,
                 HealthSeverity.HealthOk,
                 $"mon.{member.Name} at {member.Address} removed from the monitor map",
-                OsdId.NoPrimary);
+                OsdId.NoPrimary
+            );
         }
 
         foreach (MonitorEntry joiner in after.Joining.Except(before.Joining))
         {
-            AddEvent(draft, StateEventKind.Monitors, HealthSeverity.HealthOk,
+            AddEvent(
+                draft,
+                StateEventKind.Monitors,
+                HealthSeverity.HealthOk,
                 $"mon.{joiner.Name} is waiting to join the monitor map at {joiner.Address}",
-                OsdId.NoPrimary);
+                OsdId.NoPrimary
+            );
         }
     }
 
@@ -166,7 +220,8 @@ internal static class MapEventWriter
             {
                 { IsBeingDeleted: true } => $"{name} is being purged",
                 { } removal => $"{name} ('{removal.Label}') moved to the trash",
-                null when state is { Writers.IsEmpty: true, Publications.IsEmpty: false } => $"{name} published, and not locked",
+                null when state is { Writers.IsEmpty: true, Publications.IsEmpty: false } =>
+                    $"{name} published, and not locked",
                 null => $"{name} locked for writing by {string.Join(", ", state.Writers)}",
             };
             AddEvent(draft, StateEventKind.Namespace, HealthSeverity.HealthOk, text, OsdId.NoPrimary);
@@ -188,10 +243,16 @@ internal static class MapEventWriter
     private static string FormatMapSummary(OsdMap map)
     {
         int total = map.Osds.Count(o => o is not null);
-        int up = map.Osds.Count(static o => o is { Up: true }), inCount = map.Osds.Count(static o => o is { In: true });
+        int up = map.Osds.Count(static o => o is { Up: true }),
+            inCount = map.Osds.Count(static o => o is { In: true });
         return $"osdmap {map.Epoch}: {total} total, {up} up, {inCount} in";
     }
 
-    private static void AddEvent(Draft draft, StateEventKind kind, HealthSeverity severity, string message, OsdId osd) =>
-        draft.Events.Add(new StateEvent(kind, severity, message, draft.NextEpoch, osd) { UnixMs = draft.StampUnixMs });
+    private static void AddEvent(
+        Draft draft,
+        StateEventKind kind,
+        HealthSeverity severity,
+        string message,
+        OsdId osd
+    ) => draft.Events.Add(new StateEvent(kind, severity, message, draft.NextEpoch, osd) { UnixMs = draft.StampUnixMs });
 }

@@ -7,7 +7,9 @@ public sealed class UnsupportedFeatureLevelException(ErrorCode code, string mess
 {
     public ErrorCode Code => code;
 
-    /// <exception cref="UnsupportedFeatureLevelException">The required feature level is higher than the supported one.</exception>
+    /// <exception cref="UnsupportedFeatureLevelException">
+    /// The required feature level is higher than the supported one.
+    /// </exception>
     public static void ThrowIfNewer(uint required, uint supported)
     {
         if (required > supported)
@@ -15,7 +17,8 @@ public sealed class UnsupportedFeatureLevelException(ErrorCode code, string mess
             throw new UnsupportedFeatureLevelException(
                 ErrorCode.UpgradeRequired,
                 $"cannot apply the Raft log: it requires feature level {required}, but this release supports only {supported}; "
-                + "upgrade this monitor to the release that the other monitors run");
+                    + "upgrade this monitor to the release that the other monitors run"
+            );
         }
     }
 
@@ -27,7 +30,8 @@ public sealed class UnsupportedFeatureLevelException(ErrorCode code, string mess
             throw new UnsupportedFeatureLevelException(
                 ErrorCode.NotSupported,
                 $"cannot read the monitor's data at feature level {level}: it was written by a version older than 0.1. "
-                + "Nothing was changed; run the version that wrote it, and copy the data to a new cluster");
+                    + "Nothing was changed; run the version that wrote it, and copy the data to a new cluster"
+            );
         }
 
         if (level != FeatureLevel.TestOnly)
@@ -36,8 +40,10 @@ public sealed class UnsupportedFeatureLevelException(ErrorCode code, string mess
         }
     }
 
-    internal static UnsupportedFeatureLevelException CreateNotReplayable(uint level, string reason) => new(
-        ErrorCode.NotSupported,
-        $"cannot read the monitor's data at feature level {level}: {reason}. Nothing was changed; start all monitors with release 0.1, "
-        + "run 'cairn mon backup FILE', and use 'cairn-mon restore' of this release with that file and an empty data directory");
+    internal static UnsupportedFeatureLevelException CreateNotReplayable(uint level, string reason) =>
+        new(
+            ErrorCode.NotSupported,
+            $"cannot read the monitor's data at feature level {level}: {reason}. Nothing was changed; start all monitors with release 0.1, "
+                + "run 'cairn mon backup FILE', and use 'cairn-mon restore' of this release with that file and an empty data directory"
+        );
 }

@@ -16,7 +16,8 @@ public sealed record AutoscaleOptions
     public double MaxMisplacedRatio { get; init; } = 0.05;
 
     /// <summary>
-    /// The maximum number of PGs that the autoscaler places on an OSD. The last fifth of the limit is reserved for new pools.
+    /// The maximum number of PGs that the autoscaler places on an OSD. The last fifth of the limit is reserved for new
+    /// pools.
     /// </summary>
     public double AutoscaleLimitPerOsd => MaxPgsPerOsd > 0 ? MaxPgsPerOsd * 0.8 : 2.0 * TargetPgsPerOsd;
 }

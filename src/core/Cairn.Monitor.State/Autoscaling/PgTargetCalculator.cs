@@ -8,15 +8,15 @@ using Cairn.Monitor.State.Stats;
 namespace Cairn.Monitor.State.Autoscaling;
 
 /// <summary>
-/// Distributes the OSDs' PG budget among the pools, in proportion to the data that each pool stores on those OSDs. A pool's target is a
-/// power of two, because only then are its PGs equal in size. Everything is rounded down: PGs cannot be merged, so a count that is too high
-/// would be permanent.
+/// Distributes the OSDs' PG budget among the pools, in proportion to the data that each pool stores on those OSDs. A
+/// pool's target is a power of two, because only then are its PGs equal in size. Everything is rounded down: PGs cannot
+/// be merged, so a count that is too high would be permanent.
 /// </summary>
 internal sealed class PgTargetCalculator
 {
     /// <summary>
-    /// The minimum size that an object counts as. Recovery and scrub have a per-object cost, even for small objects and those with only
-    /// omap keys.
+    /// The minimum size that an object counts as. Recovery and scrub have a per-object cost, even for small objects and
+    /// those with only omap keys.
     /// </summary>
     private const double MinObjectBytes = 16 << 10;
 
@@ -69,13 +69,21 @@ internal sealed class PgTargetCalculator
         double share = all > 0 ? Math.Min(1, pool.EstimateRawBytes(bytes, objects: 0) / all) : 1;
         uint bySize = RoundDownToPowerOf2(bytes / _options.MinPgBytes);
         uint byShare = RoundDownToPowerOf2(share * weights.Count * _options.TargetPgsPerOsd / pool.Size);
-        (uint target, string reason) = bySize <= byShare
-            ? (bySize, "the pool stores too little data to split its PGs (mon_pg_autoscale_min_pg_size)")
-            : (byShare, FormattableString.Invariant($"the pool accounts for {100 * share:0}% of the data on its {weights.Count} OSDs"));
+        (uint target, string reason) =
+            bySize <= byShare
+                ? (bySize, "the pool stores too little data to split its PGs (mon_pg_autoscale_min_pg_size)")
+                : (
+                    byShare,
+                    FormattableString.Invariant(
+                        $"the pool accounts for {100 * share:0}% of the data on its {weights.Count} OSDs"
+                    )
+                );
         if (target < pool.PgNum && !BitOperations.IsPow2(pool.PgNum))
         {
-            (target, reason) = (BitOperations.RoundUpToPowerOf2(pool.PgNum),
-                "pg_num is rounded to a power of two so that PGs are equal in size");
+            (target, reason) = (
+                BitOperations.RoundUpToPowerOf2(pool.PgNum),
+                "pg_num is rounded to a power of two so that PGs are equal in size"
+            );
         }
 
         while (target > pool.PgNum && GetOverloadReason(pool, target, weights) is { } overloadReason)
@@ -90,17 +98,21 @@ internal sealed class PgTargetCalculator
         1u << BitOperations.Log2((uint)Math.Clamp(Math.Round(pgs, 3), 1, PoolLimits.MaxPgNum));
 
     /// <summary>
-    /// Returns the reason why the target would overload an OSD, or null. Each OSD is checked separately, because a large disk among small
-    /// ones has far more PGs than the average.
+    /// Returns the reason why the target would overload an OSD, or null. Each OSD is checked separately, because a
+    /// large disk among small ones has far more PGs than the average.
     /// </summary>
     private string? GetOverloadReason(Pool pool, uint target, IReadOnlyDictionary<int, double> weights)
     {
         double copiesPerWeight = (double)(target - pool.PgNum) * pool.Size / weights.Values.Sum();
-        (int osd, double pgs) = weights.Select(w => (Osd: w.Key, Pgs: _pgsPerOsd[w.Key] + (copiesPerWeight * w.Value))).MaxBy(o => o.Pgs);
+        (int osd, double pgs) = weights
+            .Select(w => (Osd: w.Key, Pgs: _pgsPerOsd[w.Key] + (copiesPerWeight * w.Value)))
+            .MaxBy(o => o.Pgs);
         return pgs > _options.AutoscaleLimitPerOsd
-            ? string.Create(CultureInfo.InvariantCulture,
+            ? string.Create(
+                CultureInfo.InvariantCulture,
                 $"with pg_num {target}, osd.{osd} would have {pgs:0} PGs, "
-                + $"above the autoscaler's limit of {_options.AutoscaleLimitPerOsd:0}")
+                    + $"above the autoscaler's limit of {_options.AutoscaleLimitPerOsd:0}"
+            )
             : null;
     }
 }

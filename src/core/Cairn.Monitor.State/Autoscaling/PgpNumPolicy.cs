@@ -7,8 +7,8 @@ using Cairn.Monitor.State.Stats;
 namespace Cairn.Monitor.State.Autoscaling;
 
 /// <summary>
-/// Raises pgp_num to pg_num after a pool's PGs have split, so that the children migrate to their CRUSH locations. It waits until all of
-/// them are clean on their parents' OSDs, so that no PG splits and migrates at the same time.
+/// Raises pgp_num to pg_num after a pool's PGs have split, so that the children migrate to their CRUSH locations. It
+/// waits until all of them are clean on their parents' OSDs, so that no PG splits and migrates at the same time.
 /// </summary>
 /// <remarks>Source: Ceph, <c>pgp_num</c> follows <c>pg_num</c> since Nautilus.</remarks>
 public static class PgpNumPolicy
@@ -38,7 +38,8 @@ public static class PgpNumPolicy
                         ExpectedId = pool.Id,
                         Variable = "pgp_num",
                         Value = pool.PgNum.ToString(System.Globalization.CultureInfo.InvariantCulture),
-                    });
+                    }
+                );
             }
         }
 

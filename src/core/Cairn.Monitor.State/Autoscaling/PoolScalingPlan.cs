@@ -4,7 +4,9 @@ namespace Cairn.Monitor.State.Autoscaling;
 
 /// <summary>The autoscaler's plan for one pool.</summary>
 /// <param name="Bytes">The number of bytes that clients have stored in the pool.</param>
-/// <param name="TargetPgNum">The target PG count. It is never below the current count, because PGs cannot be merged.</param>
+/// <param name="TargetPgNum">
+/// The target PG count. It is never below the current count, because PGs cannot be merged.
+/// </param>
 /// <param name="NextPgNum">The pg_num after the next step.</param>
 /// <param name="Reason">The reason for the target.</param>
 public sealed record PoolScalingPlan(Pool Pool, ulong Bytes, uint TargetPgNum, uint NextPgNum, string Reason)

@@ -1,6 +1,8 @@
 namespace Cairn.Monitor.State.Balancing;
 
-/// <summary>The options that control when the leader balances PGs across OSDs, and how much data it moves at a time.</summary>
+/// <summary>
+/// The options that control when the leader balances PGs across OSDs, and how much data it moves at a time.
+/// </summary>
 public sealed record BalancerOptions
 {
     /// <summary>Whether <c>balancer_mode</c> is upmap rather than off.</summary>

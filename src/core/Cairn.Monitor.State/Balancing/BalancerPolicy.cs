@@ -4,15 +4,26 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Balancing;
 
-/// <summary>Decides whether the balancer can move data, and which. It does not run while the cluster is recovering.</summary>
+/// <summary>
+/// Decides whether the balancer can move data, and which. It does not run while the cluster is recovering.
+/// </summary>
 public static class BalancerPolicy
 {
-    private const OsdMapFlags BlockingFlags = OsdMapFlags.NoRebalance | OsdMapFlags.NoBackfill
-        | OsdMapFlags.NoRecover | OsdMapFlags.Pause | OsdMapFlags.Full;
+    private const OsdMapFlags BlockingFlags =
+        OsdMapFlags.NoRebalance | OsdMapFlags.NoBackfill | OsdMapFlags.NoRecover | OsdMapFlags.Pause | OsdMapFlags.Full;
 
-    private const PgStates UnhealthyStates = PgStates.Peering | PgStates.Down | PgStates.Incomplete
-        | PgStates.Degraded | PgStates.Undersized | PgStates.Stale
-        | PgStates.Inconsistent | PgStates.RecoveryUnfound | PgStates.BackfillTooFull | PgStates.RecoveryTooFull | PgStates.Unknown;
+    private const PgStates UnhealthyStates =
+        PgStates.Peering
+        | PgStates.Down
+        | PgStates.Incomplete
+        | PgStates.Degraded
+        | PgStates.Undersized
+        | PgStates.Stale
+        | PgStates.Inconsistent
+        | PgStates.RecoveryUnfound
+        | PgStates.BackfillTooFull
+        | PgStates.RecoveryTooFull
+        | PgStates.Unknown;
 
     /// <summary>Plans the next moves. The plan is empty if none are needed or allowed.</summary>
     /// <param name="map">The newest map.</param>
@@ -20,7 +31,9 @@ public static class BalancerPolicy
     public static BalancerPlan CreatePlan(OsdMap map, IReadOnlyCollection<PgView> pgs, BalancerOptions options)
     {
         int moves = GetIdleReason(map, pgs, options) is null ? GetMaxMoves(map, pgs, options.MaxMisplacedRatio) : 0;
-        return moves == 0 ? BalancerPlan.Empty : UpmapBalancer.ComputePlan(map, map.Pools.Keys, moves, options.MaxDeviation);
+        return moves == 0
+            ? BalancerPlan.Empty
+            : UpmapBalancer.ComputePlan(map, map.Pools.Keys, moves, options.MaxDeviation);
     }
 
     /// <summary>Returns the reason why no data can be moved now, or null.</summary>
@@ -55,13 +68,14 @@ public static class BalancerPolicy
         double ratio = GetMisplacedRatio(pgs);
         return ratio >= options.MaxMisplacedRatio
             ? FormattableString.Invariant(
-                $"{ratio:P1} of the data is misplaced, and target_max_misplaced_ratio is {options.MaxMisplacedRatio:P1}")
+                $"{ratio:P1} of the data is misplaced, and target_max_misplaced_ratio is {options.MaxMisplacedRatio:P1}"
+            )
             : null;
     }
 
     /// <summary>
-    /// Returns the number of replicas that can start moving in addition to those already moving. It is at least one; otherwise a small
-    /// cluster would never be balanced.
+    /// Returns the number of replicas that can start moving in addition to those already moving. It is at least one;
+    /// otherwise a small cluster would never be balanced.
     /// </summary>
     public static int GetMaxMoves(OsdMap map, IReadOnlyCollection<PgView> pgs, double maxMisplacedRatio)
     {

@@ -68,12 +68,17 @@ internal sealed class PoolBalancer
     }
 
     public IEnumerable<KeyValuePair<PgId, ImmutableArray<(OsdId From, OsdId To)>>> GetChanges() =>
-        _changed.Select(seed => KeyValuePair.Create(
-        new PgId(_pool.Id, seed),
-        _items.TryGetValue(seed, out var items) ? items.Select(i => (new OsdId(i.From), new OsdId(i.To))).ToImmutableArray() : []));
+        _changed.Select(seed =>
+            KeyValuePair.Create(
+                new PgId(_pool.Id, seed),
+                _items.TryGetValue(seed, out var items)
+                    ? items.Select(i => (new OsdId(i.From), new OsdId(i.To))).ToImmutableArray()
+                    : []
+            )
+        );
 
-    // Drops pairs that have no effect: CRUSH no longer picks their source, or their target is out or already a member. A later move could
-    // otherwise reactivate them.
+    // Drops pairs that have no effect: CRUSH no longer picks their source, or their target is out or already a member.
+    // A later move could otherwise reactivate them.
     private void LoadUpmapItems(PgId pg, ImmutableArray<(OsdId From, OsdId To)> items)
     {
         Span<int> raw = stackalloc int[_maxSetSize];
@@ -136,7 +141,8 @@ internal sealed class PoolBalancer
         }
     }
 
-    // Moves one replica from an OSD to the emptiest OSD that can accept it. If the source is not overfull, only underfull targets qualify.
+    // Moves one replica from an OSD to the emptiest OSD that can accept it. If the source is not overfull, only
+    // underfull targets qualify.
     private bool TryMoveFrom(int from, double deviation, double maxDeviation)
     {
         bool tooFull = deviation > maxDeviation;
@@ -145,7 +151,11 @@ internal sealed class PoolBalancer
         {
             foreach ((double targetDeviation, int to) in _order)
             {
-                if (deviation - targetDeviation <= 1 || targetDeviation >= best.Deviation || (!tooFull && targetDeviation >= -maxDeviation))
+                if (
+                    deviation - targetDeviation <= 1
+                    || targetDeviation >= best.Deviation
+                    || (!tooFull && targetDeviation >= -maxDeviation)
+                )
                 {
                     break;
                 }

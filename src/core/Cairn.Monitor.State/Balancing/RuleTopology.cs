@@ -5,9 +5,10 @@ namespace Cairn.Monitor.State.Balancing;
 
 /// <summary>Decides which OSDs can replace another without breaking a CRUSH rule's failure domains.</summary>
 /// <remarks>
-/// A rule's choose steps name the types T1, ..., Tn. A substitute must be under the same take step, under the same buckets of types T1 to
-/// Tn-1 as the OSD that it replaces, and under a bucket of type Tn that contains no other member of the PG. This is stricter than CRUSH for
-/// multi-step rules (it never moves a shard to another rack if the rule chose racks first), and exact for the usual single-step rules.
+/// A rule's choose steps name the types T1, ..., Tn. A substitute must be under the same take step, under the same
+/// buckets of types T1 to Tn-1 as the OSD that it replaces, and under a bucket of type Tn that contains no other member
+/// of the PG. This is stricter than CRUSH for multi-step rules (it never moves a shard to another rack if the rule
+/// chose racks first), and exact for the usual single-step rules.
 /// </remarks>
 internal sealed class RuleTopology
 {
@@ -38,7 +39,8 @@ internal sealed class RuleTopology
     }
 
     /// <summary>
-    /// Returns the OSDs that store data under the rule, in ascending order, with their weights: the CRUSH weight times the reweight.
+    /// Returns the OSDs that store data under the rule, in ascending order, with their weights: the CRUSH weight times
+    /// the reweight.
     /// </summary>
     public SortedDictionary<int, double> GetWeights()
     {
@@ -61,16 +63,22 @@ internal sealed class RuleTopology
     public bool CanReplace(ReadOnlySpan<int> members, int from, int to) =>
         !members.Contains(to) && IsValidSubstitute(members, members.IndexOf(from), from, to);
 
-    /// <summary>Whether the member at a position is a valid substitute for <paramref name="from"/>, which CRUSH chose.</summary>
-    public bool IsValidSubstitute(ReadOnlySpan<int> members, int at, int from) => IsValidSubstitute(members, at, from, members[at]);
+    /// <summary>
+    /// Whether the member at a position is a valid substitute for <paramref name="from"/>, which CRUSH chose.
+    /// </summary>
+    public bool IsValidSubstitute(ReadOnlySpan<int> members, int at, int from) =>
+        IsValidSubstitute(members, at, from, members[at]);
 
     private bool IsValidSubstitute(ReadOnlySpan<int> members, int at, int from, int to)
     {
         foreach (RuleSubtree ruleSubtree in _branches)
         {
-            if (ruleSubtree.Locations.TryGetValue(from, out OsdLocation? old)
+            if (
+                ruleSubtree.Locations.TryGetValue(from, out OsdLocation? old)
                 && ruleSubtree.Locations.TryGetValue(to, out OsdLocation? substitute)
-                && substitute.Weight > 0 && substitute.Ancestors.AsSpan().SequenceEqual(old.Ancestors))
+                && substitute.Weight > 0
+                && substitute.Ancestors.AsSpan().SequenceEqual(old.Ancestors)
+            )
             {
                 return IsDomainUnused(ruleSubtree, members, at, substitute.Domain);
             }
@@ -83,7 +91,11 @@ internal sealed class RuleTopology
     {
         for (int i = 0; i < members.Length; i++)
         {
-            if (i != at && ruleSubtree.Locations.TryGetValue(members[i], out OsdLocation? other) && other.Domain == domain)
+            if (
+                i != at
+                && ruleSubtree.Locations.TryGetValue(members[i], out OsdLocation? other)
+                && other.Domain == domain
+            )
             {
                 return false;
             }
@@ -94,10 +106,13 @@ internal sealed class RuleTopology
 
     private sealed record OsdLocation(int[] Ancestors, int Domain, double Weight);
 
-    /// <summary>The subtree of one take step. For each OSD, it records the buckets of the chosen types on the path to that OSD.</summary>
+    /// <summary>
+    /// The subtree of one take step. For each OSD, it records the buckets of the chosen types on the path to that OSD.
+    /// </summary>
     private sealed class RuleSubtree
     {
-        public RuleSubtree(CrushMap crush, int root, List<int> types, OsdMap map) => Walk(crush, root, types, new int[types.Count], 0, map);
+        public RuleSubtree(CrushMap crush, int root, List<int> types, OsdMap map) =>
+            Walk(crush, root, types, new int[types.Count], 0, map);
 
         public Dictionary<int, OsdLocation> Locations { get; } = [];
 

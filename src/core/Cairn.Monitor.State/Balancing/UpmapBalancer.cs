@@ -5,25 +5,29 @@ using Cairn.Maps;
 namespace Cairn.Monitor.State.Balancing;
 
 /// <summary>
-/// Evens out the number of PGs per OSD with upmap entries. CRUSH placement is pseudorandom, which leaves some OSDs a third above their
-/// share.
+/// Evens out the number of PGs per OSD with upmap entries. CRUSH placement is pseudorandom, which leaves some OSDs a
+/// third above their share.
 /// </summary>
 /// <remarks>
-/// A pure function. Each move takes a replica from the OSD that is furthest above its share to an OSD whose deviation is more than 1 PG
-/// lower, if the failure domains allow it. The sum of squared deviations therefore falls with each move, and the search terminates. Undoing
-/// an entry from an earlier run is preferred when it works equally well, because that does not grow the map. Source: Ceph documentation,
-/// "Using pg-upmap".
+/// A pure function. Each move takes a replica from the OSD that is furthest above its share to an OSD whose deviation
+/// is more than 1 PG lower, if the failure domains allow it. The sum of squared deviations therefore falls with each
+/// move, and the search terminates. Undoing an entry from an earlier run is preferred when it works equally well,
+/// because that does not grow the map. Source: Ceph documentation, "Using pg-upmap".
 /// </remarks>
 public static class UpmapBalancer
 {
     /// <summary>
-    /// Returns the OSDs that store a pool's data, with the weights that determine their shares. The result is empty if the pool's rule is
-    /// missing.
+    /// Returns the OSDs that store a pool's data, with the weights that determine their shares. The result is empty if
+    /// the pool's rule is missing.
     /// </summary>
     public static IReadOnlyDictionary<int, double> GetWeights(OsdMap map, Pool pool) =>
-        map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule) ? new RuleTopology(map.Crush, rule, map).GetWeights() : [];
+        map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule)
+            ? new RuleTopology(map.Crush, rule, map).GetWeights()
+            : [];
 
-    /// <param name="map">The map. PGs are counted where CRUSH and upmaps put them, so an OSD that is down keeps its share.</param>
+    /// <param name="map">
+    /// The map. PGs are counted where CRUSH and upmaps put them, so an OSD that is down keeps its share.
+    /// </param>
     /// <param name="pools">The pools to balance. Each is balanced independently.</param>
     /// <param name="maxMoves">The maximum number of replicas to move. This throttles the balancer.</param>
     /// <param name="maxDeviation">The maximum deviation of an OSD from its fair share of a pool, in PGs.</param>

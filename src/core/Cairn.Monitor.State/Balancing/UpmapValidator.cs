@@ -5,12 +5,15 @@ namespace Cairn.Monitor.State.Balancing;
 
 /// <summary>Finds upmap items that place a replica in violation of the pool's CRUSH rule.</summary>
 /// <remarks>
-/// An item is valid for the OSDs that CRUSH chose when it was created. CRUSH may later place another replica on the host of the item's
-/// target. The target may also be drained or moved to another rule. Source: Ceph, <c>OSDMap::clean_pg_upmaps</c>.
+/// An item is valid for the OSDs that CRUSH chose when it was created. CRUSH may later place another replica on the
+/// host of the item's target. The target may also be drained or moved to another rule. Source: Ceph,
+/// <c>OSDMap::clean_pg_upmaps</c>.
 /// </remarks>
 public static class UpmapValidator
 {
-    /// <summary>Returns the PGs whose items must be removed, now that <paramref name="map"/> follows <paramref name="before"/>.</summary>
+    /// <summary>
+    /// Returns the PGs whose items must be removed, now that <paramref name="map"/> follows <paramref name="before"/>.
+    /// </summary>
     public static IReadOnlyList<PgId> FindInvalid(OsdMap before, OsdMap map)
     {
         List<PgId> invalid = [];

@@ -25,7 +25,9 @@ internal static partial class ClusterSettingsHandler
         flags = command.Set.Aggregate(flags, (f, name) => f | OsdMapFlagNames.Find(name)!.Value);
         flags = command.Unset.Aggregate(flags, (f, name) => f & ~OsdMapFlagNames.Find(name)!.Value);
         draft.Map = draft.Map with { Flags = flags };
-        return ChangeResult.Ok(flags == OsdMapFlags.None ? "no flags are set" : $"flags set: {OsdMapFlagNames.Format(flags)}");
+        return ChangeResult.Ok(
+            flags == OsdMapFlags.None ? "no flags are set" : $"flags set: {OsdMapFlagNames.Format(flags)}"
+        );
     }
 
     public static ChangeResult SetFullRatios(Draft draft, SetFullRatios command)
@@ -44,13 +46,14 @@ internal static partial class ClusterSettingsHandler
 
     public static ChangeResult AddToBlocklist(Draft draft, BlocklistAdd command)
     {
-        // OSDs match the name exactly, so any other form would silently block nothing. A caller that is fencing a client must get an error
-        // instead.
+        // OSDs match the name exactly, so any other form would silently block nothing. A caller that is fencing a
+        // client must get an error instead.
         if (!BlocklistEntryPattern().IsMatch(command.Entity))
         {
             return ChangeResult.Invalid(
                 ErrorCode.InvalidName,
-                $"invalid client name '{command.Entity}': expected client.NAME, or client.NAME:NUMBER for a single instance");
+                $"invalid client name '{command.Entity}': expected client.NAME, or client.NAME:NUMBER for a single instance"
+            );
         }
 
         if (CheckDuration(command.DurationMs) is { } tooLong)
@@ -58,7 +61,9 @@ internal static partial class ClusterSettingsHandler
             return tooLong;
         }
 
-        long until = draft.ClockMs + (command.DurationMs == 0 ? DefaultBlocklistMs : (long)Math.Min(command.DurationMs, long.MaxValue / 4));
+        long until =
+            draft.ClockMs
+            + (command.DurationMs == 0 ? DefaultBlocklistMs : (long)Math.Min(command.DurationMs, long.MaxValue / 4));
         draft.Map = draft.Map with { Blocklist = draft.Map.Blocklist.SetItem(command.Entity, until) };
         return ChangeResult.Ok($"added {command.Entity} to the blocklist");
     }
@@ -86,7 +91,8 @@ internal static partial class ClusterSettingsHandler
             return tooLong;
         }
 
-        long until = command.DurationMs == 0 ? 0 : draft.ClockMs + (long)Math.Min(command.DurationMs, long.MaxValue / 4);
+        long until =
+            command.DurationMs == 0 ? 0 : draft.ClockMs + (long)Math.Min(command.DurationMs, long.MaxValue / 4);
         draft.Mutes = draft.Mutes.SetItem(command.Code, new State.HealthMute(until, command.Sticky));
         return ChangeResult.Ok($"muted {command.Code}");
     }
@@ -103,9 +109,7 @@ internal static partial class ClusterSettingsHandler
     }
 
     private static ChangeResult? CheckDuration(ulong durationMs) =>
-        durationMs > MaxDurationMs
-            ? ChangeResult.Invalid("the time to live must be at most 100 years")
-            : null;
+        durationMs > MaxDurationMs ? ChangeResult.Invalid("the time to live must be at most 100 years") : null;
 
     [GeneratedRegex("^client\\.[A-Za-z0-9_-]{1,64}(:[0-9]{1,20})?\\z")]
     private static partial Regex BlocklistEntryPattern();

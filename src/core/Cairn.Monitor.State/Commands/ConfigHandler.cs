@@ -7,8 +7,8 @@ using Cairn.Monitor.State.Applying;
 namespace Cairn.Monitor.State.Commands;
 
 /// <summary>
-/// Handles the commands for the central configuration. The option name and value are validated earlier, because the option table belongs to
-/// the daemons.
+/// Handles the commands for the central configuration. The option name and value are validated earlier, because the
+/// option table belongs to the daemons.
 /// </summary>
 internal static class ConfigHandler
 {
@@ -38,6 +38,10 @@ internal static class ConfigHandler
     }
 
     private static void AddEvent(Draft draft, string message) =>
-        draft.Events.Add(new StateEvent(
-            StateEventKind.Config, HealthSeverity.HealthOk, message, Epoch.None, OsdId.NoPrimary) { UnixMs = draft.StampUnixMs });
+        draft.Events.Add(
+            new StateEvent(StateEventKind.Config, HealthSeverity.HealthOk, message, Epoch.None, OsdId.NoPrimary)
+            {
+                UnixMs = draft.StampUnixMs,
+            }
+        );
 }

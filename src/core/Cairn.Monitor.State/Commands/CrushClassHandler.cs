@@ -9,29 +9,41 @@ internal static class CrushClassHandler
 {
     public static ChangeResult Set(Draft draft, CrushSetDeviceClass command) =>
         Validate(draft, command.Osds)
-            ?? CrushEditApplier.Apply(
-                draft, command.Force, $"set the device class of {FormatOsds(command.Osds)} to '{command.DeviceClass}'", editor =>
+        ?? CrushEditApplier.Apply(
+            draft,
+            command.Force,
+            $"set the device class of {FormatOsds(command.Osds)} to '{command.DeviceClass}'",
+            editor =>
             {
                 foreach (int osd in command.Osds)
                 {
                     editor.Classes.Set(osd, command.DeviceClass);
                 }
-            });
+            }
+        );
 
     public static ChangeResult Remove(Draft draft, CrushRemoveDeviceClass command) =>
         Validate(draft, command.Osds)
-            ?? CrushEditApplier.Apply(draft, command.Force, $"removed the device class of {FormatOsds(command.Osds)}", editor =>
-        {
-            foreach (int osd in command.Osds)
+        ?? CrushEditApplier.Apply(
+            draft,
+            command.Force,
+            $"removed the device class of {FormatOsds(command.Osds)}",
+            editor =>
             {
-                editor.Classes.Remove(osd);
+                foreach (int osd in command.Osds)
+                {
+                    editor.Classes.Remove(osd);
+                }
             }
-        });
+        );
 
     public static ChangeResult Rename(Draft draft, CrushRenameClass command) =>
         CrushEditApplier.Apply(
-            draft, force: false, $"renamed device class '{command.DeviceClass}' to '{command.NewName}'", editor => editor.Classes.Rename(
-            command.DeviceClass, command.NewName));
+            draft,
+            force: false,
+            $"renamed device class '{command.DeviceClass}' to '{command.NewName}'",
+            editor => editor.Classes.Rename(command.DeviceClass, command.NewName)
+        );
 
     private static ChangeResult? Validate(Draft draft, IReadOnlyList<int> osds)
     {

@@ -6,11 +6,14 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>Applies an edit to the CRUSH hierarchy and checks its effect on the pools. Every edit goes through this class.</summary>
+/// <summary>
+/// Applies an edit to the CRUSH hierarchy and checks its effect on the pools. Every edit goes through this class.
+/// </summary>
 internal static class CrushEditApplier
 {
     /// <summary>
-    /// The work limit for all pools together: about one second, during which the monitors do nothing else. Reasonable rules need far less.
+    /// The work limit for all pools together: about one second, during which the monitors do nothing else. Reasonable
+    /// rules need far less.
     /// </summary>
     private const long MaxWork = 3L * CrushMapper.MaxWork;
 
@@ -25,7 +28,8 @@ internal static class CrushEditApplier
     }
 
     /// <summary>
-    /// Stores a CRUSH map. It is refused if a pool could then place fewer replicas than its size, and fewer than it can now.
+    /// Stores a CRUSH map. It is refused if a pool could then place fewer replicas than its size, and fewer than it can
+    /// now.
     /// </summary>
     public static ChangeResult ValidateAndStore(Draft draft, CrushMap crush, bool force, string message)
     {
@@ -39,14 +43,23 @@ internal static class CrushEditApplier
             // Too few replicas can be forced. Too much work cannot, because it would stall the monitors.
             if (CheckPlacement(draft, next, pool, ref spent) is { } reason && !force)
             {
-                return ChangeResult.Refused(ErrorCode.PlacementImpossible, reason) with { WasExpensive = spent > CrushMapper.MaxWork };
+                return ChangeResult.Refused(ErrorCode.PlacementImpossible, reason) with
+                {
+                    WasExpensive = spent > CrushMapper.MaxWork,
+                };
             }
 
             if (spent > MaxWork)
             {
-                string slow = $"the CRUSH rules take too long to evaluate (the limit was reached at pool '{pool.Name}')";
+                string slow =
+                    $"the CRUSH rules take too long to evaluate (the limit was reached at pool '{pool.Name}')";
                 return ChangeResult.Refused(
-                    ErrorCode.CrushMapTooComplex, $"{slow}; reduce the number of tries or steps in the rules") with { WasExpensive = true };
+                    ErrorCode.CrushMapTooComplex,
+                    $"{slow}; reduce the number of tries or steps in the rules"
+                ) with
+                {
+                    WasExpensive = true,
+                };
             }
         }
 
@@ -58,15 +71,21 @@ internal static class CrushEditApplier
     public static void ValidateNames(Draft draft, CrushMap crush)
     {
         static IEnumerable<string> FindInvalidNames(CrushMap map) =>
-            map.Tree.RegularBuckets.Select(static b => b.Name)
-                .Concat(map.Devices.Values.Select(static d => d.Name)).Concat(map.Rules.Values.Select(static r => r.Name))
-                .Concat(map.Classes.Values).Concat(map.Types.Values)
+            map
+                .Tree.RegularBuckets.Select(static b => b.Name)
+                .Concat(map.Devices.Values.Select(static d => d.Name))
+                .Concat(map.Rules.Values.Select(static r => r.Name))
+                .Concat(map.Classes.Values)
+                .Concat(map.Types.Values)
                 .Where(static name => name.Length > MaxNameLength || name.EndsWith('\n'));
 
         if (FindInvalidNames(crush).Except(FindInvalidNames(draft.Map.Crush)).FirstOrDefault() is { } invalid)
         {
             string start = invalid[..Math.Min(invalid.Length, 40)].TrimEnd();
-            throw new CrushException(ErrorCode.InvalidName, $"invalid name '{start}...': use one line of up to {MaxNameLength} characters");
+            throw new CrushException(
+                ErrorCode.InvalidName,
+                $"invalid name '{start}...': use one line of up to {MaxNameLength} characters"
+            );
         }
     }
 

@@ -9,8 +9,8 @@ using CrushTree = Cairn.Crush.CrushTree;
 namespace Cairn.Monitor.State.Commands;
 
 /// <summary>
-/// Handles the commands that edit the CRUSH hierarchy. An invalid edit throws a <see cref="Crush.CrushException"/>, which the caller
-/// converts into the command result.
+/// Handles the commands that edit the CRUSH hierarchy. An invalid edit throws a <see cref="Crush.CrushException"/>,
+/// which the caller converts into the command result.
 /// </summary>
 internal static class CrushHandler
 {
@@ -30,11 +30,12 @@ internal static class CrushHandler
     public static ChangeResult CreateOrMove(Draft draft, CrushCreateOrMove command) =>
         ValidateDevice(draft, command.Osd, command.Weight, command.Location.Count)
         ?? CrushEditApplier.Apply(draft, command.Force, $"set the CRUSH location of osd.{command.Osd}", editor =>
-            editor.CreateOrMoveDevice(command.Osd, FixedPoint.From(command.Weight), ReadLocation(command.Location)));
+            editor.CreateOrMoveDevice(command.Osd, FixedPoint.From(command.Weight), ReadLocation(command.Location))
+        );
 
     public static ChangeResult Move(Draft draft, CrushMove command) =>
         CheckItemExists(draft, command.Item)
-            ?? CrushEditApplier.Apply(draft, command.Force, $"moved {command.Item} in the CRUSH map", editor =>
+        ?? CrushEditApplier.Apply(draft, command.Force, $"moved {command.Item} in the CRUSH map", editor =>
         {
             CrushLocation[] location = ReadLocation(command.Location);
             editor.Move(command.Item, location);
@@ -42,23 +43,29 @@ internal static class CrushHandler
         });
 
     public static ChangeResult Link(Draft draft, CrushLink command) =>
-        CheckItemExists(draft, command.Item) ?? CrushEditApplier.Apply(
-            draft, command.Force, $"linked {command.Item} in the CRUSH map",
-            editor => editor.Link(command.Item, ReadLocation(command.Location)));
+        CheckItemExists(draft, command.Item)
+        ?? CrushEditApplier.Apply(draft, command.Force, $"linked {command.Item} in the CRUSH map", editor =>
+            editor.Link(command.Item, ReadLocation(command.Location))
+        );
 
     public static ChangeResult Remove(Draft draft, CrushRemove command) =>
-        CheckItemExists(draft, command.Item) ?? CrushEditApplier.Apply(draft, command.Force,
-            $"removed {command.Item} from {(command.Ancestor.Length > 0 ? command.Ancestor : "the CRUSH map")}", editor =>
-        {
-            if (command.Ancestor.Length > 0)
+        CheckItemExists(draft, command.Item)
+        ?? CrushEditApplier.Apply(
+            draft,
+            command.Force,
+            $"removed {command.Item} from {(command.Ancestor.Length > 0 ? command.Ancestor : "the CRUSH map")}",
+            editor =>
             {
-                editor.UnlinkFromParent(command.Item, command.Ancestor);
+                if (command.Ancestor.Length > 0)
+                {
+                    editor.UnlinkFromParent(command.Item, command.Ancestor);
+                }
+                else
+                {
+                    editor.Remove(command.Item);
+                }
             }
-            else
-            {
-                editor.Remove(command.Item);
-            }
-        });
+        );
 
     public static ChangeResult Reweight(Draft draft, CrushReweight command) =>
         !IsValidWeight(command.Weight) ? CreateWeightError()
@@ -66,22 +73,31 @@ internal static class CrushHandler
             ? ChangeResult.Refused(
                 ErrorCode.InvalidArgument,
                 $"cannot reweight '{command.Item}': it is a bucket, so its weight is the sum of its items' weights; "
-                + $"use 'cairn osd crush reweight-subtree {command.Item}' to reweight all of its OSDs")
+                    + $"use 'cairn osd crush reweight-subtree {command.Item}' to reweight all of its OSDs"
+            )
         : CheckItemExists(draft, command.Item)
             ?? CrushEditApplier.Apply(
-                draft, command.Force, $"reweighted {command.Item} to {FormatWeight(command.Weight)}", editor => editor.Reweight(
-                command.Item, FixedPoint.From(command.Weight)));
+                draft,
+                command.Force,
+                $"reweighted {command.Item} to {FormatWeight(command.Weight)}",
+                editor => editor.Reweight(command.Item, FixedPoint.From(command.Weight))
+            );
 
     public static ChangeResult ReweightSubtree(Draft draft, CrushReweightSubtree command) =>
-        !IsValidWeight(command.Weight) ? CreateWeightError()
-        : CheckItemExists(draft, command.Bucket)
-            ?? CrushEditApplier.Apply(
-                draft, command.Force, $"reweighted the OSDs under {command.Bucket} to {FormatWeight(command.Weight)}",
-                editor => editor.ReweightSubtree(
-                    command.Bucket, FixedPoint.From(command.Weight)));
+        !IsValidWeight(command.Weight)
+            ? CreateWeightError()
+            : CheckItemExists(draft, command.Bucket)
+                ?? CrushEditApplier.Apply(
+                    draft,
+                    command.Force,
+                    $"reweighted the OSDs under {command.Bucket} to {FormatWeight(command.Weight)}",
+                    editor => editor.ReweightSubtree(command.Bucket, FixedPoint.From(command.Weight))
+                );
 
     public static ChangeResult ReweightAll(Draft draft, CrushReweightAll command) =>
-        CrushEditApplier.Apply(draft, command.Force, "recalculated the weights of all buckets", editor => editor.ReweightAll());
+        CrushEditApplier.Apply(draft, command.Force, "recalculated the weights of all buckets", editor =>
+            editor.ReweightAll()
+        );
 
     public static ChangeResult AddBucket(Draft draft, CrushAddBucket command) =>
         draft.Map.Crush.Tree.FindItem(command.Name) is not null
@@ -99,7 +115,8 @@ internal static class CrushHandler
     {
         if (draft.Map.Crush.Tree.FindBucket(command.Bucket) is null)
         {
-            // If the new name exists, the command was resent after a lost reply or repeated by a script, and nothing is left to do.
+            // If the new name exists, the command was resent after a lost reply or repeated by a script, and nothing is
+            // left to do.
             return draft.Map.Crush.Tree.FindBucket(command.NewName) is null
                 ? ChangeResult.NotFound(ErrorCode.CrushItemNotFound, $"bucket '{command.Bucket}' does not exist")
                 : ChangeResult.Ok($"the bucket has already been renamed to '{command.NewName}'");
@@ -109,50 +126,70 @@ internal static class CrushHandler
         {
             return ChangeResult.Refused(
                 ErrorCode.InvalidArgument,
-                $"cannot rename '{command.Bucket}': it is a shadow bucket, named after its original bucket and device class");
+                $"cannot rename '{command.Bucket}': it is a shadow bucket, named after its original bucket and device class"
+            );
         }
 
         return CrushEditApplier.Apply(
-            draft, force: false, $"renamed bucket '{command.Bucket}' to '{command.NewName}'", editor => editor.Rename(
-            command.Bucket, command.NewName));
+            draft,
+            force: false,
+            $"renamed bucket '{command.Bucket}' to '{command.NewName}'",
+            editor => editor.Rename(command.Bucket, command.NewName)
+        );
     }
 
     public static ChangeResult SwapBuckets(Draft draft, CrushSwapBuckets command) =>
-        CheckItemExists(draft, command.Source) ?? CheckItemExists(draft, command.Target)
+        CheckItemExists(draft, command.Source)
+        ?? CheckItemExists(draft, command.Target)
         ?? CrushEditApplier.Apply(
-            draft, command.Force, $"swapped buckets '{command.Source}' and '{command.Target}'", editor => editor.SwapBuckets(
-            command.Source, command.Target));
+            draft,
+            command.Force,
+            $"swapped buckets '{command.Source}' and '{command.Target}'",
+            editor => editor.SwapBuckets(command.Source, command.Target)
+        );
 
-    // As in Ceph, the lowest existing bucket in the location determines where the item goes. If that bucket is not where the command
-    // specifies, the item and its data would end up in the wrong location, so the move is refused.
+    // As in Ceph, the lowest existing bucket in the location determines where the item goes. If that bucket is not
+    // where the command specifies, the item and its data would end up in the wrong location, so the move is refused.
     private static void VerifyItemLocation(CrushTree tree, string item, CrushLocation[] location)
     {
         int id = tree.FindItem(item)!.Value;
-        foreach (CrushLocation level in location.Where(l => tree.FindItem(l.Name) is not int bucket || !tree.IsInSubtree(bucket, id)))
+        foreach (
+            CrushLocation level in location.Where(l =>
+                tree.FindItem(l.Name) is not int bucket || !tree.IsInSubtree(bucket, id)
+            )
+        )
         {
             throw new CrushException(
                 ErrorCode.CrushLocationInvalid,
                 $"cannot move {item} to {level}: a bucket in the specified location already exists under a different parent; "
-                + "move that bucket first");
+                    + "move that bucket first"
+            );
         }
     }
 
     private static ChangeResult? ValidateDevice(Draft draft, int osd, double weight, int levels) =>
-        draft.Map.GetOsd(new OsdId(osd)) is null ? ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{osd} does not exist")
+        draft.Map.GetOsd(new OsdId(osd)) is null
+            ? ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{osd} does not exist")
         : !IsValidWeight(weight) ? CreateWeightError()
-        : levels == 0 ? ChangeResult.Invalid(ErrorCode.CrushLocationInvalid, "specify a CRUSH location, such as root=default host=a")
+        : levels == 0
+            ? ChangeResult.Invalid(
+                ErrorCode.CrushLocationInvalid,
+                "specify a CRUSH location, such as root=default host=a"
+            )
         : null;
 
     private static ChangeResult? CheckItemExists(Draft draft, string item) =>
-        draft.Map.Crush.Tree.FindItem(item) is null ? ChangeResult.NotFound(
-            ErrorCode.CrushItemNotFound, $"'{item}' is not in the CRUSH map") : null;
+        draft.Map.Crush.Tree.FindItem(item) is null
+            ? ChangeResult.NotFound(ErrorCode.CrushItemNotFound, $"'{item}' is not in the CRUSH map")
+            : null;
 
     public static bool IsValidWeight(double weight) => weight is >= 0 and <= MaxWeight;
 
     /// <summary>Formats a weight as an administrator would type it.</summary>
     public static string FormatWeight(double weight) => weight.ToString("0.#####", CultureInfo.InvariantCulture);
 
-    public static ChangeResult CreateWeightError() => ChangeResult.Invalid($"CRUSH weight must be between 0 and {MaxWeight}");
+    public static ChangeResult CreateWeightError() =>
+        ChangeResult.Invalid($"CRUSH weight must be between 0 and {MaxWeight}");
 
     private static CrushLocation[] ReadLocation(IEnumerable<Maps.Commands.CrushLocation> location) =>
         [.. location.Select(l => new CrushLocation(l.Type, l.Name))];

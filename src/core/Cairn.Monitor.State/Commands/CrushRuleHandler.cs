@@ -14,13 +14,12 @@ internal static class CrushRuleHandler
         }
 
         string? deviceClass = command.DeviceClass.Length > 0 ? command.DeviceClass : null;
-        return CrushEditApplier.Apply(
-            draft,
-            force: false,
-            $"created CRUSH rule '{command.Name}'",
-            editor => _ = command.Kind == PoolKind.Replicated
-                ? editor.Rules.CreateReplicated(command.Name, command.Root, command.FailureDomain, deviceClass)
-                : editor.Rules.CreateErasure(command.Name, command.Root, command.FailureDomain, deviceClass));
+        return CrushEditApplier.Apply(draft, force: false, $"created CRUSH rule '{command.Name}'", editor =>
+            _ =
+                command.Kind == PoolKind.Replicated
+                    ? editor.Rules.CreateReplicated(command.Name, command.Root, command.FailureDomain, deviceClass)
+                    : editor.Rules.CreateErasure(command.Name, command.Root, command.FailureDomain, deviceClass)
+        );
     }
 
     public static ChangeResult Remove(Draft draft, CrushRuleRemove command)
@@ -31,13 +30,20 @@ internal static class CrushRuleHandler
         }
 
         return draft.Map.Pools.Values.FirstOrDefault(p => p.CrushRule == rule.Id) is { } user
-            ? ChangeResult.Refused(ErrorCode.InUse, $"cannot remove CRUSH rule '{command.Name}': it is in use by pool '{user.Name}'")
-            : CrushEditApplier.Apply(
-                draft, force: false, $"removed CRUSH rule '{command.Name}'", editor => editor.Rules.Remove(command.Name));
+            ? ChangeResult.Refused(
+                ErrorCode.InUse,
+                $"cannot remove CRUSH rule '{command.Name}': it is in use by pool '{user.Name}'"
+            )
+            : CrushEditApplier.Apply(draft, force: false, $"removed CRUSH rule '{command.Name}'", editor =>
+                editor.Rules.Remove(command.Name)
+            );
     }
 
     public static ChangeResult Rename(Draft draft, CrushRuleRename command) =>
         CrushEditApplier.Apply(
-            draft, force: false, $"renamed CRUSH rule '{command.Name}' to '{command.NewName}'", editor => editor.Rules.Rename(
-            command.Name, command.NewName));
+            draft,
+            force: false,
+            $"renamed CRUSH rule '{command.Name}' to '{command.NewName}'",
+            editor => editor.Rules.Rename(command.Name, command.NewName)
+        );
 }

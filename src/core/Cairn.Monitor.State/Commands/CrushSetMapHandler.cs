@@ -7,7 +7,9 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>Replaces the entire CRUSH map from its text form. The new map must retain everything that the cluster depends on.</summary>
+/// <summary>
+/// Replaces the entire CRUSH map from its text form. The new map must retain everything that the cluster depends on.
+/// </summary>
 internal static class CrushSetMapHandler
 {
     private const int MaxTries = 1000;
@@ -22,7 +24,9 @@ internal static class CrushSetMapHandler
         if (command.Text.Length > MaxTextLength)
         {
             return ChangeResult.Invalid(
-                ErrorCode.CrushMapTooComplex, $"the CRUSH map text must not be longer than {MaxTextLength} characters");
+                ErrorCode.CrushMapTooComplex,
+                $"the CRUSH map text must not be longer than {MaxTextLength} characters"
+            );
         }
 
         CrushMap crush;
@@ -40,7 +44,8 @@ internal static class CrushSetMapHandler
         {
             return ChangeResult.Invalid(
                 ErrorCode.CrushMapTooComplex,
-                $"the CRUSH map specifies {tries} tries, which exceeds the limit of {MaxTries}");
+                $"the CRUSH map specifies {tries} tries, which exceeds the limit of {MaxTries}"
+            );
         }
 
         if (ValidateRuleCost(crush) is { } slow)
@@ -53,7 +58,9 @@ internal static class CrushSetMapHandler
             if (!crush.Rules.ContainsKey(pool.CrushRule))
             {
                 return ChangeResult.Refused(
-                    ErrorCode.InUse, $"the new CRUSH map does not contain rule {pool.CrushRule}, which is in use by pool '{pool.Name}'");
+                    ErrorCode.InUse,
+                    $"the new CRUSH map does not contain rule {pool.CrushRule}, which is in use by pool '{pool.Name}'"
+                );
             }
         }
 
@@ -63,7 +70,9 @@ internal static class CrushSetMapHandler
             if (draft.Map.Osds[i] is not null && placed && !crush.Devices.ContainsKey(i))
             {
                 return ChangeResult.Refused(
-                    ErrorCode.InUse, $"the new CRUSH map does not contain osd.{i}, which still exists; remove the OSD first");
+                    ErrorCode.InUse,
+                    $"the new CRUSH map does not contain osd.{i}, which still exists; remove the OSD first"
+                );
             }
         }
 
@@ -71,8 +80,8 @@ internal static class CrushSetMapHandler
     }
 
     /// <summary>
-    /// Returns an error if a rule is too slow. Every OSD and client maps PGs with these rules, and the monitors evaluate them again on each
-    /// restart, so a slow rule would stall them all.
+    /// Returns an error if a rule is too slow. Every OSD and client maps PGs with these rules, and the monitors
+    /// evaluate them again on each restart, so a slow rule would stall them all.
     /// </summary>
     private static string? ValidateRuleCost(CrushMap crush)
     {
@@ -86,7 +95,15 @@ internal static class CrushSetMapHandler
         long spent = 0;
         foreach (CrushRule rule in crush.Rules.Values)
         {
-            crush.Mapper.Map(rule.Id, 0, results, reweights: default, ChooseArgs.DefaultSet, tries: default, out int work);
+            crush.Mapper.Map(
+                rule.Id,
+                0,
+                results,
+                reweights: default,
+                ChooseArgs.DefaultSet,
+                tries: default,
+                out int work
+            );
             spent += work;
             if (spent > CrushMapper.MaxWork)
             {
@@ -97,10 +114,21 @@ internal static class CrushSetMapHandler
         return null;
     }
 
-    private static int GetMaxTries(CrushMap crush) => crush.Rules.Values.SelectMany(r => r.Steps)
-        .Where(s => s.Op is CrushOp.SetChooseTries or CrushOp.SetChooseLeafTries
-            or CrushOp.SetChooseLocalTries or CrushOp.SetChooseLocalFallbackTries)
-        .Select(s => s.Arg1)
-        .Concat([crush.Tunables.ChooseTotalTries, crush.Tunables.ChooseLocalTries, crush.Tunables.ChooseLocalFallbackTries])
-        .Max();
+    private static int GetMaxTries(CrushMap crush) =>
+        crush
+            .Rules.Values.SelectMany(r => r.Steps)
+            .Where(s =>
+                s.Op
+                    is CrushOp.SetChooseTries
+                        or CrushOp.SetChooseLeafTries
+                        or CrushOp.SetChooseLocalTries
+                        or CrushOp.SetChooseLocalFallbackTries
+            )
+            .Select(s => s.Arg1)
+            .Concat([
+                crush.Tunables.ChooseTotalTries,
+                crush.Tunables.ChooseLocalTries,
+                crush.Tunables.ChooseLocalFallbackTries,
+            ])
+            .Max();
 }

@@ -21,7 +21,8 @@ internal static class CrushTunableHandler
                 return ChangeResult.NotFound(
                     ErrorCode.NotFound,
                     $"unknown tunables profile '{command.Profile}'; valid profiles: legacy, argonaut, bobtail, firefly, hammer, jewel, "
-                    + "optimal, default");
+                        + "optimal, default"
+                );
             }
 
             tunables = profile;
@@ -39,12 +40,15 @@ internal static class CrushTunableHandler
                 return ChangeResult.NotFound(
                     ErrorCode.OptionUnknown,
                     $"unknown tunable '{tunable.Name}'; valid tunables: "
-                    + $"{string.Join(", ", CrushTunableNames.List(tunables).Select(t => t.Name))}");
+                        + $"{string.Join(", ", CrushTunableNames.List(tunables).Select(t => t.Name))}"
+                );
             }
 
             tunables = changed;
         }
 
-        return CrushEditApplier.Apply(draft, command.Force, "adjusted the CRUSH tunables", editor => editor.Tunables = tunables);
+        return CrushEditApplier.Apply(draft, command.Force, "adjusted the CRUSH tunables", editor =>
+            editor.Tunables = tunables
+        );
     }
 }

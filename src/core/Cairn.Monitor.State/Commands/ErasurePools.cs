@@ -7,7 +7,9 @@ using Cairn.Monitor.State.Namespaces;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>The rules that apply only to erasure-coded pools. A pool's profile is k, m and the stripe unit, and never changes.</summary>
+/// <summary>
+/// The rules that apply only to erasure-coded pools. A pool's profile is k, m and the stripe unit, and never changes.
+/// </summary>
 internal static class ErasurePools
 {
     private const int MinDataShards = 2;
@@ -19,7 +21,8 @@ internal static class ErasurePools
     private const int MinUnitBytes = 4 << 10;
     private const int MaxUnitBytes = 1 << 20;
 
-    public static int GetUnitBytes(PoolCreate command) => command.StripeUnitBytes == 0 ? DefaultUnitBytes : (int)command.StripeUnitBytes;
+    public static int GetUnitBytes(PoolCreate command) =>
+        command.StripeUnitBytes == 0 ? DefaultUnitBytes : (int)command.StripeUnitBytes;
 
     public static string GetRuleName(PoolCreate command) =>
         command.CrushRule.Length > 0 ? command.CrushRule : $"erasure-{GetDomain(command)}";
@@ -31,7 +34,8 @@ internal static class ErasurePools
         {
             return ChangeResult.Invalid(
                 $"invalid profile {command.DataShards}+{parityShards}: use {MinDataShards} to {MaxDataShards} data shards "
-                + $"and 1 to {MaxParityShards} parity shards");
+                    + $"and 1 to {MaxParityShards} parity shards"
+            );
         }
 
         int unit = GetUnitBytes(command);
@@ -48,10 +52,15 @@ internal static class ErasurePools
         return null;
     }
 
-    /// <summary>A replicated rule shifts the later OSDs when one fails, so all of their shards would have to move.</summary>
-    public static ChangeResult? CheckRule(CrushRule rule) => rule.Type == CrushRuleType.Erasure
-        ? null
-        : ChangeResult.Invalid($"CRUSH rule '{rule.Name}' is for replicated pools; use 'cairn osd crush rule create-erasure'");
+    /// <summary>
+    /// A replicated rule shifts the later OSDs when one fails, so all of their shards would have to move.
+    /// </summary>
+    public static ChangeResult? CheckRule(CrushRule rule) =>
+        rule.Type == CrushRuleType.Erasure
+            ? null
+            : ChangeResult.Invalid(
+                $"CRUSH rule '{rule.Name}' is for replicated pools; use 'cairn osd crush rule create-erasure'"
+            );
 
     public static CrushMap EnsureRule(Draft draft, PoolCreate command)
     {
@@ -69,11 +78,21 @@ internal static class ErasurePools
     public static string DescribeShortage(string pool, int dataShards, int size, CrushRule rule, int domains)
     {
         string[] fitting =
-            [.. Enumerable.Range(1, 3).Where(m => domains - m >= Math.Max(MinDataShards, m)).Select(m => $"{domains - m}+{m}")];
+        [
+            .. Enumerable
+                .Range(1, 3)
+                .Where(m => domains - m >= Math.Max(MinDataShards, m))
+                .Select(m => $"{domains - m}+{m}"),
+        ];
         return $"pool '{pool}' needs {size} failure domains for {dataShards}+{size - dataShards}, "
             + $"but CRUSH rule '{rule.Name}' has only {domains}; "
-            + (fitting.Length > 0 ? $"profiles that fit: {string.Join(", ", fitting)}" : "no profile fits, so use a replicated pool");
+            + (
+                fitting.Length > 0
+                    ? $"profiles that fit: {string.Join(", ", fitting)}"
+                    : "no profile fits, so use a replicated pool"
+            );
     }
 
-    private static string GetDomain(PoolCreate command) => command.FailureDomain.Length > 0 ? command.FailureDomain : "host";
+    private static string GetDomain(PoolCreate command) =>
+        command.FailureDomain.Length > 0 ? command.FailureDomain : "host";
 }

@@ -28,7 +28,10 @@ internal static class OsdLifecycleHandler
             {
                 return command.HasId && command.Id != i
                     ? ChangeResult.Exists($"UUID {uuid} is already in use by osd.{i}")
-                    : ChangeResult.Ok($"osd.{i} already exists") with { Osd = i };
+                    : ChangeResult.Ok($"osd.{i} already exists") with
+                    {
+                        Osd = i,
+                    };
             }
         }
 
@@ -50,7 +53,16 @@ internal static class OsdLifecycleHandler
                 return ChangeResult.Exists($"osd.{id} already exists with UUID {existing.Uuid}");
             }
 
-            draft.SetOsd(new OsdId(id), existing with { Uuid = uuid, Destroyed = false, New = true, CreatedIn = draft.NextEpoch });
+            draft.SetOsd(
+                new OsdId(id),
+                existing with
+                {
+                    Uuid = uuid,
+                    Destroyed = false,
+                    New = true,
+                    CreatedIn = draft.NextEpoch,
+                }
+            );
             return ChangeResult.Ok($"recreated osd.{id}") with { Osd = id };
         }
 
@@ -61,7 +73,10 @@ internal static class OsdLifecycleHandler
     public static ChangeResult Destroy(Draft draft, OsdDestroy command)
     {
         OsdId osd = new(command.Osd);
-        if (CheckPreconditions(draft, osd, command.Confirm, $"destroying {osd} permanently discards its data") is { } problem)
+        if (
+            CheckPreconditions(draft, osd, command.Confirm, $"destroying {osd} permanently discards its data") is
+            { } problem
+        )
         {
             return problem;
         }
@@ -75,8 +90,15 @@ internal static class OsdLifecycleHandler
     public static ChangeResult MarkLost(Draft draft, OsdLost command)
     {
         OsdId osd = new(command.Osd);
-        if (CheckPreconditions(
-            draft, osd, command.Confirm, $"marking {osd} lost permanently discards any data stored only on this OSD") is { } problem)
+        if (
+            CheckPreconditions(
+                draft,
+                osd,
+                command.Confirm,
+                $"marking {osd} lost permanently discards any data stored only on this OSD"
+            ) is
+            { } problem
+        )
         {
             return problem;
         }
@@ -103,7 +125,8 @@ internal static class OsdLifecycleHandler
             return ChangeResult.Refused(
                 ErrorCode.UnsafeToDestroy,
                 $"cannot remove {osd}: it is still marked in and may hold the only copy of some data; mark it out and wait for recovery, "
-                + "or pass --yes-i-really-mean-it");
+                    + "or pass --yes-i-really-mean-it"
+            );
         }
 
         if (draft.Map.Crush.Tree.FindItem($"osd.{osd.Value}") is not null)
@@ -125,12 +148,15 @@ internal static class OsdLifecycleHandler
 
     private static ChangeResult? CheckPreconditions(Draft draft, OsdId osd, bool confirmed, string consequence) =>
         draft.Map.GetOsd(osd) switch
-    {
-        null => ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{osd.Value} does not exist"),
-        { Up: true } => ChangeResult.Refused(ErrorCode.OsdUp, $"{osd} is still up; stop it first"),
-        _ when !confirmed => ChangeResult.Refused(ErrorCode.ConfirmationRequired, $"{consequence}; pass --yes-i-really-mean-it to confirm"),
-        _ => null,
-    };
+        {
+            null => ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{osd.Value} does not exist"),
+            { Up: true } => ChangeResult.Refused(ErrorCode.OsdUp, $"{osd} is still up; stop it first"),
+            _ when !confirmed => ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"{consequence}; pass --yes-i-really-mean-it to confirm"
+            ),
+            _ => null,
+        };
 
     private static int FindLowestFreeId(OsdMap map)
     {

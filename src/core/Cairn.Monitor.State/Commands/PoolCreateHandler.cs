@@ -19,7 +19,8 @@ internal static class PoolCreateHandler
             return ChangeResult.Invalid(
                 ErrorCode.InvalidName,
                 $"invalid pool name '{command.Name}': use 1 to {MaxNameLength} letters, digits, '.', '_' or '-'; "
-                + "the name must not start with '-', and must not be '.' or '..'");
+                    + "the name must not start with '-', and must not be '.' or '..'"
+            );
         }
 
         if (map.FindPool(command.Name) is not null)
@@ -38,26 +39,38 @@ internal static class PoolCreateHandler
 
     /// <remarks>A pool name becomes a path component, for example in the links to attached volumes.</remarks>
     public static bool IsValidName(string name) =>
-        name.Length is > 0 and <= MaxNameLength && name[0] != '-'
-            && name is not ("." or "..")
-            && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-');
+        name.Length is > 0 and <= MaxNameLength
+        && name[0] != '-'
+        && name is not ("." or "..")
+        && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-');
 
-    public static CrushRule? FindRule(OsdMap map, string name) => name.Length == 0
-        ? map.Crush.Rules.Values.FirstOrDefault(r => r.Type == CrushRuleType.Replicated)
-        : map.Crush.FindRule(name);
+    public static CrushRule? FindRule(OsdMap map, string name) =>
+        name.Length == 0
+            ? map.Crush.Rules.Values.FirstOrDefault(r => r.Type == CrushRuleType.Replicated)
+            : map.Crush.FindRule(name);
 
     private static ChangeResult AddPool(Draft draft, PoolCreate command, ByteString commandId, bool isErasure)
     {
         OsdMap map = draft.Map;
         int k = isErasure ? (int)command.DataShards : 0;
-        map = isErasure && command.CrushRule.Length == 0 ? map with { Crush = ErasurePools.EnsureRule(draft, command) } : map;
+        map =
+            isErasure && command.CrushRule.Length == 0
+                ? map with
+                {
+                    Crush = ErasurePools.EnsureRule(draft, command),
+                }
+                : map;
 
         uint pgNum = command.PgNum;
         uint pgpNum = command.PgpNum == 0 ? pgNum : command.PgpNum;
-        int minSize = command.MinSize != 0 ? command.MinSize
+        int minSize =
+            command.MinSize != 0 ? command.MinSize
             : isErasure ? Math.Min(k + 1, command.Size - 1)
             : command.Size - (command.Size / 2);
-        if ((PoolLimits.ValidateSize(command.Size, minSize, k) ?? PoolLimits.ValidatePgCounts(pgNum, pgpNum)) is { } error)
+        if (
+            (PoolLimits.ValidateSize(command.Size, minSize, k) ?? PoolLimits.ValidatePgCounts(pgNum, pgpNum)) is
+            { } error
+        )
         {
             return ChangeResult.Invalid(error);
         }
@@ -68,7 +81,8 @@ internal static class PoolCreateHandler
                 ErrorCode.CrushRuleNotFound,
                 command.CrushRule.Length == 0
                     ? "the CRUSH map has no rule for replicated pools"
-                    : $"CRUSH rule '{command.CrushRule}' does not exist");
+                    : $"CRUSH rule '{command.CrushRule}' does not exist"
+            );
         }
 
         if (isErasure && ErasurePools.CheckRule(rule) is { } wrongRule)
@@ -76,8 +90,11 @@ internal static class PoolCreateHandler
             return wrongRule;
         }
 
-        if (!command.Force
-            && PoolLimits.ValidatePlacement(draft, command.Name, command.Size, pgNum, rule, map: map, dataShards: k) is { } tooLarge)
+        if (
+            !command.Force
+            && PoolLimits.ValidatePlacement(draft, command.Name, command.Size, pgNum, rule, map: map, dataShards: k)
+                is { } tooLarge
+        )
         {
             return ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge);
         }

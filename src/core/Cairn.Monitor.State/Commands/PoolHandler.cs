@@ -26,7 +26,8 @@ internal static class PoolHandler
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
-                $"removing pool '{command.Name}' permanently deletes all of its data; specify the pool name twice to confirm");
+                $"removing pool '{command.Name}' permanently deletes all of its data; specify the pool name twice to confirm"
+            );
         }
 
         if (pool.Flags.HasFlag(PoolFlags.NoDelete))
@@ -34,7 +35,8 @@ internal static class PoolHandler
             return ChangeResult.Refused(
                 ErrorCode.PoolProtected,
                 $"cannot remove pool '{command.Name}': its nodelete flag is set; "
-                + $"unset it with 'cairn pool set {command.Name} nodelete false'");
+                    + $"unset it with 'cairn pool set {command.Name} nodelete false'"
+            );
         }
 
         if (Volumes.VolumeTrashHandler.RemovePool(draft, pool, command) is { Status: not CommandStatus.Ok } refusal)
@@ -42,7 +44,11 @@ internal static class PoolHandler
             return refusal;
         }
 
-        draft.Map = draft.Map with { Pools = draft.Map.Pools.Remove(pool.Id), PoolIdentities = draft.Map.PoolIdentities.Remove(pool.Id) };
+        draft.Map = draft.Map with
+        {
+            Pools = draft.Map.Pools.Remove(pool.Id),
+            PoolIdentities = draft.Map.PoolIdentities.Remove(pool.Id),
+        };
         draft.Map = draft.Map with { RemovedPools = draft.Map.RemovedPools.Add(pool.Id) };
 
         CrushEditor editor = new(draft.Map.Crush);
@@ -51,7 +57,10 @@ internal static class PoolHandler
             draft.Map = draft.Map with { Crush = editor.ToMap() };
         }
 
-        return ChangeResult.Ok($"removed pool '{pool.Name}'") with { Pool = pool.Id };
+        return ChangeResult.Ok($"removed pool '{pool.Name}'") with
+        {
+            Pool = pool.Id,
+        };
     }
 
     public static ChangeResult Rename(Draft draft, PoolRename command)
@@ -73,16 +82,33 @@ internal static class PoolHandler
 
         Pool renamed = pool with { Name = command.NewName, LastChange = draft.NextEpoch };
         OsdMap next = draft.Map with { Pools = draft.Map.Pools.SetItem(pool.Id, renamed) };
-        if (!command.Confirm && OpenVolumeGuard.CheckAccess(draft, next, "capabilities still refer to the old name") is { } refusal)
+        if (
+            !command.Confirm
+            && OpenVolumeGuard.CheckAccess(draft, next, "capabilities still refer to the old name") is { } refusal
+        )
         {
             return refusal;
         }
 
         draft.SetPool(renamed);
-        string[] clients = [.. draft.Map.Auth.Where(c => $"{c.Value.Mon} {c.Value.Osd}".Split([' ', ',', ';', '='])
-            .Intersect([command.Name, command.NewName]).Any()).Select(static c => c.Key)];
-        string warning = clients.Length == 0 ? ""
-            : $"; capabilities refer to pools by name, so review those of {Volumes.CatalogView.FormatList(clients, clients.Length)}";
-        return ChangeResult.Ok($"renamed pool '{command.Name}' to '{command.NewName}'{warning}") with { Pool = pool.Id };
+        string[] clients =
+        [
+            .. draft
+                .Map.Auth.Where(c =>
+                    $"{c.Value.Mon} {c.Value.Osd}"
+                        .Split([' ', ',', ';', '='])
+                        .Intersect([command.Name, command.NewName])
+                        .Any()
+                )
+                .Select(static c => c.Key),
+        ];
+        string warning =
+            clients.Length == 0
+                ? ""
+                : $"; capabilities refer to pools by name, so review those of {Volumes.CatalogView.FormatList(clients, clients.Length)}";
+        return ChangeResult.Ok($"renamed pool '{command.Name}' to '{command.NewName}'{warning}") with
+        {
+            Pool = pool.Id,
+        };
     }
 }

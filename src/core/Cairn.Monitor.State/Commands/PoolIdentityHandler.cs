@@ -11,7 +11,9 @@ namespace Cairn.Monitor.State.Commands;
 internal static class PoolIdentityHandler
 {
     /// <summary>Gives a new pool its identity.</summary>
-    /// <param name="commandId">The ID of the command that creates the pool. It is random, and the same on every monitor.</param>
+    /// <param name="commandId">
+    /// The ID of the command that creates the pool. It is random, and the same on every monitor.
+    /// </param>
     public static void Assign(Draft draft, long pool, ByteString commandId)
     {
         ulong identity = Math.Max(XxHash3.HashToUInt64(commandId.Span), 1);
@@ -23,9 +25,15 @@ internal static class PoolIdentityHandler
     {
         IEnumerable<NamespaceName?> names = command.SnapshotCreate is { } create
             ? create.Namespaces.AsEnumerable<NamespaceName?>()
-            : [command.SnapshotRemove?.Namespace, command.SnapshotScheduleSet?.Namespace, command.SnapshotDetach?.Namespace];
-        NamespaceName? stale =
-            names.FirstOrDefault(n => n is { HasPoolIdentity: true } && n.PoolIdentity != draft.Map.GetPoolIdentity(n.Pool));
+            :
+            [
+                command.SnapshotRemove?.Namespace,
+                command.SnapshotScheduleSet?.Namespace,
+                command.SnapshotDetach?.Namespace,
+            ];
+        NamespaceName? stale = names.FirstOrDefault(n =>
+            n is { HasPoolIdentity: true } && n.PoolIdentity != draft.Map.GetPoolIdentity(n.Pool)
+        );
         return stale is not null
             ? ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool {stale.Pool} does not exist")
             : null;
@@ -34,6 +42,9 @@ internal static class PoolIdentityHandler
     /// <summary>Rejects a command that is meant for another pool with the same name.</summary>
     public static ChangeResult? ValidateName(Pool pool, long? expectedId) =>
         (expectedId ?? pool.Id) != pool.Id
-            ? ChangeResult.Refused(ErrorCode.ConcurrentChange, $"the name '{pool.Name}' now refers to another pool, so nothing was changed")
+            ? ChangeResult.Refused(
+                ErrorCode.ConcurrentChange,
+                $"the name '{pool.Name}' now refers to another pool, so nothing was changed"
+            )
             : null;
 }

@@ -15,7 +15,11 @@ internal static class PoolLimits
     /// <param name="dataShards">0 for a replicated pool.</param>
     public static string? ValidateSize(int size, int minSize, int dataShards = 0) =>
         dataShards > 0
-            ? (minSize < dataShards || minSize > size ? $"min_size must be between {dataShards} (k) and {size} (k+m), not {minSize}" : null)
+            ? (
+                minSize < dataShards || minSize > size
+                    ? $"min_size must be between {dataShards} (k) and {size} (k+m), not {minSize}"
+                    : null
+            )
         : size is < 1 or > MaxSize ? $"pool size must be between 1 and {MaxSize}, not {size}"
         : minSize < 1 || minSize > size ? $"min_size must be between 1 and the pool size ({size}), not {minSize}"
         : null;
@@ -27,7 +31,15 @@ internal static class PoolLimits
 
     /// <summary>Returns the reason why the existing OSDs cannot accommodate the pool, or null if they can.</summary>
     public static string? ValidatePlacement(
-        Draft draft, string name, int size, uint pgNum, CrushRule rule, long replaced = -1, OsdMap? map = null, int dataShards = 0)
+        Draft draft,
+        string name,
+        int size,
+        uint pgNum,
+        CrushRule rule,
+        long replaced = -1,
+        OsdMap? map = null,
+        int dataShards = 0
+    )
     {
         map ??= draft.Map;
         int placeable = CountPlaceableReplicas(map, rule, size, ChooseArgs.DefaultSet, out _);
@@ -39,7 +51,8 @@ internal static class PoolLimits
         }
 
         long osds = map.Osds.Count(o => o is { Destroyed: false });
-        long copies = map.Pools.Values.Where(p => p.Id != replaced).Sum(p => (long)p.PgNum * p.Size) + ((long)pgNum * size);
+        long copies =
+            map.Pools.Values.Where(p => p.Id != replaced).Sum(p => (long)p.PgNum * p.Size) + ((long)pgNum * size);
         uint limit = draft.Limits.PgsPerOsdMax;
         return limit > 0 && copies > limit * osds
             ? $"pool '{name}' would result in {copies} PG replicas on {osds} OSD(s), which exceeds mon_max_pg_per_osd ({limit})"
@@ -47,14 +60,15 @@ internal static class PoolLimits
     }
 
     /// <summary>
-    /// Returns the number of replicas that the rule can place if every existing OSD were up and in. Failures are temporary, so only the
-    /// hierarchy matters.
+    /// Returns the number of replicas that the rule can place if every existing OSD were up and in. Failures are
+    /// temporary, so only the hierarchy matters.
     /// </summary>
     /// <param name="weightSet">The ID of the pool, whose weight set is used if it has one.</param>
     /// <param name="spent">The number of items that CRUSH examined.</param>
     public static int CountPlaceableReplicas(OsdMap map, CrushRule rule, int wanted, long weightSet, out long spent)
     {
-        // CRUSH may fail for a single input when placement is difficult, but this many inputs do not all fail by chance.
+        // CRUSH may fail for a single input when placement is difficult, but this many inputs do not all fail by
+        // chance.
         const int Inputs = 64;
         uint[] weights = new uint[map.Osds.Length];
         for (int i = 0; i < weights.Length; i++)

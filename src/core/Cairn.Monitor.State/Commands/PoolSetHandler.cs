@@ -7,7 +7,8 @@ using Cairn.Monitor.State.Applying;
 namespace Cairn.Monitor.State.Commands;
 
 /// <summary>
-/// Sets a pool option. Options that must be validated against the cluster have a method here; <see cref="PoolOptions"/> lists all of them.
+/// Sets a pool option. Options that must be validated against the cluster have a method here; <see cref="PoolOptions"/>
+/// lists all of them.
 /// </summary>
 internal static class PoolSetHandler
 {
@@ -47,26 +48,34 @@ internal static class PoolSetHandler
             suffix = $" and disabled autoscaling; re-enable it with 'cairn pool set {pool.Name} pg_autoscale_mode on'";
         }
 
-        return ChangeResult.Ok($"set pool '{pool.Name}' {command.Variable} to {command.Value}{suffix}") with { Pool = pool.Id };
+        return ChangeResult.Ok($"set pool '{pool.Name}' {command.Variable} to {command.Value}{suffix}") with
+        {
+            Pool = pool.Id,
+        };
     }
 
-    private static (Pool? Changed, ChangeResult? Problem) ApplyChange(Draft draft, Pool pool, PoolSet command) => command.Variable switch
-    {
-        "size" or "k" or "m" or "stripe_unit" or "erasure_code_profile" when pool.Type == PoolType.Erasure => (null, ChangeResult.Refused(
-            ErrorCode.InvalidArgument,
-            $"the profile of erasure-coded pool '{pool.Name}' cannot be changed; create another pool, and copy the data to it")),
-        "size" => SetSize(draft, pool, command),
-        "min_size" => SetMinSize(pool, command),
-        "pg_num" => SetPgNum(draft, pool, command),
-        "pgp_num" => SetPgpNum(pool, command),
-        "crush_rule" => SetCrushRule(draft, pool, command),
-        "pg_autoscale_mode" => command.Value is "on" or "off"
-            ? (PoolOptions.WithAutoscale(pool, command.Value == "on"), null)
-            : CreateValueError(command, "on or off"),
-        _ => PoolOptions.Find(command.Variable) is { } poolOption
-            ? SetOption(pool, command, poolOption)
-            : SetCustomOption(pool, command),
-    };
+    private static (Pool? Changed, ChangeResult? Problem) ApplyChange(Draft draft, Pool pool, PoolSet command) =>
+        command.Variable switch
+        {
+            "size" or "k" or "m" or "stripe_unit" or "erasure_code_profile" when pool.Type == PoolType.Erasure => (
+                null,
+                ChangeResult.Refused(
+                    ErrorCode.InvalidArgument,
+                    $"the profile of erasure-coded pool '{pool.Name}' cannot be changed; create another pool, and copy the data to it"
+                )
+            ),
+            "size" => SetSize(draft, pool, command),
+            "min_size" => SetMinSize(pool, command),
+            "pg_num" => SetPgNum(draft, pool, command),
+            "pgp_num" => SetPgpNum(pool, command),
+            "crush_rule" => SetCrushRule(draft, pool, command),
+            "pg_autoscale_mode" => command.Value is "on" or "off"
+                ? (PoolOptions.WithAutoscale(pool, command.Value == "on"), null)
+                : CreateValueError(command, "on or off"),
+            _ => PoolOptions.Find(command.Variable) is { } poolOption
+                ? SetOption(pool, command, poolOption)
+                : SetCustomOption(pool, command),
+        };
 
     private static (Pool?, ChangeResult?) SetSize(Draft draft, Pool pool, PoolSet command)
     {
@@ -77,14 +86,20 @@ internal static class PoolSetHandler
 
         if (pool.Flags.HasFlag(PoolFlags.NoSizeChange))
         {
-            return (null, ChangeResult.Refused(
-                ErrorCode.PoolProtected, $"cannot change the size of pool '{pool.Name}': its nosizechange flag is set"));
+            return (
+                null,
+                ChangeResult.Refused(
+                    ErrorCode.PoolProtected,
+                    $"cannot change the size of pool '{pool.Name}': its nosizechange flag is set"
+                )
+            );
         }
 
         // As in Ceph, min_size follows the size unless it was set manually.
-        int newMinSize = pool.MinSize == pool.Size - (pool.Size / 2)
-            ? (int)(replicas - (replicas / 2))
-            : Math.Min(pool.MinSize, (int)replicas);
+        int newMinSize =
+            pool.MinSize == pool.Size - (pool.Size / 2)
+                ? (int)(replicas - (replicas / 2))
+                : Math.Min(pool.MinSize, (int)replicas);
         if (PoolLimits.ValidateSize((int)replicas, newMinSize) is { } error)
         {
             return (null, ChangeResult.Invalid(error));
@@ -92,14 +107,28 @@ internal static class PoolSetHandler
 
         if (replicas == 1 && pool.Size != 1 && !command.Force)
         {
-            return (null, ChangeResult.Refused(
-                ErrorCode.ConfirmationRequired,
-                "with a pool size of 1, the loss of any OSD causes data loss; use --force to set it anyway"));
+            return (
+                null,
+                ChangeResult.Refused(
+                    ErrorCode.ConfirmationRequired,
+                    "with a pool size of 1, the loss of any OSD causes data loss; use --force to set it anyway"
+                )
+            );
         }
 
-        if (replicas > pool.Size && !command.Force
+        if (
+            replicas > pool.Size
+            && !command.Force
             && PoolLimits.ValidatePlacement(
-                draft, pool.Name, (int)replicas, pool.PgNum, draft.Map.Crush.Rules[pool.CrushRule], pool.Id) is { } tooLarge)
+                draft,
+                pool.Name,
+                (int)replicas,
+                pool.PgNum,
+                draft.Map.Crush.Rules[pool.CrushRule],
+                pool.Id
+            )
+                is { } tooLarge
+        )
         {
             return (null, ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge));
         }
@@ -109,7 +138,8 @@ internal static class PoolSetHandler
 
     private static (Pool?, ChangeResult?) SetMinSize(Pool pool, PoolSet command) =>
         !TryParseNumber(command.Value, out uint requested) ? CreateValueError(command, "a number of replicas")
-        : PoolLimits.ValidateSize(pool.Size, (int)requested, pool.DataShards) is { } error ? (null, ChangeResult.Invalid(error))
+        : PoolLimits.ValidateSize(pool.Size, (int)requested, pool.DataShards) is { } error
+            ? (null, ChangeResult.Invalid(error))
         : (pool with { MinSize = (int)requested }, null);
 
     private static (Pool?, ChangeResult?) SetPgNum(Draft draft, Pool pool, PoolSet command)
@@ -126,28 +156,50 @@ internal static class PoolSetHandler
 
         if (pool.Flags.HasFlag(PoolFlags.NoPgChange))
         {
-            return (null,
-                ChangeResult.Refused(ErrorCode.PoolProtected, $"cannot change pg_num of pool '{pool.Name}': its nopgchange flag is set"));
+            return (
+                null,
+                ChangeResult.Refused(
+                    ErrorCode.PoolProtected,
+                    $"cannot change pg_num of pool '{pool.Name}': its nopgchange flag is set"
+                )
+            );
         }
 
         if (requested < pool.PgNum)
         {
-            return (null, ChangeResult.Refused(
-                ErrorCode.InvalidArgument,
-                $"cannot decrease pg_num below {pool.PgNum}: PG merging is not supported"));
+            return (
+                null,
+                ChangeResult.Refused(
+                    ErrorCode.InvalidArgument,
+                    $"cannot decrease pg_num below {pool.PgNum}: PG merging is not supported"
+                )
+            );
         }
 
         bool isManual = command.AutoscalerReason.Length == 0;
         if (!isManual && !PoolOptions.IsAutoscaled(pool))
         {
-            return (null, ChangeResult.Refused(
-                ErrorCode.ConcurrentChange, $"autoscaling is no longer enabled for pool '{pool.Name}'"));
+            return (
+                null,
+                ChangeResult.Refused(
+                    ErrorCode.ConcurrentChange,
+                    $"autoscaling is no longer enabled for pool '{pool.Name}'"
+                )
+            );
         }
 
         pool = isManual ? PoolOptions.WithAutoscale(pool, isOn: false) : pool;
 
-        return PoolLimits.ValidatePlacement(
-            draft, pool.Name, pool.Size, requested, draft.Map.Crush.Rules[pool.CrushRule], pool.Id) is { } tooLarge
+        return
+            PoolLimits.ValidatePlacement(
+                draft,
+                pool.Name,
+                pool.Size,
+                requested,
+                draft.Map.Crush.Rules[pool.CrushRule],
+                pool.Id
+            )
+                is { } tooLarge
             && !command.Force
             ? (null, ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge))
             : (pool with { PgNum = requested }, null);
@@ -156,19 +208,35 @@ internal static class PoolSetHandler
     private static (Pool?, ChangeResult?) SetPgpNum(Pool pool, PoolSet command) =>
         !TryParseNumber(command.Value, out uint requested) ? CreateValueError(command, "a number of PGs")
         : PoolLimits.ValidatePgCounts(pool.PgNum, requested) is { } error ? (null, ChangeResult.Invalid(error))
-        : pool.Flags.HasFlag(PoolFlags.NoPgChange) ? (null, ChangeResult.Refused(
-            ErrorCode.PoolProtected, $"cannot change pgp_num of pool '{pool.Name}': its nopgchange flag is set"))
-        : requested < pool.PgpNum ? (null, ChangeResult.Refused(
-            ErrorCode.InvalidArgument, $"cannot decrease pgp_num below its current value of {pool.PgpNum}"))
+        : pool.Flags.HasFlag(PoolFlags.NoPgChange)
+            ? (
+                null,
+                ChangeResult.Refused(
+                    ErrorCode.PoolProtected,
+                    $"cannot change pgp_num of pool '{pool.Name}': its nopgchange flag is set"
+                )
+            )
+        : requested < pool.PgpNum
+            ? (
+                null,
+                ChangeResult.Refused(
+                    ErrorCode.InvalidArgument,
+                    $"cannot decrease pgp_num below its current value of {pool.PgpNum}"
+                )
+            )
         : (pool with { PgpNum = requested }, null);
 
     private static (Pool?, ChangeResult?) SetCrushRule(Draft draft, Pool pool, PoolSet command)
     {
         CrushRule? crushRule = draft.Map.Crush.FindRule(command.Value);
         return crushRule is null
-            ? (null, ChangeResult.NotFound(ErrorCode.CrushRuleNotFound, $"CRUSH rule '{command.Value}' does not exist"))
+                ? (
+                    null,
+                    ChangeResult.NotFound(ErrorCode.CrushRuleNotFound, $"CRUSH rule '{command.Value}' does not exist")
+                )
             : pool.Type == PoolType.Erasure && ErasurePools.CheckRule(crushRule) is { } wrongRule ? (null, wrongRule)
-            : !command.Force && PoolLimits.ValidatePlacement(draft, pool.Name, pool.Size, pool.PgNum, crushRule, pool.Id) is { } tooLarge
+            : !command.Force
+            && PoolLimits.ValidatePlacement(draft, pool.Name, pool.Size, pool.PgNum, crushRule, pool.Id) is { } tooLarge
                 ? (null, ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge))
             : (pool with { CrushRule = crushRule.Id }, null);
     }
@@ -189,18 +257,27 @@ internal static class PoolSetHandler
         return ulong.TryParse(command.Value, NumberStyles.None, CultureInfo.InvariantCulture, out ulong value)
             ? (poolOption.SetValue(pool, value), null)
             : CreateValueError(
-                command, poolOption.Unit == PoolOptionUnit.Seconds ? "a number of seconds" : "a non-negative integer (0 means no limit)");
+                command,
+                poolOption.Unit == PoolOptionUnit.Seconds
+                    ? "a number of seconds"
+                    : "a non-negative integer (0 means no limit)"
+            );
     }
 
     /// <summary>Stores an option that this release does not know, for other software to use.</summary>
     private static (Pool?, ChangeResult?) SetCustomOption(Pool pool, PoolSet command) =>
         command.Variable.Length is 0 or > MaxOptionLength || command.Value.Length > MaxOptionLength
             ? (null, ChangeResult.Invalid($"option names and values must not exceed {MaxOptionLength} characters"))
-            : (pool with
-            {
-                Options = command.Value.Length == 0 ? pool.Options.Remove(command.Variable)
-                    : pool.Options.SetItem(command.Variable, command.Value),
-            }, null);
+            : (
+                pool with
+                {
+                    Options =
+                        command.Value.Length == 0
+                            ? pool.Options.Remove(command.Variable)
+                            : pool.Options.SetItem(command.Variable, command.Value),
+                },
+                null
+            );
 
     private static (Pool?, ChangeResult?) CreateValueError(PoolSet command, string expected) =>
         (null, ChangeResult.Invalid($"invalid value '{command.Value}' for {command.Variable}: expected {expected}"));

@@ -8,19 +8,22 @@ internal static class UpmapPlanHandler
 {
     public static ChangeResult Apply(Draft draft, UpmapPlan command)
     {
-        // A failure domain, weight or pool may have changed since the plan was computed, in which case it could be harmful.
+        // A failure domain, weight or pool may have changed since the plan was computed, in which case it could be
+        // harmful.
         if (draft.PreviousMap.Epoch.Value != command.Epoch || !ReferenceEquals(draft.Map, draft.PreviousMap))
         {
             return ChangeResult.Refused(
                 ErrorCode.ConcurrentChange,
-                $"the plan was computed for epoch {command.Epoch}, but the map has since changed; run the command again");
+                $"the plan was computed for epoch {command.Epoch}, but the map has since changed; run the command again"
+            );
         }
 
         foreach (UpmapItemsSet change in command.Changes)
         {
-            ChangeResult result = change.Items.Count == 0
-                ? PgOverrideHandler.RemoveUpmapItems(draft, new UpmapItemsRemove { Pg = change.Pg })
-                : PgOverrideHandler.SetUpmapItems(draft, change);
+            ChangeResult result =
+                change.Items.Count == 0
+                    ? PgOverrideHandler.RemoveUpmapItems(draft, new UpmapItemsRemove { Pg = change.Pg })
+                    : PgOverrideHandler.SetUpmapItems(draft, change);
             if (result.Status != CommandStatus.Ok)
             {
                 draft.Map = draft.PreviousMap;

@@ -8,22 +8,27 @@ using Action = Cairn.Maps.Commands.Command.ActionOneofCase;
 namespace Cairn.Monitor.State.Conversion;
 
 /// <summary>
-/// Replays the start of a log that release 0.1 wrote before all monitors of a new cluster had answered the leader's probe. That release
-/// took a silent monitor for an old one, and wrote at feature level 3 until it answered. OSDs that booted in that time were recorded
-/// without a level, and so counted as old until their next report.
+/// Replays the start of a log that release 0.1 wrote before all monitors of a new cluster had answered the leader's
+/// probe. That release took a silent monitor for an old one, and wrote at feature level 3 until it answered. OSDs that
+/// booted in that time were recorded without a level, and so counted as old until their next report.
 /// </summary>
 /// <remarks>
-/// The handlers know nothing of this. A command is either refused here, as it was then, or applied by the current rules, after which the
-/// effects that it did not have then are removed. If neither reproduces its effect with certainty, the log is refused.
+/// The handlers know nothing of this. A command is either refused here, as it was then, or applied by the current
+/// rules, after which the effects that it did not have then are removed. If neither reproduces its effect with
+/// certainty, the log is refused.
 /// </remarks>
 internal static class ProvisionalLevel
 {
     public const uint Level = 3;
 
-    /// <summary>Whether release 0.1 wrote an entry or snapshot at this level. The versions whose own level it was had no clock.</summary>
+    /// <summary>
+    /// Whether release 0.1 wrote an entry or snapshot at this level. The versions whose own level it was had no clock.
+    /// </summary>
     public static bool Matches(uint level, long clockMs) => level == Level && clockMs != 0;
 
-    /// <summary>Whether a daemon counts as old, so that commands must be passed to <see cref="ApplyCommand"/>.</summary>
+    /// <summary>
+    /// Whether a daemon counts as old, so that commands must be passed to <see cref="ApplyCommand"/>.
+    /// </summary>
     public static bool IsInEffect(Draft draft)
     {
         // The catalog is enabled only after that period, which spares established clusters the search.
@@ -32,7 +37,8 @@ internal static class ProvisionalLevel
             return false;
         }
 
-        return draft.FeatureLevel == Level || FindOsdsWithoutLevel(draft.Map, draft.GetOsdRecord).Any(static osd => osd.Up);
+        return draft.FeatureLevel == Level
+            || FindOsdsWithoutLevel(draft.Map, draft.GetOsdRecord).Any(static osd => osd.Up);
     }
 
     /// <summary>Whether the volume catalog has to wait for a daemon that counts as old.</summary>
@@ -46,7 +52,10 @@ internal static class ProvisionalLevel
         bool isProvisional = draft.FeatureLevel == Level;
         if (NeedsCurrentOsds(command) || (isProvisional && NeedsCurrentMonitors(command)))
         {
-            return ChangeResult.Refused(ErrorCode.UpgradeRequired, "not all daemons have reported their feature level yet");
+            return ChangeResult.Refused(
+                ErrorCode.UpgradeRequired,
+                "not all daemons have reported their feature level yet"
+            );
         }
 
         OsdMap before = draft.Map;
@@ -64,7 +73,11 @@ internal static class ProvisionalLevel
             osds = osds.SetItem(osd, record with { FeatureLevel = 0, Disk = null, DownByCommand = false });
         }
 
-        return state with { Osds = osds, Log = ClusterLog.Empty };
+        return state with
+        {
+            Osds = osds,
+            Log = ClusterLog.Empty,
+        };
     }
 
     private static ChangeResult ApplyAtLevel(Draft draft, Command command, Func<Command, ChangeResult> apply)
@@ -77,7 +90,9 @@ internal static class ProvisionalLevel
         if (MayHaveHadOtherEffect(command, result))
         {
             throw UnsupportedFeatureLevelException.CreateNotReplayable(
-                Level, $"the log has a {command.ActionCase} command from before all monitors of the new cluster had started");
+                Level,
+                $"the log has a {command.ActionCase} command from before all monitors of the new cluster had started"
+            );
         }
 
         draft.Map = draft.Map with { RemovedPools = draft.PreviousMap.RemovedPools };
@@ -94,7 +109,9 @@ internal static class ProvisionalLevel
         return result;
     }
 
-    /// <summary>Some pool options were free text at this level, and some names, limits and preconditions were not checked.</summary>
+    /// <summary>
+    /// Some pool options were free text at this level, and some names, limits and preconditions were not checked.
+    /// </summary>
     private static bool MayHaveHadOtherEffect(Command command, ChangeResult result)
     {
         if (result.Code is ErrorCode.InvalidName or ErrorCode.CrushMapTooComplex or ErrorCode.ConcurrentChange)
@@ -104,7 +121,10 @@ internal static class ProvisionalLevel
 
         return command.ActionCase switch
         {
-            Action.PoolSet => command.PoolSet.Variable is "pg_autoscale_mode" or "scrub_min_interval" or "deep_scrub_interval",
+            Action.PoolSet => command.PoolSet.Variable
+                is "pg_autoscale_mode"
+                    or "scrub_min_interval"
+                    or "deep_scrub_interval",
             Action.AuthAdd => command.AuthAdd.Entity == ClientCaps.Administrator,
             Action.BlocklistAdd or Action.HealthMute => result.Status == CommandStatus.Invalid,
             Action.CrushSetMap => result.Status == CommandStatus.Ok,
@@ -112,31 +132,46 @@ internal static class ProvisionalLevel
         };
     }
 
-    private static bool NeedsCurrentMonitors(Command command) => command.ActionCase switch
-    {
-        Action.AuthIssue or Action.AuthRenew or Action.HostGrant or Action.OsdMaintenance or Action.OperationStart => true,
-        Action.AuthAdd => HasProfile(command.AuthAdd.Caps),
-        Action.AuthCaps => HasProfile(command.AuthCaps.Caps),
-        _ => false,
-    };
+    private static bool NeedsCurrentMonitors(Command command) =>
+        command.ActionCase switch
+        {
+            Action.AuthIssue
+            or Action.AuthRenew
+            or Action.HostGrant
+            or Action.OsdMaintenance
+            or Action.OperationStart => true,
+            Action.AuthAdd => HasProfile(command.AuthAdd.Caps),
+            Action.AuthCaps => HasProfile(command.AuthCaps.Caps),
+            _ => false,
+        };
 
-    private static bool NeedsCurrentOsds(Command command) => command.ActionCase switch
-    {
-        Action.AuthRevoke or Action.AuthRevokeOne or Action.AuthCreateToken or Action.AuthSetTrustedCas or Action.HostRevoke => true,
-        Action.EncryptionSet or Action.NamespaceAcquire or Action.SnapshotCreate => true,
-        Action.SnapshotScheduleSet => command.SnapshotScheduleSet.Rules.Count > 0,
-        Action.PoolCreate => command.PoolCreate.Kind == PoolKind.Erasure,
-        Action.AuthIssue => !command.AuthIssue.KeepExisting,
-        Action.AuthAdd => HasRoleOnOsds(command.AuthAdd.Caps),
-        Action.AuthCaps => HasRoleOnOsds(command.AuthCaps.Caps),
-        _ => false,
-    };
+    private static bool NeedsCurrentOsds(Command command) =>
+        command.ActionCase switch
+        {
+            Action.AuthRevoke
+            or Action.AuthRevokeOne
+            or Action.AuthCreateToken
+            or Action.AuthSetTrustedCas
+            or Action.HostRevoke => true,
+            Action.EncryptionSet or Action.NamespaceAcquire or Action.SnapshotCreate => true,
+            Action.SnapshotScheduleSet => command.SnapshotScheduleSet.Rules.Count > 0,
+            Action.PoolCreate => command.PoolCreate.Kind == PoolKind.Erasure,
+            Action.AuthIssue => !command.AuthIssue.KeepExisting,
+            Action.AuthAdd => HasRoleOnOsds(command.AuthAdd.Caps),
+            Action.AuthCaps => HasRoleOnOsds(command.AuthCaps.Caps),
+            _ => false,
+        };
 
-    private static bool HasProfile(Capabilities? caps) => $"{caps?.Mon} {caps?.Osd}".Contains("profile", StringComparison.Ordinal);
+    private static bool HasProfile(Capabilities? caps) =>
+        $"{caps?.Mon} {caps?.Osd}".Contains("profile", StringComparison.Ordinal);
 
     private static bool HasRoleOnOsds(Capabilities? caps)
     {
-        if (caps is null || !MonCaps.TryParse(caps.Mon, out MonCaps mon, out _) || !OsdCaps.TryParse(caps.Osd, out OsdCaps osd, out _))
+        if (
+            caps is null
+            || !MonCaps.TryParse(caps.Mon, out MonCaps mon, out _)
+            || !OsdCaps.TryParse(caps.Osd, out OsdCaps osd, out _)
+        )
         {
             return false;
         }
@@ -148,7 +183,11 @@ internal static class ProvisionalLevel
     {
         for (int id = 0; id < map.Osds.Length; id++)
         {
-            if (map.Osds[id] is { Destroyed: false } osd && osd.UpFrom > Epoch.None && getRecord(new OsdId(id)).FeatureLevel == 0)
+            if (
+                map.Osds[id] is { Destroyed: false } osd
+                && osd.UpFrom > Epoch.None
+                && getRecord(new OsdId(id)).FeatureLevel == 0
+            )
             {
                 yield return osd;
             }

@@ -1,8 +1,9 @@
 namespace Cairn.Monitor.State.Conversion;
 
 /// <summary>
-/// Recognizes the snapshots that a monitor recovery of release 0.1 wrote. Without a backup, that release recorded the lowest feature level
-/// that the map implied instead of its own. The content needs no conversion, and the next log entry raises the level.
+/// Recognizes the snapshots that a monitor recovery of release 0.1 wrote. Without a backup, that release recorded the
+/// lowest feature level that the map implied instead of its own. The content needs no conversion, and the next log
+/// entry raises the level.
 /// </summary>
 internal static class RecoveredSnapshot
 {
@@ -17,7 +18,11 @@ internal static class RecoveredSnapshot
     public static bool Matches(MonitorState state)
     {
         bool hasImpliedLevel =
-            state.ActiveFeatureLevel is LevelBeforeFirstBoot or LevelWithVolumeCatalog or LevelWithEncryption or LevelAfterFirstBoot;
+            state.ActiveFeatureLevel
+            is LevelBeforeFirstBoot
+                or LevelWithVolumeCatalog
+                or LevelWithEncryption
+                or LevelAfterFirstBoot;
         bool wasRecovered = state.Map?.Monitors.Version >= MonitorMapVersionStep;
         return hasImpliedLevel && wasRecovered;
     }

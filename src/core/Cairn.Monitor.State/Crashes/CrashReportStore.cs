@@ -4,8 +4,8 @@ using Cairn.Maps.Records;
 namespace Cairn.Monitor.State.Crashes;
 
 /// <summary>
-/// The crash reports of daemons. When the store is full, the oldest report of the daemon with the most reports is evicted, so that a daemon
-/// in a crash loop does not displace the others.
+/// The crash reports of daemons. When the store is full, the oldest report of the daemon with the most reports is
+/// evicted, so that a daemon in a crash loop does not displace the others.
 /// </summary>
 public sealed record CrashReportStore
 {
@@ -45,16 +45,16 @@ public sealed record CrashReportStore
         ImmutableList<CrashReport> reports = Reports.Add(report);
         if (reports.Count > MaxReports)
         {
-            reports = reports.Remove(reports.GroupBy(static r => r.Daemon, StringComparer.Ordinal).MaxBy(static g => g.Count())!.First());
+            reports = reports.Remove(
+                reports.GroupBy(static r => r.Daemon, StringComparer.Ordinal).MaxBy(static g => g.Count())!.First()
+            );
         }
 
         return new CrashReportStore { Reports = reports };
     }
 
-    internal CrashReportStore WithArchived(Func<CrashReport, bool> predicate) => new()
-    {
-        Reports = [.. Reports.Select(r => r.Archived || !predicate(r) ? r : Archive(r))],
-    };
+    internal CrashReportStore WithArchived(Func<CrashReport, bool> predicate) =>
+        new() { Reports = [.. Reports.Select(r => r.Archived || !predicate(r) ? r : Archive(r))] };
 
     private static CrashReport Archive(CrashReport report)
     {
@@ -64,5 +64,7 @@ public sealed record CrashReportStore
     }
 
     private static string Truncate(string text, int maxLength) =>
-        text.Length <= maxLength ? text : text[..(char.IsHighSurrogate(text[maxLength - 1]) ? maxLength - 1 : maxLength)];
+        text.Length <= maxLength
+            ? text
+            : text[..(char.IsHighSurrogate(text[maxLength - 1]) ? maxLength - 1 : maxLength)];
 }

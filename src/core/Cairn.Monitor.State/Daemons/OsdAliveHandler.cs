@@ -5,7 +5,8 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Daemons;
 
 /// <summary>
-/// Records in the map that an OSD was alive at an epoch (<c>up_thru</c>). An OSD requests this before one of its PGs goes active.
+/// Records in the map that an OSD was alive at an epoch (<c>up_thru</c>). An OSD requests this before one of its PGs
+/// goes active.
 /// </summary>
 internal static class OsdAliveHandler
 {
@@ -14,12 +15,17 @@ internal static class OsdAliveHandler
         OsdId osd = new(alive.Osd);
         if (draft.GetOsd(osd) is not { Up: true } state || state.UpFrom.Value != alive.UpFrom)
         {
-            return ChangeResult.Refused(ErrorCode.OsdDown, $"{osd} is down or has restarted since it sent this request");
+            return ChangeResult.Refused(
+                ErrorCode.OsdDown,
+                $"{osd} is down or has restarted since it sent this request"
+            );
         }
 
         if (alive.UpThru > draft.PreviousMap.Epoch.Value)
         {
-            return ChangeResult.Invalid($"{osd} requested up_thru e{alive.UpThru}, but the latest epoch is {draft.PreviousMap.Epoch}");
+            return ChangeResult.Invalid(
+                $"{osd} requested up_thru e{alive.UpThru}, but the latest epoch is {draft.PreviousMap.Epoch}"
+            );
         }
 
         if (alive.UpThru > state.UpThru.Value)

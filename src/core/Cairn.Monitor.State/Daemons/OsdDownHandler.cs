@@ -11,7 +11,11 @@ internal static class OsdDownHandler
     public static ChangeResult Apply(Draft draft, OsdMarkDown change)
     {
         OsdId osd = new(change.Osd);
-        if (draft.GetOsd(osd) is not { Up: true } state || state.UpFrom.Value != change.UpFrom || state.UpFrom == draft.NextEpoch)
+        if (
+            draft.GetOsd(osd) is not { Up: true } state
+            || state.UpFrom.Value != change.UpFrom
+            || state.UpFrom == draft.NextEpoch
+        )
         {
             return ChangeResult.Ok($"{osd} is already down or has restarted");
         }
@@ -29,12 +33,12 @@ internal static class OsdDownHandler
     }
 
     /// <summary>
-    /// Delays the next boot of an OSD that has become unresponsive more often than allowed within the period. Each further occurrence
-    /// doubles the delay.
+    /// Delays the next boot of an OSD that has become unresponsive more often than allowed within the period. Each
+    /// further occurrence doubles the delay.
     /// </summary>
     /// <remarks>
-    /// Each flap makes every PG on the OSD peer again. Crashes and clean stops are not counted, because a restarting process reports that
-    /// itself. Based on Ceph's <c>osd_max_markdown_count</c> and its laggy estimates.
+    /// Each flap makes every PG on the OSD peer again. Crashes and clean stops are not counted, because a restarting
+    /// process reports that itself. Based on Ceph's <c>osd_max_markdown_count</c> and its laggy estimates.
     /// </remarks>
     private static OsdRecord ApplyFlapDamping(Draft draft, OsdRecord record)
     {
@@ -46,9 +50,10 @@ internal static class OsdDownHandler
         return record with
         {
             FlapDownsUnixMs = downs,
-            BootDelayedUntilUnixMs = limits.FlapDownsMax > 0 && excess > 0
-                ? draft.ClockMs + ((long)limits.FlapDelayMs << Math.Min(excess - 1, MaxDoublings))
-                : 0,
+            BootDelayedUntilUnixMs =
+                limits.FlapDownsMax > 0 && excess > 0
+                    ? draft.ClockMs + ((long)limits.FlapDelayMs << Math.Min(excess - 1, MaxDoublings))
+                    : 0,
         };
     }
 }

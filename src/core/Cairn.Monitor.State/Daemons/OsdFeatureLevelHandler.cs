@@ -13,7 +13,10 @@ internal static class OsdFeatureLevelHandler
         OsdId osd = new(report.Osd);
         if (draft.Map.GetOsd(osd) is not { Up: true } state || state.UpFrom.Value != report.UpFrom)
         {
-            return ChangeResult.Refused(ErrorCode.OsdDown, $"{osd} is down or has restarted since it sent this request");
+            return ChangeResult.Refused(
+                ErrorCode.OsdDown,
+                $"{osd} is down or has restarted since it sent this request"
+            );
         }
 
         draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { FeatureLevel = report.FeatureLevel });

@@ -5,7 +5,8 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Daemons;
 
 /// <summary>
-/// Marks an OSD out after it has been down for too long, so that its data is recovered elsewhere. It is marked in again when it boots.
+/// Marks an OSD out after it has been down for too long, so that its data is recovered elsewhere. It is marked in again
+/// when it boots.
 /// </summary>
 internal static class OsdOutHandler
 {

@@ -5,7 +5,9 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Daemons;
 
-/// <summary>Sets or clears <c>pg_temp</c>. A primary requests it so that other OSDs serve its PG while the up set is backfilled.</summary>
+/// <summary>
+/// Sets or clears <c>pg_temp</c>. A primary requests it so that other OSDs serve its PG while the up set is backfilled.
+/// </summary>
 internal static class PgTempHandler
 {
     public static ChangeResult Apply(Draft draft, PgTempRequest request)
@@ -13,7 +15,10 @@ internal static class PgTempHandler
         OsdId osd = new(request.Osd);
         if (draft.Map.GetOsd(osd) is not { Up: true } state || state.UpFrom.Value != request.UpFrom)
         {
-            return ChangeResult.Refused(ErrorCode.OsdDown, $"{osd} is down or has restarted since it sent this request");
+            return ChangeResult.Refused(
+                ErrorCode.OsdDown,
+                $"{osd} is down or has restarted since it sent this request"
+            );
         }
 
         foreach (PgTempRequest.Types.Entry entry in request.Entries)
@@ -24,7 +29,8 @@ internal static class PgTempHandler
         return ChangeResult.Ok();
     }
 
-    // Only the PG's primary in the current map may change its acting set. A late request from an earlier primary is dropped.
+    // Only the PG's primary in the current map may change its acting set. A late request from an earlier primary is
+    // dropped.
     private static void SetPgTemp(Draft draft, OsdId osd, PgId pg, ImmutableArray<OsdId> acting)
     {
         OsdMap map = draft.Map;
@@ -43,15 +49,19 @@ internal static class PgTempHandler
         {
             draft.Map = map with { PgTemp = map.PgTemp.Remove(pg) };
         }
-        else if (acting.All(o => !o.IsValid || map.IsUp(o)) && acting.Length <= pool.Size
-            && !HasSamePgTemp(map, pg, acting))
+        else if (
+            acting.All(o => !o.IsValid || map.IsUp(o))
+            && acting.Length <= pool.Size
+            && !HasSamePgTemp(map, pg, acting)
+        )
         {
             draft.Map = map with { PgTemp = map.PgTemp.SetItem(pg, acting) };
         }
     }
 
     /// <summary>
-    /// Whether the entry already has this value. A request that is repeated before its map arrives must not cause another epoch.
+    /// Whether the entry already has this value. A request that is repeated before its map arrives must not cause
+    /// another epoch.
     /// </summary>
     private static bool HasSamePgTemp(OsdMap map, PgId pg, ImmutableArray<OsdId> acting) =>
         map.PgTemp.TryGetValue(pg, out ImmutableArray<OsdId> present) && present.SequenceEqual(acting);

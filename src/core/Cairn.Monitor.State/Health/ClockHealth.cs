@@ -5,8 +5,8 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Reports hosts whose wall clocks differ from the leader's. No cluster decision depends on wall clocks, but certificate validity and log
-/// timestamps do.
+/// Reports hosts whose wall clocks differ from the leader's. No cluster decision depends on wall clocks, but
+/// certificate validity and log timestamps do.
 /// </summary>
 internal static class ClockHealth
 {
@@ -18,30 +18,39 @@ internal static class ClockHealth
     {
         List<ClockSkew> all =
         [
-            .. input.MonitorClockSkewMs.OrderBy(static m => m.Key, StringComparer.Ordinal)
+            .. input
+                .MonitorClockSkewMs.OrderBy(static m => m.Key, StringComparer.Ordinal)
                 .Select(static m => new ClockSkew($"mon.{m.Key}", "", m.Value)),
         ];
 
-        // The OSDs of one host share a clock. The report with the lowest latency measures the offset best, and it is the one with the
-        // largest guaranteed difference.
-        all.AddRange(input.Stats.Osds
-            .Where(s => input.Map.IsUp(new OsdId(s.Osd)))
-            .GroupBy(s => GetHostLabel(input.Map, s.Osd))
-            .Select(static host => new ClockSkew(
-                host.Key,
-                $" ({string.Join(", ", host.Select(static s => $"osd.{s.Osd}"))})",
-                host.MaxBy(static s => Math.Abs(s.ClockAheadMs))!.ClockAheadMs)));
+        // The OSDs of one host share a clock. The report with the lowest latency measures the offset best, and it is
+        // the one with the largest guaranteed difference.
+        all.AddRange(
+            input
+                .Stats.Osds.Where(s => input.Map.IsUp(new OsdId(s.Osd)))
+                .GroupBy(s => GetHostLabel(input.Map, s.Osd))
+                .Select(static host => new ClockSkew(
+                    host.Key,
+                    $" ({string.Join(", ", host.Select(static s => $"osd.{s.Osd}"))})",
+                    host.MaxBy(static s => Math.Abs(s.ClockAheadMs))!.ClockAheadMs
+                ))
+        );
         ClockSkew[] skewed = [.. all.Where(c => Math.Abs(c.AheadMs) > input.ClockDriftAllowedMs)];
         if (skewed.Length == 0)
         {
             return;
         }
 
-        List<string> detail = [.. skewed.Select(static c => $"{c.Name}{c.Members}: clock is {c.Difference} the leader's")];
+        List<string> detail =
+        [
+            .. skewed.Select(static c => $"{c.Name}{c.Members}: clock is {c.Difference} the leader's"),
+        ];
         if (skewed.Length > 1 && skewed.Length == all.Count)
         {
-            detail.Add("all other clocks differ from the leader's, so the leader's clock may be wrong; "
-                + "run 'cairn mon stat' to identify the leader");
+            detail.Add(
+                "all other clocks differ from the leader's, so the leader's clock may be wrong; "
+                    + "run 'cairn mon stat' to identify the leader"
+            );
         }
 
         detail.Add(Advice);
@@ -57,6 +66,9 @@ internal static class ClockHealth
     private readonly record struct ClockSkew(string Name, string Members, long AheadMs)
     {
         public string Difference =>
-            string.Create(CultureInfo.InvariantCulture, $"{Math.Abs(AheadMs) / 1000.0:0.###} s {(AheadMs > 0 ? "ahead of" : "behind")}");
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{Math.Abs(AheadMs) / 1000.0:0.###} s {(AheadMs > 0 ? "ahead of" : "behind")}"
+            );
     }
 }

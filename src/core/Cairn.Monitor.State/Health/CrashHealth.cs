@@ -5,7 +5,8 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Reports daemons that crashed, even if they have restarted. The cause, such as a bug or a host that kills them, is likely to persist.
+/// Reports daemons that crashed, even if they have restarted. The cause, such as a bug or a host that kills them, is
+/// likely to persist.
 /// </summary>
 /// <remarks>Source: Ceph documentation, "Health checks", <c>RECENT_CRASH</c>, including its two-week window.</remarks>
 internal static class CrashHealth
@@ -14,13 +15,17 @@ internal static class CrashHealth
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        CrashReport[] recent = [.. input.State.Crashes.Reports.Where(r => !r.Archived && input.NowUnixMs - r.UnixMs < RecentMs)];
-        string daemons = string.Join(", ", recent.Select(static r => r.Daemon).Distinct().Order(StringComparer.Ordinal));
-        checks.AddIfAny(
-            "RECENT_CRASH",
-            HealthSeverity.HealthWarn,
-            [.. recent.Select(FormatCrashDetail)],
-            _ => $"{daemons} crashed recently");
+        CrashReport[] recent =
+        [
+            .. input.State.Crashes.Reports.Where(r => !r.Archived && input.NowUnixMs - r.UnixMs < RecentMs),
+        ];
+        string daemons = string.Join(
+            ", ",
+            recent.Select(static r => r.Daemon).Distinct().Order(StringComparer.Ordinal)
+        );
+        checks.AddIfAny("RECENT_CRASH", HealthSeverity.HealthWarn, [.. recent.Select(FormatCrashDetail)], _ =>
+            $"{daemons} crashed recently"
+        );
     }
 
     private static string FormatCrashDetail(CrashReport report)

@@ -6,8 +6,9 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Reports daemons that exited with an error, reported the reason, and have not restarted; systemd gives up after a few attempts. An OSD is
-/// still reported after it is out and its data has been recovered, because its disk needs attention.
+/// Reports daemons that exited with an error, reported the reason, and have not restarted; systemd gives up after a few
+/// attempts. An OSD is still reported after it is out and its data has been recovered, because its disk needs
+/// attention.
 /// </summary>
 /// <remarks>This corresponds to Ceph's <c>CEPHADM_FAILED_DAEMON</c>.</remarks>
 internal static class FailedDaemonHealth
@@ -15,12 +16,18 @@ internal static class FailedDaemonHealth
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         string[] failed =
-            [.. input.ExitReports.Where(w => IsStillDown(input, w.Key, w.Value)).Select(w => w.Key).Order(StringComparer.Ordinal)];
+        [
+            .. input
+                .ExitReports.Where(w => IsStillDown(input, w.Key, w.Value))
+                .Select(w => w.Key)
+                .Order(StringComparer.Ordinal),
+        ];
         checks.AddIfAny(
             "FAILED_DAEMON",
             HealthSeverity.HealthWarn,
             [.. failed.Select(name => FormatExitDetail(name, input.ExitReports[name]))],
-            n => $"{n} failed daemon(s): {string.Join(", ", failed)}");
+            n => $"{n} failed daemon(s): {string.Join(", ", failed)}"
+        );
     }
 
     /// <summary>Returns the command that shows a daemon's log, such as "journalctl -u cairn-osd@3".</summary>

@@ -23,9 +23,23 @@ internal sealed class HealthCheckCollector
     /// <param name="sinceUnixMs">
     /// When the problem began, if the check can determine that. If 0, the time at which it was first seen is used.
     /// </param>
-    public void Add(string code, HealthSeverity severity, string summary, ulong count, IReadOnlyList<string> detail, long sinceUnixMs = 0)
+    public void Add(
+        string code,
+        HealthSeverity severity,
+        string summary,
+        ulong count,
+        IReadOnlyList<string> detail,
+        long sinceUnixMs = 0
+    )
     {
-        HealthCheck check = new() { Code = code, Severity = severity, Summary = summary, Count = count, SinceUnixMs = sinceUnixMs };
+        HealthCheck check = new()
+        {
+            Code = code,
+            Severity = severity,
+            Summary = summary,
+            Count = count,
+            SinceUnixMs = sinceUnixMs,
+        };
         check.Detail.AddRange(detail.Take(MaxDetailLines));
         if (detail.Count > MaxDetailLines)
         {

@@ -2,7 +2,9 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Runs the health checks. Their codes are stable and follow Ceph's, so that alerts can rely on them.</summary>
+/// <summary>
+/// Runs the health checks. Their codes are stable and follow Ceph's, so that alerts can rely on them.
+/// </summary>
 /// <remarks>Source: Ceph documentation, "Health checks".</remarks>
 public static class HealthEvaluator
 {
@@ -34,7 +36,11 @@ public static class HealthEvaluator
         MapHistoryHealth.Check(input, checks);
 
         HealthReport report = new();
-        foreach (HealthCheck check in checks.All.OrderByDescending(c => c.Severity).ThenBy(c => c.Code, StringComparer.Ordinal))
+        foreach (
+            HealthCheck check in checks
+                .All.OrderByDescending(c => c.Severity)
+                .ThenBy(c => c.Code, StringComparer.Ordinal)
+        )
         {
             check.Muted = input.State.Mutes.ContainsKey(check.Code);
             report.Checks.Add(check);

@@ -5,27 +5,35 @@ using Cairn.Monitor.State.Records;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Tracks when each health check was raised, and detects checks that are raised or cleared. Every monitor follows the leader's reports, so
-/// that the next leader knows the start times. After a restart, they are restored from the cluster log.
+/// Tracks when each health check was raised, and detects checks that are raised or cleared. Every monitor follows the
+/// leader's reports, so that the next leader knows the start times. After a restart, they are restored from the cluster
+/// log.
 /// </summary>
 public sealed class HealthHistory
 {
     /// <summary>
-    /// The start time of each check in the latest report, whether or not it was recorded. A check that clears and is raised again gets a
-    /// new time.
+    /// The start time of each check in the latest report, whether or not it was recorded. A check that clears and is
+    /// raised again gets a new time.
     /// </summary>
     private ImmutableDictionary<string, long> _since = ImmutableDictionary<string, long>.Empty;
 
-    private ImmutableSortedDictionary<string, HealthCheck> _raised =
-        ImmutableSortedDictionary.Create<string, HealthCheck>(StringComparer.Ordinal);
+    private ImmutableSortedDictionary<string, HealthCheck> _raised = ImmutableSortedDictionary.Create<
+        string,
+        HealthCheck
+    >(StringComparer.Ordinal);
 
-    /// <summary>Fills in the time at which each check was raised. A check that was not in an earlier report starts now.</summary>
-    /// <param name="log">The source of the start times for a new leader, which has not received all reports yet.</param>
+    /// <summary>
+    /// Fills in the time at which each check was raised. A check that was not in an earlier report starts now.
+    /// </summary>
+    /// <param name="log">
+    /// The source of the start times for a new leader, which has not received all reports yet.
+    /// </param>
     public void SetStartTimes(HealthReport report, long nowUnixMs, ClusterLog log)
     {
         if (report.IsProvisional)
         {
-            _since = log.RaisedChecks.Where(h => !_since.ContainsKey(h.Code))
+            _since = log
+                .RaisedChecks.Where(h => !_since.ContainsKey(h.Code))
                 .Aggregate(_since, static (since, h) => since.SetItem(h.Code, h.SinceUnixMs));
         }
 
@@ -38,13 +46,18 @@ public sealed class HealthHistory
     }
 
     /// <summary>
-    /// Records the latest report, whose start times must be set. A check that a new leader cannot see yet is assumed to be still raised.
+    /// Records the latest report, whose start times must be set. A check that a new leader cannot see yet is assumed to
+    /// be still raised.
     /// </summary>
     /// <returns>The changes since the previous report, sorted by code.</returns>
     public ImmutableArray<HealthChange> Record(HealthReport report)
     {
         UpdateStartTimes(report);
-        var raised = report.Checks.ToImmutableSortedDictionary(static c => c.Code, static c => c, StringComparer.Ordinal);
+        var raised = report.Checks.ToImmutableSortedDictionary(
+            static c => c.Code,
+            static c => c,
+            StringComparer.Ordinal
+        );
         var changes = ImmutableArray.CreateBuilder<HealthChange>();
         foreach (string code in _raised.Keys.Union(raised.Keys, StringComparer.Ordinal).Order(StringComparer.Ordinal))
         {
@@ -71,9 +84,13 @@ public sealed class HealthHistory
 
     public bool IsHealthy => _raised.IsEmpty;
 
-    private void UpdateStartTimes(HealthReport report) => _since = (report.IsProvisional ? _since : _since.Clear())
-        .SetItems(report.Checks.Select(static c => KeyValuePair.Create(c.Code, c.SinceUnixMs)));
+    private void UpdateStartTimes(HealthReport report) =>
+        _since = (report.IsProvisional ? _since : _since.Clear()).SetItems(
+            report.Checks.Select(static c => KeyValuePair.Create(c.Code, c.SinceUnixMs))
+        );
 }
 
-/// <summary>A check that was raised (Before is null), was cleared (After is null), or changed its summary or severity.</summary>
+/// <summary>
+/// A check that was raised (Before is null), was cleared (After is null), or changed its summary or severity.
+/// </summary>
 public sealed record HealthChange(HealthCheck? Before, HealthCheck? After);

@@ -11,9 +11,12 @@ namespace Cairn.Monitor.State.Health;
 /// <param name="Pgs">Returns a view of every PG in the map.</param>
 /// <param name="Monitors">The names of all monitors.</param>
 /// <param name="MonitorsInQuorum">The names of the monitors that the leader can reach, including itself.</param>
-/// <param name="DefaultPoolSize"><c>osd_pool_default_size</c>. With fewer OSDs, a default pool cannot place all of its replicas.</param>
+/// <param name="DefaultPoolSize">
+/// <c>osd_pool_default_size</c>. With fewer OSDs, a default pool cannot place all of its replicas.
+/// </param>
 /// <param name="LeaderForMs">
-/// How long this monitor has been the leader. A new leader has not received reports for every PG yet, which does not indicate a problem.
+/// How long this monitor has been the leader. A new leader has not received reports for every PG yet, which does not
+/// indicate a problem.
 /// </param>
 public sealed record HealthInput(
     MonitorState State,
@@ -23,10 +26,12 @@ public sealed record HealthInput(
     IReadOnlyList<string> Monitors,
     IReadOnlyList<string> MonitorsInQuorum,
     int DefaultPoolSize,
-    long LeaderForMs)
+    long LeaderForMs
+)
 {
     /// <summary>How far the other monitors' wall clocks are ahead of the leader's, by name.</summary>
-    public IReadOnlyDictionary<string, long> MonitorClockSkewMs { get; init; } = ImmutableDictionary<string, long>.Empty;
+    public IReadOnlyDictionary<string, long> MonitorClockSkewMs { get; init; } =
+        ImmutableDictionary<string, long>.Empty;
 
     /// <summary><c>mon_clock_drift_allowed</c>.</summary>
     public long ClockDriftAllowedMs { get; init; } = 50; // Ceph's default.
@@ -41,18 +46,23 @@ public sealed record HealthInput(
     public long NowUnixMs { get; init; }
 
     /// <summary>The statistics that each monitor reported, by name.</summary>
-    public IReadOnlyDictionary<string, MonitorStat> MonitorStats { get; init; } = ImmutableSortedDictionary<string, MonitorStat>.Empty;
+    public IReadOnlyDictionary<string, MonitorStat> MonitorStats { get; init; } =
+        ImmutableSortedDictionary<string, MonitorStat>.Empty;
 
     /// <summary>The exit reason of each daemon, by daemon name such as "osd.3".</summary>
-    public IReadOnlyDictionary<string, ExitReport> ExitReports { get; init; } = ImmutableSortedDictionary<string, ExitReport>.Empty;
+    public IReadOnlyDictionary<string, ExitReport> ExitReports { get; init; } =
+        ImmutableSortedDictionary<string, ExitReport>.Empty;
 
     /// <summary>The requesting client and the expiry of its certificate, or null if they are unknown.</summary>
     public (string Name, long EndsUnixMs)? Caller { get; init; }
 
     /// <summary>The reason why each joining monitor is not a member yet, by name.</summary>
-    public IReadOnlyDictionary<string, string> JoinPendingReasons { get; init; } = ImmutableSortedDictionary<string, string>.Empty;
+    public IReadOnlyDictionary<string, string> JoinPendingReasons { get; init; } =
+        ImmutableSortedDictionary<string, string>.Empty;
 
-    /// <summary>The versions that daemons run, with the names of the daemons, if they have been mixed for a long time.</summary>
+    /// <summary>
+    /// The versions that daemons run, with the names of the daemons, if they have been mixed for a long time.
+    /// </summary>
     public IReadOnlyList<string> Versions { get; init; } = [];
 
     /// <summary>The recent reports of S3 gateways and backup services.</summary>
@@ -64,7 +74,9 @@ public sealed record HealthInput(
     /// <summary>The load on each open volume. Only metrics need it.</summary>
     public IReadOnlyList<Volumes.VolumeLoadReport> VolumeLoads { get; init; } = [];
 
-    /// <summary>One sentence for each pool whose volume directory the leader has been unable to read or write for some time.</summary>
+    /// <summary>
+    /// One sentence for each pool whose volume directory the leader has been unable to read or write for some time.
+    /// </summary>
     public IReadOnlyList<string> CatalogProblems { get; init; } = [];
 
     /// <summary>The long operations that have made no progress for some time.</summary>

@@ -4,12 +4,12 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Clears a non-sticky mute when its check clears or gets worse, because the mute applies only to the problem that was known when it was
-/// set.
+/// Clears a non-sticky mute when its check clears or gets worse, because the mute applies only to the problem that was
+/// known when it was set.
 /// </summary>
 /// <remarks>
-/// Source: Ceph documentation, "Health checks", "Muting health checks". This state is not persisted: a new leader starts from the current
-/// counts.
+/// Source: Ceph documentation, "Health checks", "Muting health checks". This state is not persisted: a new leader
+/// starts from the current counts.
 /// </remarks>
 public sealed class HealthMuteTracker
 {

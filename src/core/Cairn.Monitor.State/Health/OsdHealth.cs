@@ -5,16 +5,26 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Reports OSDs that are down, full, slow or failing, and flags that restrict normal cluster operation.</summary>
+/// <summary>
+/// Reports OSDs that are down, full, slow or failing, and flags that restrict normal cluster operation.
+/// </summary>
 internal static class OsdHealth
 {
     // Ceph's mon_osd_warn_num_repaired: a disk that often needs repair is about to fail.
     private const ulong ReadErrorWarningThreshold = 10;
 
-    private const OsdMapFlags WarningFlags = OsdMapFlags.NoOut | OsdMapFlags.NoDown
-        | OsdMapFlags.NoUp | OsdMapFlags.NoIn | OsdMapFlags.NoRecover
-        | OsdMapFlags.NoBackfill | OsdMapFlags.NoRebalance | OsdMapFlags.NoScrub
-            | OsdMapFlags.NoDeepScrub | OsdMapFlags.Pause | OsdMapFlags.Full;
+    private const OsdMapFlags WarningFlags =
+        OsdMapFlags.NoOut
+        | OsdMapFlags.NoDown
+        | OsdMapFlags.NoUp
+        | OsdMapFlags.NoIn
+        | OsdMapFlags.NoRecover
+        | OsdMapFlags.NoBackfill
+        | OsdMapFlags.NoRebalance
+        | OsdMapFlags.NoScrub
+        | OsdMapFlags.NoDeepScrub
+        | OsdMapFlags.Pause
+        | OsdMapFlags.Full;
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
@@ -23,11 +33,9 @@ internal static class OsdHealth
         CheckFullOsds(input, checks);
         CheckSlowOpsAndRepairs(input, checks);
         OsdMapFlags flags = input.Map.Flags & WarningFlags;
-        checks.AddIfAny(
-            "OSDMAP_FLAGS",
-            HealthSeverity.HealthWarn,
-            [.. OsdMapFlagNames.GetNames(flags)],
-            _ => $"{OsdMapFlagNames.Format(flags)} flag(s) set");
+        checks.AddIfAny("OSDMAP_FLAGS", HealthSeverity.HealthWarn, [.. OsdMapFlagNames.GetNames(flags)], _ =>
+            $"{OsdMapFlagNames.Format(flags)} flag(s) set"
+        );
         CheckOsdCount(input, checks);
     }
 
@@ -37,19 +45,29 @@ internal static class OsdHealth
         if (osds < input.DefaultPoolSize)
         {
             checks.Add(
-                "TOO_FEW_OSDS", HealthSeverity.HealthWarn, $"OSD count {osds} < osd_pool_default_size {input.DefaultPoolSize}", 1, []);
+                "TOO_FEW_OSDS",
+                HealthSeverity.HealthWarn,
+                $"OSD count {osds} < osd_pool_default_size {input.DefaultPoolSize}",
+                1,
+                []
+            );
         }
         else if (!input.Map.Osds.Any(static o => o is { Up: false, In: true }))
         {
-            // These PGs keep their data on the OSDs that are out, so they are not degraded, but they stay remapped forever.
-            var pools = input.Pgs
-                .Where(v => v.Mapping.Up.Count(IsValid) < Math.Min(v.Mapping.Acting.Count(IsValid), input.Map.Pools[v.Pg.Pool].Size))
+            // These PGs keep their data on the OSDs that are out, so they are not degraded, but they stay remapped
+            // forever.
+            var pools = input
+                .Pgs.Where(v =>
+                    v.Mapping.Up.Count(IsValid)
+                    < Math.Min(v.Mapping.Acting.Count(IsValid), input.Map.Pools[v.Pg.Pool].Size)
+                )
                 .GroupBy(static v => v.Pg.Pool);
             checks.AddIfAny(
                 "TOO_FEW_OSDS",
                 HealthSeverity.HealthWarn,
                 [.. pools.Select(pgs => DescribeUnplacedPgs(input.Map, input.Map.Pools[pgs.Key], pgs))],
-                n => $"too few OSDs are in to place the data of {n} pool(s)");
+                n => $"too few OSDs are in to place the data of {n} pool(s)"
+            );
         }
 
         static bool IsValid(OsdId osd) => osd.IsValid;
@@ -57,7 +75,12 @@ internal static class OsdHealth
 
     private static string DescribeUnplacedPgs(OsdMap map, Pool pool, IEnumerable<PgView> pgs)
     {
-        int[] osds = [.. pgs.SelectMany(static v => v.Mapping.Acting).Where(o => map.GetOsd(o) is { In: false }).Select(o => o.Value)];
+        int[] osds =
+        [
+            .. pgs.SelectMany(static v => v.Mapping.Acting)
+                .Where(o => map.GetOsd(o) is { In: false })
+                .Select(o => o.Value),
+        ];
         return $"CRUSH cannot find {pool.Size} OSDs for {pgs.Count()} PG(s) of pool '{pool.Name}'; add OSDs in another failure domain"
             + (osds.Length > 0 ? $", or run 'cairn osd in {string.Join(' ', osds.Distinct().Order())}'" : "");
     }
@@ -74,29 +97,41 @@ internal static class OsdHealth
         {
             if (map.Osds[i] is { Up: false, In: true } osd)
             {
-                down.Add($"osd.{i} ({OsdLocationFormatter.Format(map, i)}) " + (osd.Destroyed
-                    ? $"has been destroyed; give it a new disk, or run 'cairn osd out {i}' to recover its data on other OSDs"
-                    : $"is down; check '{FailedDaemonHealth.GetJournalCommand($"osd.{i}")}' on its host"));
+                down.Add(
+                    $"osd.{i} ({OsdLocationFormatter.Format(map, i)}) "
+                        + (
+                            osd.Destroyed
+                                ? $"has been destroyed; give it a new disk, or run 'cairn osd out {i}' to recover its data on other OSDs"
+                                : $"is down; check '{FailedDaemonHealth.GetJournalCommand($"osd.{i}")}' on its host"
+                        )
+                );
             }
         }
 
         checks.AddIfAny("OSD_DOWN", HealthSeverity.HealthWarn, down, n => $"{n} osds down");
     }
 
-    private static void CheckPlacement(OsdMap map, HealthCheckCollector checks) => checks.AddIfAny(
-        "OSD_NOT_IN_CRUSH_MAP",
-        HealthSeverity.HealthWarn,
-        [
-            .. Enumerable.Range(0, map.Osds.Length)
-                .Where(i => map.Osds[i] is { Up: true, In: true } && map.Crush.Tree.GetLocation(i).IsEmpty)
-                .Select(static i => $"osd.{i} stores no data because it is not in the CRUSH map; see 'cairn log osd.{i}' for the reason, "
-                    + "correct its crush_location, and restart it"),
-        ],
-        n => $"{n} osd(s) not in the CRUSH map");
+    private static void CheckPlacement(OsdMap map, HealthCheckCollector checks) =>
+        checks.AddIfAny(
+            "OSD_NOT_IN_CRUSH_MAP",
+            HealthSeverity.HealthWarn,
+            [
+                .. Enumerable
+                    .Range(0, map.Osds.Length)
+                    .Where(i => map.Osds[i] is { Up: true, In: true } && map.Crush.Tree.GetLocation(i).IsEmpty)
+                    .Select(static i =>
+                        $"osd.{i} stores no data because it is not in the CRUSH map; see 'cairn log osd.{i}' for the reason, "
+                        + "correct its crush_location, and restart it"
+                    ),
+            ],
+            n => $"{n} osd(s) not in the CRUSH map"
+        );
 
     private static void CheckFullOsds(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> nearfull = [], backfillfull = [], full = [];
+        List<string> nearfull = [],
+            backfillfull = [],
+            full = [];
         foreach (OsdStat stat in input.Stats.Osds)
         {
             if (stat is { CapacityBytes: 0, Full: false } || !input.Map.IsUp(new OsdId(stat.Osd)))
@@ -105,13 +140,16 @@ internal static class OsdHealth
             }
 
             double used = GetUsedRatio(stat);
-            List<string>? list = stat.Full || used >= input.Map.FullRatio ? full
+            List<string>? list =
+                stat.Full || used >= input.Map.FullRatio ? full
                 : used >= input.Map.BackfillfullRatio ? backfillfull
                 : used >= input.Map.NearfullRatio ? nearfull
                 : null;
-            list?.Add(stat.CapacityBytes == 0
-                ? $"osd.{stat.Osd} has no capacity; free space in the file system of its store, or create it with a smaller osd_store_size"
-                : string.Create(CultureInfo.InvariantCulture, $"osd.{stat.Osd} is {used:P0} full"));
+            list?.Add(
+                stat.CapacityBytes == 0
+                    ? $"osd.{stat.Osd} has no capacity; free space in the file system of its store, or create it with a smaller osd_store_size"
+                    : string.Create(CultureInfo.InvariantCulture, $"osd.{stat.Osd} is {used:P0} full")
+            );
         }
 
         checks.AddIfAny("OSD_FULL", HealthSeverity.HealthErr, full, n => $"{n} full osd(s)");
@@ -132,13 +170,18 @@ internal static class OsdHealth
                 HealthSeverity.HealthWarn,
                 $"{ops} slow ops, oldest one blocked for {oldest} sec, {string.Join(",", slow.Select(s => $"osd.{s.Osd}"))} have slow ops",
                 (ulong)ops,
-                [.. slow.Select(s => $"osd.{s.Osd}: {s.SlowOps} slow ops, oldest {s.OldestOpMs / 1000} sec")]);
+                [.. slow.Select(s => $"osd.{s.Osd}: {s.SlowOps} slow ops, oldest {s.OldestOpMs / 1000} sec")]
+            );
         }
 
         checks.AddIfAny(
             "OSD_TOO_MANY_REPAIRS",
             HealthSeverity.HealthWarn,
-            [.. up.Where(s => s.ReadErrors > ReadErrorWarningThreshold).Select(s => $"osd.{s.Osd} had {s.ReadErrors} reads repaired")],
-            n => $"too many repaired reads on {n} OSD(s)");
+            [
+                .. up.Where(s => s.ReadErrors > ReadErrorWarningThreshold)
+                    .Select(s => $"osd.{s.Osd} had {s.ReadErrors} reads repaired"),
+            ],
+            n => $"too many repaired reads on {n} OSD(s)"
+        );
     }
 }

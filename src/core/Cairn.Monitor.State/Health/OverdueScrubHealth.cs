@@ -5,8 +5,9 @@ using Cairn.Monitor.State.Stats;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Reports PGs whose scrub is long overdue, so that corrupt replicas would go undetected. A scrub is due after one and a half intervals at
-/// the latest. The check allows one more week, because scrubs may be restricted to one day of the week.
+/// Reports PGs whose scrub is long overdue, so that corrupt replicas would go undetected. A scrub is due after one and
+/// a half intervals at the latest. The check allows one more week, because scrubs may be restricted to one day of the
+/// week.
 /// </summary>
 internal static class OverdueScrubHealth
 {
@@ -16,10 +17,14 @@ internal static class OverdueScrubHealth
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> late = [], deepLate = [];
+        List<string> late = [],
+            deepLate = [];
         foreach (PgView view in input.Pgs)
         {
-            if (view.Stat is not { LastDeepScrubUnixMs: > 0 } stat || !input.Map.Pools.TryGetValue(view.Pg.Pool, out Pool? pool))
+            if (
+                view.Stat is not { LastDeepScrubUnixMs: > 0 } stat
+                || !input.Map.Pools.TryGetValue(view.Pg.Pool, out Pool? pool)
+            )
             {
                 continue; // The PG is new, or has not reported.
             }
@@ -32,19 +37,33 @@ internal static class OverdueScrubHealth
                 late.Add($"pg {view.Pg} was last scrubbed {ageMs / DayMs} days ago; run 'cairn scrub {view.Pg}'");
             }
 
-            if (IsOverdue(deepAgeMs, PoolOptions.DeepScrubInterval.GetNumericValue(pool), primary?.DeepScrubIntervalMs, 7 * DayMs))
+            if (
+                IsOverdue(
+                    deepAgeMs,
+                    PoolOptions.DeepScrubInterval.GetNumericValue(pool),
+                    primary?.DeepScrubIntervalMs,
+                    7 * DayMs
+                )
+            )
             {
-                deepLate.Add($"pg {view.Pg} was last deep-scrubbed {deepAgeMs / DayMs} days ago; run 'cairn scrub --deep {view.Pg}'");
+                deepLate.Add(
+                    $"pg {view.Pg} was last deep-scrubbed {deepAgeMs / DayMs} days ago; run 'cairn scrub --deep {view.Pg}'"
+                );
             }
         }
 
         checks.AddIfAny("PG_NOT_SCRUBBED", HealthSeverity.HealthWarn, late, n => $"{n} pgs not scrubbed in time");
-        checks.AddIfAny("PG_NOT_DEEP_SCRUBBED", HealthSeverity.HealthWarn, deepLate, n => $"{n} pgs not deep-scrubbed in time");
+        checks.AddIfAny("PG_NOT_DEEP_SCRUBBED", HealthSeverity.HealthWarn, deepLate, n =>
+            $"{n} pgs not deep-scrubbed in time"
+        );
     }
 
     private static bool IsOverdue(long ageMs, ulong poolSeconds, ulong? primaryMs, long defaultMs)
     {
-        long intervalMs = poolSeconds > 0 ? (long)Math.Min(poolSeconds, YearSeconds) * 1000 : primaryMs > 0 ? (long)primaryMs : defaultMs;
+        long intervalMs =
+            poolSeconds > 0 ? (long)Math.Min(poolSeconds, YearSeconds) * 1000
+            : primaryMs > 0 ? (long)primaryMs
+            : defaultMs;
         return ageMs > intervalMs + (intervalMs / 2) + GraceMs;
     }
 }

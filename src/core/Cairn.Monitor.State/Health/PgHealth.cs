@@ -21,19 +21,26 @@ internal static class PgHealth
             "PG_BACKFILL_FULL",
             HealthSeverity.HealthWarn,
             [.. input.Pgs.Where(v => v.States.HasFlag(PgStates.BackfillTooFull)).Select(FormatPgDetail)],
-            n => $"Low space hindering backfill: {n} pgs backfill_toofull");
+            n => $"Low space hindering backfill: {n} pgs backfill_toofull"
+        );
         checks.AddIfAny(
             "PG_RECOVERY_FULL",
             HealthSeverity.HealthErr,
             [.. input.Pgs.Where(v => v.States.HasFlag(PgStates.RecoveryTooFull)).Select(FormatPgDetail)],
-            n => $"Full OSDs blocking recovery: {n} pgs recovery_toofull");
+            n => $"Full OSDs blocking recovery: {n} pgs recovery_toofull"
+        );
     }
 
     private static void CheckAvailability(HealthInput input, HealthCheckCollector checks)
     {
         bool hasAllReports = input.LeaderForMs >= ReportGraceMs;
-        PgView[] bad = [.. input.Pgs.Where(v =>
-            (!v.States.HasFlag(PgStates.Active) || v.States.HasFlag(PgStates.Stale)) && (hasAllReports || v.Stat is not null))];
+        PgView[] bad =
+        [
+            .. input.Pgs.Where(v =>
+                (!v.States.HasFlag(PgStates.Active) || v.States.HasFlag(PgStates.Stale))
+                && (hasAllReports || v.Stat is not null)
+            ),
+        ];
         if (bad.Length == 0)
         {
             return;
@@ -51,7 +58,8 @@ internal static class PgHealth
             HealthSeverity.HealthWarn,
             $"Reduced data availability: {string.Join(", ", parts)}",
             (ulong)bad.Length,
-            new LazyDetailList<PgView>(bad, FormatPgDetail));
+            new LazyDetailList<PgView>(bad, FormatPgDetail)
+        );
     }
 
     private static void CheckRedundancy(HealthInput input, PgSummary summary, HealthCheckCollector checks)
@@ -67,7 +75,11 @@ internal static class PgHealth
         {
             double share = summary.Copies > 0 ? 100.0 * summary.Degraded / summary.Copies : 0;
             parts.Add(
-                string.Create(CultureInfo.InvariantCulture, $"{summary.Degraded}/{summary.Copies} objects degraded ({share:0.000}%)"));
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"{summary.Degraded}/{summary.Copies} objects degraded ({share:0.000}%)"
+                )
+            );
         }
 
         AddStateCount(parts, bad, "degraded", s => s.HasFlag(PgStates.Degraded));
@@ -77,19 +89,23 @@ internal static class PgHealth
             HealthSeverity.HealthWarn,
             $"Degraded data redundancy: {string.Join(", ", parts)}",
             Math.Max((ulong)bad.Length, 1),
-            new LazyDetailList<PgView>(bad, FormatPgDetail));
+            new LazyDetailList<PgView>(bad, FormatPgDetail)
+        );
     }
 
     private static void CheckDamage(HealthInput input, PgSummary summary, HealthCheckCollector checks)
     {
         ScrubHealth.Check(input, checks);
-        PgView[] damaged = [.. input.Pgs.Where(v => (v.States & (PgStates.Inconsistent | PgStates.RecoveryUnfound)) != 0)];
+        PgView[] damaged =
+        [
+            .. input.Pgs.Where(v => (v.States & (PgStates.Inconsistent | PgStates.RecoveryUnfound)) != 0),
+        ];
         List<string> parts = [];
         AddStateCount(parts, damaged, "inconsistent", s => s.HasFlag(PgStates.Inconsistent));
         AddStateCount(parts, damaged, "recovery_unfound", s => s.HasFlag(PgStates.RecoveryUnfound));
-        checks.AddIfAny(
-            "PG_DAMAGED", HealthSeverity.HealthErr, [.. damaged.Select(FormatPgDetail)],
-            _ => $"Possible data damage: {string.Join(", ", parts)}");
+        checks.AddIfAny("PG_DAMAGED", HealthSeverity.HealthErr, [.. damaged.Select(FormatPgDetail)], _ =>
+            $"Possible data damage: {string.Join(", ", parts)}"
+        );
         if (summary.Unfound > 0)
         {
             checks.Add(
@@ -98,13 +114,20 @@ internal static class PgHealth
                 $"{summary.Unfound} object(s) unfound",
                 summary.Unfound,
                 [
-                    .. input.Pgs.Where(v => v.Stat is { ObjectsUnfound: > 0 }).Select(
-                        v => $"pg {v.Pg} has {v.Stat!.ObjectsUnfound} unfound object(s)"),
-                ]);
+                    .. input
+                        .Pgs.Where(v => v.Stat is { ObjectsUnfound: > 0 })
+                        .Select(v => $"pg {v.Pg} has {v.Stat!.ObjectsUnfound} unfound object(s)"),
+                ]
+            );
         }
     }
 
-    private static void AddStateCount(List<string> parts, IReadOnlyList<PgView> pgs, string name, Func<PgStates, bool> match)
+    private static void AddStateCount(
+        List<string> parts,
+        IReadOnlyList<PgView> pgs,
+        string name,
+        Func<PgStates, bool> match
+    )
     {
         int matching = pgs.Count(v => match(v.States));
         if (matching > 0)
@@ -115,13 +138,23 @@ internal static class PgHealth
 
     private static string FormatPgDetail(PgView view)
     {
-        string acting = string.Join(",", view.Mapping.Acting.Select(o => o.IsValid ? o.Value.ToString(CultureInfo.InvariantCulture) : "-"));
-        string blocked =
-            view.Stat is { BlockedBy.Count: > 0 } stat ? $", blocked by {string.Join(",", stat.BlockedBy.Select(o => $"osd.{o}"))}" : "";
-        string missing = string.Join(", ", view.Stat is { MissingShards.Count: > 0 } inactive
-            ? inactive.MissingShards.OrderBy(static s => s.Key)
-                .Select(static s => new OsdId(s.Value) is { IsValid: true } osd ? $"{s.Key} (last on {osd})" : $"{s.Key}")
-            : view.Mapping.Acting.Index().Where(static o => !o.Item.IsValid).Select(static o => $"{o.Index}"));
+        string acting = string.Join(
+            ",",
+            view.Mapping.Acting.Select(o => o.IsValid ? o.Value.ToString(CultureInfo.InvariantCulture) : "-")
+        );
+        string blocked = view.Stat is { BlockedBy.Count: > 0 } stat
+            ? $", blocked by {string.Join(",", stat.BlockedBy.Select(o => $"osd.{o}"))}"
+            : "";
+        string missing = string.Join(
+            ", ",
+            view.Stat is { MissingShards.Count: > 0 } inactive
+                ? inactive
+                    .MissingShards.OrderBy(static s => s.Key)
+                    .Select(static s =>
+                        new OsdId(s.Value) is { IsValid: true } osd ? $"{s.Key} (last on {osd})" : $"{s.Key}"
+                    )
+                : view.Mapping.Acting.Index().Where(static o => !o.Item.IsValid).Select(static o => $"{o.Index}")
+        );
         bool needsOsds = (view.States & (PgStates.Down | PgStates.Incomplete)) != 0;
         return $"pg {view.Pg} is {view.State}, acting [{acting}]{(missing.Length > 0 ? $", missing shard(s) {missing}" : "")}{blocked}"
             + (needsOsds ? $"; start the OSDs that had it, which 'cairn pg query {view.Pg}' lists" : "");

@@ -13,14 +13,19 @@ internal static class PoolHealth
             "POOL_NO_REDUNDANCY",
             HealthSeverity.HealthWarn,
             [
-                .. input.Map.Pools.Values.Where(p => p is { Size: 1, Type: PoolType.Replicated }).Select(
-                    p => $"pool '{p.Name}' has no replicas configured"),
+                .. input
+                    .Map.Pools.Values.Where(p => p is { Size: 1, Type: PoolType.Replicated })
+                    .Select(p => $"pool '{p.Name}' has no replicas configured"),
             ],
-            n => $"{n} pool(s) have no replicas configured");
+            n => $"{n} pool(s) have no replicas configured"
+        );
         checks.AddIfAny("POOL_FULL", HealthSeverity.HealthWarn, DescribeFullPools(input), n => $"{n} pool(s) full");
-        checks.AddIfAny(
-            "POOL_NEAR_FULL", HealthSeverity.HealthWarn, [.. DescribePoolsNearQuota(input)], n => $"{n} pool(s) nearing quota");
-        checks.AddIfAny("POOL_BACKFILLFULL", HealthSeverity.HealthWarn, DescribeBackfillfullPools(input), n => $"{n} pool(s) backfillfull");
+        checks.AddIfAny("POOL_NEAR_FULL", HealthSeverity.HealthWarn, [.. DescribePoolsNearQuota(input)], n =>
+            $"{n} pool(s) nearing quota"
+        );
+        checks.AddIfAny("POOL_BACKFILLFULL", HealthSeverity.HealthWarn, DescribeBackfillfullPools(input), n =>
+            $"{n} pool(s) backfillfull"
+        );
         CheckPgCount(input, checks);
     }
 
@@ -46,21 +51,32 @@ internal static class PoolHealth
     {
         HashSet<OsdId> osds =
         [
-            .. input.Stats.Osds
-                .Where(s => s is { CapacityBytes: > 0, Full: false } && OsdHealth.GetUsedRatio(s) is var used
-                    && used >= input.Map.BackfillfullRatio && used < input.Map.FullRatio)
+            .. input
+                .Stats.Osds.Where(s =>
+                    s is { CapacityBytes: > 0, Full: false }
+                    && OsdHealth.GetUsedRatio(s) is var used
+                    && used >= input.Map.BackfillfullRatio
+                    && used < input.Map.FullRatio
+                )
                 .Select(static s => new OsdId(s.Osd)),
         ];
-        return osds.Count == 0 ? [] :
-        [
-            .. input.Pgs.Where(v => v.Mapping.Up.Any(osds.Contains)).Select(static v => v.Pg.Pool).Distinct()
-                .Select(id => $"pool '{input.Map.Pools[id].Name}' has PGs on backfillfull OSDs; see 'cairn osd df'"),
-        ];
+        return osds.Count == 0
+            ? []
+            :
+            [
+                .. input
+                    .Pgs.Where(v => v.Mapping.Up.Any(osds.Contains))
+                    .Select(static v => v.Pg.Pool)
+                    .Distinct()
+                    .Select(id =>
+                        $"pool '{input.Map.Pools[id].Name}' has PGs on backfillfull OSDs; see 'cairn osd df'"
+                    ),
+            ];
     }
 
     /// <summary>
-    /// Checks the number of PGs per OSD. The same limit applies when pools are created, so this check is raised only after --force was used
-    /// or OSDs were removed.
+    /// Checks the number of PGs per OSD. The same limit applies when pools are created, so this check is raised only
+    /// after --force was used or OSDs were removed.
     /// </summary>
     private static void CheckPgCount(HealthInput input, HealthCheckCollector checks)
     {
@@ -73,16 +89,19 @@ internal static class PoolHealth
                 HealthSeverity.HealthWarn,
                 $"too many PGs per OSD ({(copies + osds - 1) / osds} > max {input.MaxPgsPerOsd})",
                 (ulong)(copies / osds),
-                ["add OSDs or remove pools; if the OSDs have enough memory, "
-                    + "raise the limit with 'cairn config set mon mon_max_pg_per_osd VALUE'"]);
+                [
+                    "add OSDs or remove pools; if the OSDs have enough memory, "
+                        + "raise the limit with 'cairn config set mon mon_max_pg_per_osd VALUE'",
+                ]
+            );
         }
     }
 
     private static string[] DescribeFullPools(HealthInput input) =>
-    [
-        .. input.Map.Pools.Values
-            .Where(PoolQuota.IsSet)
-            .Select(p => PoolQuota.GetFullReason(p, PgSummary.Compute(input.Pgs.Where(v => v.Pg.Pool == p.Id))))
-            .OfType<string>(),
-    ];
+        [
+            .. input
+                .Map.Pools.Values.Where(PoolQuota.IsSet)
+                .Select(p => PoolQuota.GetFullReason(p, PgSummary.Compute(input.Pgs.Where(v => v.Pg.Pool == p.Id))))
+                .OfType<string>(),
+        ];
 }

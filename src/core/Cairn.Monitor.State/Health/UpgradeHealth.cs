@@ -15,17 +15,18 @@ internal static class UpgradeHealth
             "MON_NOT_JOINED",
             HealthSeverity.HealthWarn,
             [
-                .. monitors.Joining.Select(m => monitors.FindMember(m.Name) is { } old
-                    ? $"mon.{m.Name} has not yet moved from {old.Address} to {m.Address}: {GetPendingReason(m)}; "
-                        + $"to keep the old address, run 'cairn mon replace {m.Name} {old.Address}'"
-                    : $"mon.{m.Name} has not yet joined at {m.Address}: {GetPendingReason(m)}; "
-                        + $"to cancel, run 'cairn mon rm {m.Name}'"),
+                .. monitors.Joining.Select(m =>
+                    monitors.FindMember(m.Name) is { } old
+                        ? $"mon.{m.Name} has not yet moved from {old.Address} to {m.Address}: {GetPendingReason(m)}; "
+                            + $"to keep the old address, run 'cairn mon replace {m.Name} {old.Address}'"
+                        : $"mon.{m.Name} has not yet joined at {m.Address}: {GetPendingReason(m)}; "
+                            + $"to cancel, run 'cairn mon rm {m.Name}'"
+                ),
             ],
-            n => $"{n} mon(s) have not joined yet");
-        checks.AddIfAny(
-            "DAEMON_OLD_VERSION",
-            HealthSeverity.HealthWarn,
-            input.Versions,
-            n => $"daemons are running {n} different versions; finish the upgrade (see 'cairn versions')");
+            n => $"{n} mon(s) have not joined yet"
+        );
+        checks.AddIfAny("DAEMON_OLD_VERSION", HealthSeverity.HealthWarn, input.Versions, n =>
+            $"daemons are running {n} different versions; finish the upgrade (see 'cairn versions')"
+        );
     }
 }

@@ -49,8 +49,8 @@ public sealed class MapDigestHistory
     }
 
     /// <summary>
-    /// Returns the point against which a map of that epoch can be verified: its own digest, or that of the preceding milestone. Returns
-    /// null if neither is known.
+    /// Returns the point against which a map of that epoch can be verified: its own digest, or that of the preceding
+    /// milestone. Returns null if neither is known.
     /// </summary>
     public MapVersion? FindNearest(Epoch epoch)
     {
@@ -64,7 +64,9 @@ public sealed class MapDigestHistory
         (epoch.Value / OsdMap.MilestoneInterval, epoch.Value % OsdMap.MilestoneInterval);
 
     private static ImmutableSortedDictionary<uint, ImmutableArray<ulong>> Trim(
-        ImmutableSortedDictionary<uint, ImmutableArray<ulong>> blocks, uint newest)
+        ImmutableSortedDictionary<uint, ImmutableArray<ulong>> blocks,
+        uint newest
+    )
     {
         if (newest >= MaxFullBlocks && blocks.GetValueOrDefault(newest - MaxFullBlocks, []) is { Length: > 1 } old)
         {

@@ -5,15 +5,20 @@ using Cairn.Maps;
 namespace Cairn.Monitor.State.History;
 
 /// <summary>
-/// The past maps that the monitors retain: one full map and the incrementals from it to the latest epoch, encoded and ready to send.
+/// The past maps that the monitors retain: one full map and the incrementals from it to the latest epoch, encoded and
+/// ready to send.
 /// </summary>
-/// <remarks>An OSD that was down, and PGs that rebuild their past intervals, need every epoch since they were last clean.</remarks>
+/// <remarks>
+/// An OSD that was down, and PGs that rebuild their past intervals, need every epoch since they were last clean.
+/// </remarks>
 public sealed record MapHistory
 {
     /// <summary>The number of epochs that are always retained.</summary>
     public const int MinEpochs = 500;
 
-    /// <summary>The maximum number of epochs retained, no matter how long PGs stay unclean. Each takes about 200 bytes.</summary>
+    /// <summary>
+    /// The maximum number of epochs retained, no matter how long PGs stay unclean. Each takes about 200 bytes.
+    /// </summary>
     public const int MaxEpochs = 20_000;
 
     // Trimming rebuilds the oldest full map by applying each trimmed incremental, so it is done in batches.
@@ -34,10 +39,18 @@ public sealed record MapHistory
 
     public static MapHistory Create(OsdMap map) => new() { Oldest = map.Epoch, OldestFull = map.Encode() };
 
-    public static (MapHistory History, OsdMap Newest) Restore(ReadOnlyMemory<byte> oldestFull, IEnumerable<ReadOnlyMemory<byte>> deltas)
+    public static (MapHistory History, OsdMap Newest) Restore(
+        ReadOnlyMemory<byte> oldestFull,
+        IEnumerable<ReadOnlyMemory<byte>> deltas
+    )
     {
         OsdMap map = OsdMap.Decode(oldestFull.Span);
-        MapHistory history = new() { Oldest = map.Epoch, OldestFull = oldestFull, Deltas = [.. deltas] };
+        MapHistory history = new()
+        {
+            Oldest = map.Epoch,
+            OldestFull = oldestFull,
+            Deltas = [.. deltas],
+        };
         return (history, history.Replay(map, history.Newest));
     }
 
@@ -48,7 +61,9 @@ public sealed record MapHistory
         return this with { Deltas = Deltas.Add(OsdMapIncremental.FromDiff(before, after).Encode()) };
     }
 
-    /// <summary>Gets the incremental that produces <paramref name="epoch"/>. Returns false if it is not retained.</summary>
+    /// <summary>
+    /// Gets the incremental that produces <paramref name="epoch"/>. Returns false if it is not retained.
+    /// </summary>
     public bool TryGetDelta(Epoch epoch, out ReadOnlyMemory<byte> delta)
     {
         bool kept = epoch > Oldest && epoch <= Newest;
@@ -58,9 +73,13 @@ public sealed record MapHistory
 
     /// <summary>Rebuilds the map of an epoch, or returns null if that epoch is not retained.</summary>
     public OsdMap? RebuildMap(Epoch epoch) =>
-        Oldest > Epoch.None && epoch >= Oldest && epoch <= Newest ? Replay(OsdMap.Decode(OldestFull.Span), epoch) : null;
+        Oldest > Epoch.None && epoch >= Oldest && epoch <= Newest
+            ? Replay(OsdMap.Decode(OldestFull.Span), epoch)
+            : null;
 
-    /// <summary>Trims the epochs before <paramref name="oldest"/>, but never the latest <see cref="MinEpochs"/>.</summary>
+    /// <summary>
+    /// Trims the epochs before <paramref name="oldest"/>, but never the latest <see cref="MinEpochs"/>.
+    /// </summary>
     public MapHistory TrimTo(Epoch oldest)
     {
         uint latest = Newest.Value > MinEpochs ? Newest.Value - MinEpochs : 0;
@@ -69,15 +88,19 @@ public sealed record MapHistory
     }
 
     /// <summary>Trims the oldest epochs if there are too many.</summary>
-    public MapHistory TrimToLimit() => Deltas.Count > MaxEpochs + TrimBatchEpochs ? Truncate(new Epoch(Newest.Value - MaxEpochs)) : this;
+    public MapHistory TrimToLimit() =>
+        Deltas.Count > MaxEpochs + TrimBatchEpochs ? Truncate(new Epoch(Newest.Value - MaxEpochs)) : this;
 
-    private MapHistory Truncate(Epoch to) => new()
-    {
-        Oldest = to,
-        OldestFull = RebuildMap(to)!.Encode(),
-        Deltas = Deltas.RemoveRange(0, (int)(to.Value - Oldest.Value)),
-    };
+    private MapHistory Truncate(Epoch to) =>
+        new()
+        {
+            Oldest = to,
+            OldestFull = RebuildMap(to)!.Encode(),
+            Deltas = Deltas.RemoveRange(0, (int)(to.Value - Oldest.Value)),
+        };
 
     private OsdMap Replay(OsdMap oldest, Epoch to) =>
-        oldest.ApplyAll(Deltas.Take((int)(to.Value - Oldest.Value)).Select(static delta => OsdMapIncremental.Decode(delta.Span)));
+        oldest.ApplyAll(
+            Deltas.Take((int)(to.Value - Oldest.Value)).Select(static delta => OsdMapIncremental.Decode(delta.Span))
+        );
 }

@@ -14,23 +14,29 @@ internal static class CertificateHandler
     public static ChangeResult Issue(Draft draft, AuthIssue command)
     {
         string entity = command.Certificate?.Entity ?? "";
-        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(entity) ?? CheckRoom(draft, entity, command.KeepExisting)
+        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(entity)
+            ?? CheckRoom(draft, entity, command.KeepExisting)
             ?? (command.KeepExisting ? null : KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm));
-        return refusal ?? ChangeResult.Ok($"issued a certificate for {entity}") with
-        {
-            Generation = Register(draft, entity, command.KeepExisting, command.Certificate),
-        };
+        return refusal
+            ?? ChangeResult.Ok($"issued a certificate for {entity}") with
+            {
+                Generation = Register(draft, entity, command.KeepExisting, command.Certificate),
+            };
     }
 
     /// <summary>Revokes the entity's other certificates unless they are kept, and records the new one.</summary>
     /// <returns>The generation of the new certificate.</returns>
     public static uint Register(Draft draft, string entity, bool keepsExisting, CertificateRecord? certificate)
     {
-        uint generation = keepsExisting ? draft.Map.GetNextCertGeneration(entity) : KeyRevocationHandler.RevokeCertificates(draft, entity);
+        uint generation = keepsExisting
+            ? draft.Map.GetNextCertGeneration(entity)
+            : KeyRevocationHandler.RevokeCertificates(draft, entity);
         if (certificate is not null)
         {
             draft.Certificates = draft.Certificates.With(
-                new CertificateRecord(certificate) { Entity = entity, Generation = generation }, draft.Map.Revocations);
+                new CertificateRecord(certificate) { Entity = entity, Generation = generation },
+                draft.Map.Revocations
+            );
         }
 
         return generation;
@@ -40,12 +46,19 @@ internal static class CertificateHandler
     {
         CertificateRecord record = command.Certificate ?? new CertificateRecord();
         ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(record.Entity)
-            ?? (draft.Certificates.Find(record.Entity, record.KeyId) is null ? CheckRoom(draft, record.Entity, keepsExisting: true) : null);
-        draft.Certificates = refusal is null ? draft.Certificates.With(record, draft.Map.Revocations) : draft.Certificates;
+            ?? (
+                draft.Certificates.Find(record.Entity, record.KeyId) is null
+                    ? CheckRoom(draft, record.Entity, keepsExisting: true)
+                    : null
+            );
+        draft.Certificates = refusal is null
+            ? draft.Certificates.With(record, draft.Map.Revocations)
+            : draft.Certificates;
         return refusal ?? ChangeResult.Ok($"renewed a certificate for {record.Entity}");
     }
 
-    public static ChangeResult RevokeOne(Draft draft, AuthRevokeOne command) => KeyRevocationHandler.ValidateEntityName(command.Entity)
+    public static ChangeResult RevokeOne(Draft draft, AuthRevokeOne command) =>
+        KeyRevocationHandler.ValidateEntityName(command.Entity)
         ?? (command.HasTokenId ? RevokeToken(draft, command.Entity, command.TokenId) : RevokeKey(draft, command));
 
     /// <summary>Returns the refusal if the monitors cannot list another certificate for the entity, or null.</summary>
@@ -54,7 +67,8 @@ internal static class CertificateHandler
             ? null
             : ChangeResult.Refused(
                 ErrorCode.LimitExceeded,
-                $"cannot issue a certificate for {entity}: too many exist; revoke unused ones or remove clients (see 'cairn auth ls')");
+                $"cannot issue a certificate for {entity}: too many exist; revoke unused ones or remove clients (see 'cairn auth ls')"
+            );
 
     private static ChangeResult RevokeToken(Draft draft, string entity, ulong id)
     {
@@ -62,7 +76,9 @@ internal static class CertificateHandler
         if (list.JoinTokens.FirstOrDefault(t => t.Entity == entity && t.GetId() == id) is not { } token)
         {
             return ChangeResult.NotFound(
-                ErrorCode.NotFound, $"{entity} has no unused join token {CredentialIds.Format(id)}; see 'cairn auth get {entity}'");
+                ErrorCode.NotFound,
+                $"{entity} has no unused join token {CredentialIds.Format(id)}; see 'cairn auth get {entity}'"
+            );
         }
 
         draft.Map = draft.Map with { Revocations = list with { JoinTokens = list.JoinTokens.Remove(token) } };
@@ -71,22 +87,31 @@ internal static class CertificateHandler
 
     private static ChangeResult RevokeKey(Draft draft, AuthRevokeOne command)
     {
-        (string entity, string id, RevocationList list) = (command.Entity, CredentialIds.Format(command.KeyId), draft.Map.Revocations);
+        (string entity, string id, RevocationList list) = (
+            command.Entity,
+            CredentialIds.Format(command.KeyId),
+            draft.Map.Revocations
+        );
         CertificateRecord? known = draft.Certificates.Find(entity, command.KeyId);
         if (list.IsRevoked(entity, known?.Generation ?? uint.MaxValue, command.KeyId))
         {
             return ChangeResult.Ok($"certificate {id} for {entity} is already revoked");
         }
 
-        ChangeResult? refusal = command.KeyId == 0 ? ChangeResult.Invalid("specify the ID of a certificate or a join token")
-            : known is null && !command.Confirm ? ChangeResult.NotFound(
-                ErrorCode.NotFound,
-                $"the monitors know of no certificate {id} for {entity}; see 'cairn auth get {entity}'. If it was issued without the "
-                + "monitors, pass --yes-i-really-mean-it")
-            : list.Keys.Count >= MaxRevokedKeys ? ChangeResult.Refused(
-                ErrorCode.LimitExceeded,
-                $"the limit of {MaxRevokedKeys} individually revoked certificates has been reached; revoking all certificates of an "
-                + "entity frees its entries")
+        ChangeResult? refusal =
+            command.KeyId == 0 ? ChangeResult.Invalid("specify the ID of a certificate or a join token")
+            : known is null && !command.Confirm
+                ? ChangeResult.NotFound(
+                    ErrorCode.NotFound,
+                    $"the monitors know of no certificate {id} for {entity}; see 'cairn auth get {entity}'. If it was issued without the "
+                        + "monitors, pass --yes-i-really-mean-it"
+                )
+            : list.Keys.Count >= MaxRevokedKeys
+                ? ChangeResult.Refused(
+                    ErrorCode.LimitExceeded,
+                    $"the limit of {MaxRevokedKeys} individually revoked certificates has been reached; revoking all certificates of an "
+                        + "entity frees its entries"
+                )
             : KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm);
         if (refusal is not null)
         {

@@ -5,8 +5,9 @@ using Cairn.Maps.Commands;
 namespace Cairn.Monitor.State.Keys;
 
 /// <summary>
-/// The certificates that the monitors know of, so that an administrator can list them. It does not decide which are valid: the map's
-/// <see cref="RevocationList"/> does, and certificates that were issued without the monitors are missing here until they are renewed.
+/// The certificates that the monitors know of, so that an administrator can list them. It does not decide which are
+/// valid: the map's <see cref="RevocationList"/> does, and certificates that were issued without the monitors are
+/// missing here until they are renewed.
 /// </summary>
 public sealed class CertificateRegistry
 {
@@ -18,7 +19,8 @@ public sealed class CertificateRegistry
 
     private readonly ImmutableSortedDictionary<string, ImmutableArray<CertificateRecord>> _byEntity;
 
-    private CertificateRegistry(ImmutableSortedDictionary<string, ImmutableArray<CertificateRecord>> byEntity) => _byEntity = byEntity;
+    private CertificateRegistry(ImmutableSortedDictionary<string, ImmutableArray<CertificateRecord>> byEntity) =>
+        _byEntity = byEntity;
 
     public static CertificateRegistry Empty { get; } = Restore([]);
 
@@ -29,21 +31,32 @@ public sealed class CertificateRegistry
 
     public CertificateRecord? Find(string entity, ulong keyId) => Of(entity).FirstOrDefault(c => c.KeyId == keyId);
 
-    internal static CertificateRegistry Restore(IEnumerable<CertificateRecord> records) => new(
-        records.GroupBy(static c => c.Entity)
-            .ToImmutableSortedDictionary(static g => g.Key, static g => g.ToImmutableArray(), StringComparer.Ordinal));
+    internal static CertificateRegistry Restore(IEnumerable<CertificateRecord> records) =>
+        new(
+            records
+                .GroupBy(static c => c.Entity)
+                .ToImmutableSortedDictionary(
+                    static g => g.Key,
+                    static g => g.ToImmutableArray(),
+                    StringComparer.Ordinal
+                )
+        );
 
     /// <param name="keepsExisting">Whether the entity's other certificates stay valid.</param>
-    internal bool HasRoom(string entity, bool keepsExisting, RevocationList revocations) => _byEntity.ContainsKey(entity)
-        ? !keepsExisting || Of(entity).Count(c => !IsRevoked(c, revocations)) < MaxValidPerEntity
-        : _byEntity.Count < MaxEntities;
+    internal bool HasRoom(string entity, bool keepsExisting, RevocationList revocations) =>
+        _byEntity.ContainsKey(entity)
+            ? !keepsExisting || Of(entity).Count(c => !IsRevoked(c, revocations)) < MaxValidPerEntity
+            : _byEntity.Count < MaxEntities;
 
     /// <summary>Adds a certificate, or replaces the one with the same key.</summary>
     internal CertificateRegistry With(CertificateRecord record, RevocationList revocations)
     {
         ImmutableArray<CertificateRecord> records = Of(record.Entity);
         HashSet<ulong> dropped =
-            [.. records.Where(c => IsRevoked(c, revocations)).SkipLast(MaxRevokedPerEntity).Select(static c => c.KeyId), record.KeyId];
+        [
+            .. records.Where(c => IsRevoked(c, revocations)).SkipLast(MaxRevokedPerEntity).Select(static c => c.KeyId),
+            record.KeyId,
+        ];
         return new(_byEntity.SetItem(record.Entity, records.RemoveAll(c => dropped.Contains(c.KeyId)).Add(record)));
     }
 

@@ -7,14 +7,17 @@ using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
 namespace Cairn.Monitor.State.Keys;
 
 /// <summary>
-/// Handles one-time join tokens, in exchange for which the monitors issue a certificate. Redeeming a token is a log entry, so if two hosts
-/// present the same token, only one gets a certificate, regardless of which monitors they contact.
+/// Handles one-time join tokens, in exchange for which the monitors issue a certificate. Redeeming a token is a log
+/// entry, so if two hosts present the same token, only one gets a certificate, regardless of which monitors they
+/// contact.
 /// </summary>
 internal static class JoinTokenHandler
 {
     private const int MaxUnusedTokens = 1000;
 
-    /// <summary>The share of a creator that is not an administrator, so that a compromised host cannot use up all tokens.</summary>
+    /// <summary>
+    /// The share of a creator that is not an administrator, so that a compromised host cannot use up all tokens.
+    /// </summary>
     private const int MaxUnusedTokensPerCreator = 100;
 
     private const int HashBytes = 32;
@@ -36,11 +39,17 @@ internal static class JoinTokenHandler
 
         if (requested.Hosts.Count > MaxHosts || !requested.Hosts.All(IsValidHost))
         {
-            return ChangeResult.Invalid($"a certificate can list at most {MaxHosts} hosts, and each must be a DNS name or an IP address");
+            return ChangeResult.Invalid(
+                $"a certificate can list at most {MaxHosts} hosts, and each must be a DNS name or an IP address"
+            );
         }
 
         ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(requested.Entity)
-            ?? (requested.KeepExisting ? null : KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm))
+            ?? (
+                requested.KeepExisting
+                    ? null
+                    : KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm)
+            )
             ?? CheckRoom(draft, requested.CreatedBy);
         if (refusal is not null)
         {
@@ -65,28 +74,40 @@ internal static class JoinTokenHandler
             Via = requested.Via,
         };
 
-        draft.Map =
-            draft.Map with { Revocations = draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.Add(token) } };
+        draft.Map = draft.Map with
+        {
+            Revocations = draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.Add(token) },
+        };
         return ChangeResult.Ok($"created a join token for {requested.Entity}");
     }
 
     public static ChangeResult Redeem(Draft draft, AuthRedeemToken command)
     {
         JoinTokenEntry? found = draft.Map.Revocations.JoinTokens.FirstOrDefault(i =>
-            i.TokenHash == command.TokenHash && i.Entity == command.Entity && i.Hosts.Equals(command.Hosts) && i.UntilMs > draft.ClockMs);
+            i.TokenHash == command.TokenHash
+            && i.Entity == command.Entity
+            && i.Hosts.Equals(command.Hosts)
+            && i.UntilMs > draft.ClockMs
+        );
         if (found is null || !IsCreatorAuthorized(draft.Map, found) || IsOrphan(draft.Map, found))
         {
             return ChangeResult.NotFound(
                 ErrorCode.TokenInvalid,
-                "the join token is unknown, has already been used, has expired, or was revoked; create a new one with 'cairn auth token'");
+                "the join token is unknown, has already been used, has expired, or was revoked; create a new one with 'cairn auth token'"
+            );
         }
 
         // The entity may have entered service since the token was created.
-        if (!found.KeepExisting
-            && KeyRevocationHandler.ValidateRevocation(draft, found.Entity, found.Confirmed) is { Code: ErrorCode.ConfirmationRequired })
+        if (
+            !found.KeepExisting
+            && KeyRevocationHandler.ValidateRevocation(draft, found.Entity, found.Confirmed)
+                is { Code: ErrorCode.ConfirmationRequired }
+        )
         {
             return ChangeResult.Refused(
-                ErrorCode.InUse, $"{found.Entity} is in use by now, and this token would revoke its certificate; create a new token");
+                ErrorCode.InUse,
+                $"{found.Entity} is in use by now, and this token would revoke its certificate; create a new token"
+            );
         }
 
         if (CertificateHandler.CheckRoom(draft, found.Entity, found.KeepExisting) is { } refusal)
@@ -94,8 +115,10 @@ internal static class JoinTokenHandler
             return refusal;
         }
 
-        draft.Map =
-            draft.Map with { Revocations = draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.Remove(found) } };
+        draft.Map = draft.Map with
+        {
+            Revocations = draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.Remove(found) },
+        };
         return ChangeResult.Ok($"redeemed the join token for {found.Entity}") with
         {
             Generation = CertificateHandler.Register(draft, found.Entity, found.KeepExisting, command.Certificate),
@@ -103,7 +126,9 @@ internal static class JoinTokenHandler
         };
     }
 
-    /// <summary>Removes expired tokens. They are rejected after their expiry anyway, so no log entry is proposed just for this.</summary>
+    /// <summary>
+    /// Removes expired tokens. They are rejected after their expiry anyway, so no log entry is proposed just for this.
+    /// </summary>
     public static void RemoveExpired(Draft draft)
     {
         RevocationList list = draft.Map.Revocations;
@@ -118,8 +143,8 @@ internal static class JoinTokenHandler
         !token.ParentHash.IsEmpty && !map.Revocations.JoinTokens.Any(parent => parent.TokenHash == token.ParentHash);
 
     /// <summary>
-    /// Whether the client that created the token would still be allowed to create it. A host's token for a new OSD becomes invalid once
-    /// that OSD has been up.
+    /// Whether the client that created the token would still be allowed to create it. A host's token for a new OSD
+    /// becomes invalid once that OSD has been up.
     /// </summary>
     private static bool IsCreatorAuthorized(OsdMap map, JoinTokenEntry token)
     {
@@ -134,25 +159,37 @@ internal static class JoinTokenHandler
         }
 
         MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, token.CreatedBy).Mon);
-        return caps.Allows(Access.All) || caps.CanIssueVolumeHost(token.Entity, ClientCaps.Get(map, token.Entity))
-            || (caps.Has(Role.OsdHost) && KeyRevocationHandler.ParseOsdEntity(token.Entity) is { } id && map.GetOsd(id) is { } osd
-                && osd.UpFrom < osd.CreatedIn);
+        return caps.Allows(Access.All)
+            || caps.CanIssueVolumeHost(token.Entity, ClientCaps.Get(map, token.Entity))
+            || (
+                caps.Has(Role.OsdHost)
+                && KeyRevocationHandler.ParseOsdEntity(token.Entity) is { } id
+                && map.GetOsd(id) is { } osd
+                && osd.UpFrom < osd.CreatedIn
+            );
     }
 
     private static ChangeResult? CheckRoom(Draft draft, string creator)
     {
-        bool hasShare = creator.StartsWith("client.", StringComparison.Ordinal)
+        bool hasShare =
+            creator.StartsWith("client.", StringComparison.Ordinal)
             && !MonCaps.Parse(ClientCaps.Get(draft.Map, creator).Mon).Allows(Access.All);
         var tokens = draft.Map.Revocations.JoinTokens;
-        int? reached = tokens.Length >= MaxUnusedTokens ? MaxUnusedTokens
-            : hasShare && tokens.Count(t => t.CreatedBy == creator) >= MaxUnusedTokensPerCreator ? MaxUnusedTokensPerCreator
+        int? reached =
+            tokens.Length >= MaxUnusedTokens ? MaxUnusedTokens
+            : hasShare && tokens.Count(t => t.CreatedBy == creator) >= MaxUnusedTokensPerCreator
+                ? MaxUnusedTokensPerCreator
             : null;
-        return reached is null ? null : ChangeResult.Refused(
-            ErrorCode.LimitExceeded,
-            $"cannot create another join token: the limit of {reached} unused tokens has been reached; "
-            + "wait for existing tokens to be used or to expire");
+        return reached is null
+            ? null
+            : ChangeResult.Refused(
+                ErrorCode.LimitExceeded,
+                $"cannot create another join token: the limit of {reached} unused tokens has been reached; "
+                    + "wait for existing tokens to be used or to expire"
+            );
     }
 
-    private static bool IsValidHost(string host) => host.Length is > 0 and <= MaxHostLength
+    private static bool IsValidHost(string host) =>
+        host.Length is > 0 and <= MaxHostLength
         && host.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.' or ':' or '_' or '*');
 }

@@ -35,22 +35,33 @@ internal static class OpenVolumeGuard
         return open.Length == 0 ? null : CatalogView.FormatList(open, open.Length);
     }
 
-    /// <summary>Refuses a map in which a client has less access to a volume that it has open, or to a parent that this needs.</summary>
+    /// <summary>
+    /// Refuses a map in which a client has less access to a volume that it has open, or to a parent that this needs.
+    /// </summary>
     /// <param name="cause">Why the change has that effect.</param>
     public static ChangeResult? CheckAccess(Draft draft, OsdMap next, string cause)
     {
         CatalogView view = new(draft.Map, draft.Volumes);
         bool Loses(string client, VolumeKey volume, Access needed) =>
             Allows(draft.Map, client, volume, needed) && !Allows(next, client, volume, needed);
-        bool IsAffected(string client, VolumeKey key) => Loses(client, key, Access.Read) || Loses(client, key, Access.Read | Access.Write)
-            || (draft.Volumes.Find(key) is { } volume
-                && volume.LiveHandles.Where(h => h.Entity == client).Select(static h => h.Snapshot).DefaultIfEmpty()
-                    .Select(snapshot => view.GetAncestors(volume, snapshot)).SelectMany(static a => a.All.Take(a.Needed))
-                    .Any(parent => Loses(client, parent.Key, Access.Read)));
+        bool IsAffected(string client, VolumeKey key) =>
+            Loses(client, key, Access.Read)
+            || Loses(client, key, Access.Read | Access.Write)
+            || (
+                draft.Volumes.Find(key) is { } volume
+                && volume
+                    .LiveHandles.Where(h => h.Entity == client)
+                    .Select(static h => h.Snapshot)
+                    .DefaultIfEmpty()
+                    .Select(snapshot => view.GetAncestors(volume, snapshot))
+                    .SelectMany(static a => a.All.Take(a.Needed))
+                    .Any(parent => Loses(client, parent.Key, Access.Read))
+            );
         return List(draft, IsAffected) is { } open
             ? ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
-                $"I/O to open volumes would block ({open}), because {cause}; close the volumes, or pass --yes-i-really-mean-it")
+                $"I/O to open volumes would block ({open}), because {cause}; close the volumes, or pass --yes-i-really-mean-it"
+            )
             : null;
     }
 
@@ -58,10 +69,14 @@ internal static class OpenVolumeGuard
     {
         ClientCaps caps = ClientCaps.Get(map, client);
         (MonCaps mon, OsdCaps osd) = (MonCaps.Parse(caps.Mon), OsdCaps.Parse(caps.Osd));
-        bool isPublished = map.Namespaces.GetValueOrDefault(volume.Namespace)?.Publications.Any(p => p.Entity == client) == true;
+        bool isPublished =
+            map.Namespaces.GetValueOrDefault(volume.Namespace)?.Publications.Any(p => p.Entity == client) == true;
         return (isPublished && mon.Has(Role.VolumeHost) && osd.IsVolumeHost)
-            || (map.Pools.GetValueOrDefault(volume.Pool) is { } pool
-                && mon.GetVolumeAccess(pool.Name, volume.Id) >= (needed == Access.Read ? VolumeAccess.Read : VolumeAccess.Use)
-                && osd.Allows(needed, pool.Name, volume.Namespace.Name, ""));
+            || (
+                map.Pools.GetValueOrDefault(volume.Pool) is { } pool
+                && mon.GetVolumeAccess(pool.Name, volume.Id)
+                    >= (needed == Access.Read ? VolumeAccess.Read : VolumeAccess.Use)
+                && osd.Allows(needed, pool.Name, volume.Namespace.Name, "")
+            );
     }
 }

@@ -9,12 +9,22 @@ public static class AutoOutPolicy
 {
     /// <param name="nowMs">The current cluster time.</param>
     /// <param name="leaderForMs">
-    /// How long this monitor has been the leader. After a power failure the monitors start first, and the OSDs then get the full interval.
+    /// How long this monitor has been the leader. After a power failure the monitors start first, and the OSDs then get
+    /// the full interval.
     /// </param>
-    public static ImmutableArray<OsdMarkOut> Evaluate(MonitorState state, LivenessOptions options, long nowMs, long leaderForMs)
+    public static ImmutableArray<OsdMarkOut> Evaluate(
+        MonitorState state,
+        LivenessOptions options,
+        long nowMs,
+        long leaderForMs
+    )
     {
-        if (state.Map is not { } map || options.DownOutIntervalMs == 0 || map.Flags.HasFlag(OsdMapFlags.NoOut)
-            || leaderForMs < options.DownOutIntervalMs)
+        if (
+            state.Map is not { } map
+            || options.DownOutIntervalMs == 0
+            || map.Flags.HasFlag(OsdMapFlags.NoOut)
+            || leaderForMs < options.DownOutIntervalMs
+        )
         {
             return [];
         }
@@ -27,7 +37,10 @@ public static class AutoOutPolicy
         for (int i = 0; i < map.Osds.Length; i++)
         {
             OsdId osd = new(i);
-            if (map.Osds[i] is not { Up: false, In: true } down || GetDownTimeMs(state, osd, nowMs) < options.DownOutIntervalMs)
+            if (
+                map.Osds[i] is not { Up: false, In: true } down
+                || GetDownTimeMs(state, osd, nowMs) < options.DownOutIntervalMs
+            )
             {
                 continue;
             }
@@ -41,8 +54,8 @@ public static class AutoOutPolicy
             int host = map.Crush.Tree.GetParents(i) is [int parent, ..] ? parent : i;
             if (!inDownSubtree.TryGetValue(host, out bool isSubtreeDown))
             {
-                inDownSubtree[host] =
-                    isSubtreeDown = FailureDomainResolver.FindDownSubtree(map, osd, options.DownOutSubtreeLimit) is not null;
+                inDownSubtree[host] = isSubtreeDown =
+                    FailureDomainResolver.FindDownSubtree(map, osd, options.DownOutSubtreeLimit) is not null;
             }
 
             if (isSubtreeDown || remainingIn - 1 < options.MinInRatio * total)
@@ -51,12 +64,14 @@ public static class AutoOutPolicy
             }
 
             remainingIn--;
-            changes.Add(new OsdMarkOut
-            {
-                Osd = i,
-                DownAt = down.DownAt.Value,
-                Reason = $"down for {GetDownTimeMs(state, osd, nowMs) / 1000} s",
-            });
+            changes.Add(
+                new OsdMarkOut
+                {
+                    Osd = i,
+                    DownAt = down.DownAt.Value,
+                    Reason = $"down for {GetDownTimeMs(state, osd, nowMs) / 1000} s",
+                }
+            );
         }
 
         return changes.ToImmutable();

@@ -6,12 +6,17 @@ namespace Cairn.Monitor.State.Liveness;
 /// <summary>Groups OSDs by the CRUSH buckets that they share, since those OSDs fail together.</summary>
 internal static class FailureDomainResolver
 {
-    /// <summary>Returns the bucket of the given type that contains the OSD, or the OSD itself if there is none.</summary>
+    /// <summary>
+    /// Returns the bucket of the given type that contains the OSD, or the OSD itself if there is none.
+    /// </summary>
     public static int GetDomain(OsdMap map, OsdId osd, string type) =>
-        map.Crush.FindType(type) is int number && map.Crush.Tree.FindAncestorOfType(osd.Value, number) is int bucket ? bucket : osd.Value;
+        map.Crush.FindType(type) is int number && map.Crush.Tree.FindAncestorOfType(osd.Value, number) is int bucket
+            ? bucket
+            : osd.Value;
 
     /// <summary>
-    /// Returns the name of a bucket of this type or higher that contains the OSD and has no up OSDs, or null if there is none.
+    /// Returns the name of a bucket of this type or higher that contains the OSD and has no up OSDs, or null if there
+    /// is none.
     /// </summary>
     /// <remarks>Source: Ceph, <c>OSDMap::containing_subtree_is_down</c>.</remarks>
     public static string? FindDownSubtree(OsdMap map, OsdId osd, string type)

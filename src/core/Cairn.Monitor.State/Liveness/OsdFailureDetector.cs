@@ -6,8 +6,8 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Liveness;
 
 /// <summary>
-/// Collects failure reports on the leader and decides which OSDs to mark down. The state is in memory only: reports are repeated, so a new
-/// leader catches up within seconds.
+/// Collects failure reports on the leader and decides which OSDs to mark down. The state is in memory only: reports are
+/// repeated, so a new leader catches up within seconds.
 /// </summary>
 /// <remarks>Source: Ceph, "Configuring Monitor/OSD interaction".</remarks>
 public sealed class OsdFailureDetector
@@ -17,14 +17,27 @@ public sealed class OsdFailureDetector
     private readonly SortedDictionary<OsdId, SortedDictionary<OsdId, ReceivedReport>> _reports = [];
     private long _evaluatedAtMs = long.MinValue;
 
-    private sealed record ReceivedReport(Epoch UpFrom, Epoch ReporterUpFrom, FailureKind Kind, long AtMs, long FailedForMs, string Network);
+    private sealed record ReceivedReport(
+        Epoch UpFrom,
+        Epoch ReporterUpFrom,
+        FailureKind Kind,
+        long AtMs,
+        long FailedForMs,
+        string Network
+    );
 
-    /// <summary>Records a report. It is dropped unless both OSDs are still up in the incarnations that it names.</summary>
+    /// <summary>
+    /// Records a report. It is dropped unless both OSDs are still up in the incarnations that it names.
+    /// </summary>
     public void Add(OsdMap map, FailureReport report, long nowMs)
     {
-        if (map.GetOsd(report.Reporter) is not { Up: true } reporter || reporter.UpFrom != report.ReporterUpFrom
+        if (
+            map.GetOsd(report.Reporter) is not { Up: true } reporter
+            || reporter.UpFrom != report.ReporterUpFrom
             || report.Reporter == report.Osd
-                || map.GetOsd(report.Osd) is not { Up: true } target || target.UpFrom != report.UpFrom)
+            || map.GetOsd(report.Osd) is not { Up: true } target
+            || target.UpFrom != report.UpFrom
+        )
         {
             return;
         }
@@ -40,8 +53,14 @@ public sealed class OsdFailureDetector
             _reports[report.Osd] = received = [];
         }
 
-        received[report.Reporter] =
-            new ReceivedReport(report.UpFrom, report.ReporterUpFrom, report.Kind, nowMs, report.FailedForMs, report.Network);
+        received[report.Reporter] = new ReceivedReport(
+            report.UpFrom,
+            report.ReporterUpFrom,
+            report.Kind,
+            nowMs,
+            report.FailedForMs,
+            report.Network
+        );
     }
 
     /// <summary>Discards all reports when this monitor stops being the leader.</summary>
@@ -68,7 +87,11 @@ public sealed class OsdFailureDetector
         HashSet<OsdId> markedDown = [];
         int total = map.Osds.Count(o => o is { Destroyed: false, New: false });
         int up = map.Osds.Count(o => o is { Up: true });
-        foreach ((OsdId osd, SortedDictionary<OsdId, ReceivedReport> received) in _reports.OrderByDescending(static r => r.Value.Count))
+        foreach (
+            (OsdId osd, SortedDictionary<OsdId, ReceivedReport> received) in _reports.OrderByDescending(static r =>
+                r.Value.Count
+            )
+        )
         {
             if (up < options.MinUpRatio * total)
             {
@@ -87,16 +110,22 @@ public sealed class OsdFailureDetector
     }
 
     /// <param name="markedDown">
-    /// The OSDs already chosen to be marked down. Their reports are ignored, because an isolated OSD reports all of its peers. If two hosts
-    /// cannot reach each other, one therefore stays up.
+    /// The OSDs already chosen to be marked down. Their reports are ignored, because an isolated OSD reports all of its
+    /// peers. If two hosts cannot reach each other, one therefore stays up.
     /// </param>
     private OsdMarkDown? DecideMarkDown(
-        OsdMap map, LivenessOptions options, OsdId osd, SortedDictionary<OsdId, ReceivedReport> received, HashSet<OsdId> markedDown)
+        OsdMap map,
+        LivenessOptions options,
+        OsdId osd,
+        SortedDictionary<OsdId, ReceivedReport> received,
+        HashSet<OsdId> markedDown
+    )
     {
         uint upFrom = map.GetOsd(osd)!.UpFrom.Value;
         foreach ((OsdId reporter, ReceivedReport report) in received)
         {
-            // The leader must have confirmed it. If one OSD's report were enough, anyone with its key could mark all other OSDs down.
+            // The leader must have confirmed it. If one OSD's report were enough, anyone with its key could mark all
+            // other OSDs down.
             if (report.Kind == FailureKind.ExitConfirmed)
             {
                 return new OsdMarkDown
@@ -115,28 +144,36 @@ public sealed class OsdFailureDetector
             domains.Add(FailureDomainResolver.GetDomain(map, reporter, options.ReporterSubtreeType));
         }
 
-        string network = received.Values.Select(static h => h.Network).Distinct().ToArray() is [("public" or "cluster") and var only]
+        string network = received.Values.Select(static h => h.Network).Distinct().ToArray()
+            is [("public" or "cluster") and var only]
             ? $" on the {only} network"
             : "";
-        int needed = domains.Count >= options.MinDownReporters ? options.MinDownReporters : CountPossibleReporterDomains(map, options, osd);
+        int needed =
+            domains.Count >= options.MinDownReporters
+                ? options.MinDownReporters
+                : CountPossibleReporterDomains(map, options, osd);
         bool isProcessGone = received.Values.Any(static r => r.Kind == FailureKind.ConnectionRefused);
 
-        // An exit is detected at once and a hang only after the grace period, so the order of the log alone does not show which was first.
+        // An exit is detected at once and a hang only after the grace period, so the order of the log alone does not
+        // show which was first.
         double silentSeconds = received.Values.Min(r => _evaluatedAtMs - r.AtMs + (double)r.FailedForMs) / 1000;
-        return domains.Count < Math.Max(needed, 1) ? null : new OsdMarkDown
-        {
-            Osd = osd.Value,
-            UpFrom = upFrom,
-            Cause = isProcessGone ? DownCause.ProcessGone : DownCause.Unresponsive,
-            Reason = isProcessGone
-                ? $"connection refused (reported by {string.Join(", ", received.Keys.Take(MaxListedReporters))})"
-                : $"no heartbeat reply for {silentSeconds:0} s{network} "
-                    + $"({received.Count} reporter(s) from {domains.Count} {options.ReporterSubtreeType}(s))",
-        };
+        return domains.Count < Math.Max(needed, 1)
+            ? null
+            : new OsdMarkDown
+            {
+                Osd = osd.Value,
+                UpFrom = upFrom,
+                Cause = isProcessGone ? DownCause.ProcessGone : DownCause.Unresponsive,
+                Reason = isProcessGone
+                    ? $"connection refused (reported by {string.Join(", ", received.Keys.Take(MaxListedReporters))})"
+                    : $"no heartbeat reply for {silentSeconds:0} s{network} "
+                        + $"({received.Count} reporter(s) from {domains.Count} {options.ReporterSubtreeType}(s))",
+            };
     }
 
-    // Counts the failure domains that could report the target, up to the required number. A cluster of one or two hosts cannot have two
-    // reporting domains, so all possible ones suffice. OSDs on the target's own host are not counted if they have been reported too.
+    // Counts the failure domains that could report the target, up to the required number. A cluster of one or two hosts
+    // cannot have two reporting domains, so all possible ones suffice. OSDs on the target's own host are not counted if
+    // they have been reported too.
     private int CountPossibleReporterDomains(OsdMap map, LivenessOptions options, OsdId target)
     {
         SortedSet<int> domains = [];
@@ -144,9 +181,12 @@ public sealed class OsdFailureDetector
         for (int i = 0; i < map.Osds.Length && domains.Count < options.MinDownReporters; i++)
         {
             OsdId osd = new(i);
-            if (osd != target && map.Osds[i] is { Up: true }
+            if (
+                osd != target
+                && map.Osds[i] is { Up: true }
                 && FailureDomainResolver.GetDomain(map, osd, options.ReporterSubtreeType) is var domain
-                && !(domain == own && _reports.ContainsKey(osd)))
+                && !(domain == own && _reports.ContainsKey(osd))
+            )
             {
                 domains.Add(domain);
             }
@@ -163,8 +203,11 @@ public sealed class OsdFailureDetector
             OsdState? target = map.GetOsd(osd);
             foreach ((OsdId reporter, ReceivedReport report) in received.ToArray())
             {
-                bool isCurrent = target is { Up: true } && target.UpFrom == report.UpFrom
-                    && map.GetOsd(reporter) is { Up: true } by && by.UpFrom == report.ReporterUpFrom
+                bool isCurrent =
+                    target is { Up: true }
+                    && target.UpFrom == report.UpFrom
+                    && map.GetOsd(reporter) is { Up: true } by
+                    && by.UpFrom == report.ReporterUpFrom
                     && nowMs - report.AtMs < options.ReportLifetimeMs;
                 if (!isCurrent)
                 {

@@ -7,8 +7,8 @@ namespace Cairn.Monitor.State.Membership;
 public static class MembershipChangeClassifier
 {
     /// <summary>
-    /// Whether a change alters the membership. All earlier entries must be applied before such a change is proposed, so that a monitor that
-    /// has it in its log knows that they are committed.
+    /// Whether a change alters the membership. All earlier entries must be applied before such a change is proposed, so
+    /// that a monitor that has it in its log knows that they are committed.
     /// </summary>
     public static bool IsMembershipChange(Change change) =>
         change.KindCase is Change.KindOneofCase.MonitorMapInit or Change.KindOneofCase.MonitorReady

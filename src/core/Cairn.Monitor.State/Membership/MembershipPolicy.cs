@@ -3,7 +3,8 @@ using Cairn.Maps.Monitors;
 namespace Cairn.Monitor.State.Membership;
 
 /// <summary>
-/// Decides whether the membership can change now. After each change, a majority of the voting monitors must be reachable.
+/// Decides whether the membership can change now. After each change, a majority of the voting monitors must be
+/// reachable.
 /// </summary>
 public static class MembershipPolicy
 {
@@ -25,7 +26,9 @@ public static class MembershipPolicy
                 + $"{reachableText} reachable ({FormatUnreachable(monitors, name, inQuorum)})";
     }
 
-    /// <summary>Returns the reason why a monitor cannot join now, or null. The joining monitor itself counts as reachable.</summary>
+    /// <summary>
+    /// Returns the reason why a monitor cannot join now, or null. The joining monitor itself counts as reachable.
+    /// </summary>
     public static string? ValidateJoin(MonitorMap monitors, IReadOnlyCollection<string> inQuorum)
     {
         int all = monitors.Members.Length + 1;
@@ -35,8 +38,15 @@ public static class MembershipPolicy
             : $"adding a monitor while others are down would break quorum ({FormatUnreachable(monitors, "", inQuorum)})";
     }
 
-    private static string FormatUnreachable(MonitorMap monitors, string excluded, IReadOnlyCollection<string> inQuorum) =>
-        string.Join(", ", monitors.Members
-            .Where(m => m.Name != excluded && !inQuorum.Contains(m.Name))
-            .Select(static m => $"mon.{m.Name} is not responding"));
+    private static string FormatUnreachable(
+        MonitorMap monitors,
+        string excluded,
+        IReadOnlyCollection<string> inQuorum
+    ) =>
+        string.Join(
+            ", ",
+            monitors
+                .Members.Where(m => m.Name != excluded && !inQuorum.Contains(m.Name))
+                .Select(static m => $"mon.{m.Name} is not responding")
+        );
 }

@@ -7,8 +7,8 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Membership;
 
 /// <summary>
-/// Handles changes to monitor membership. Only one monitor is added or removed at a time, so the quorums before and after a change always
-/// overlap.
+/// Handles changes to monitor membership. Only one monitor is added or removed at a time, so the quorums before and
+/// after a change always overlap.
 /// </summary>
 internal static class MonitorMembershipHandler
 {
@@ -17,16 +17,19 @@ internal static class MonitorMembershipHandler
 
     public static ChangeResult Initialize(Draft draft, MonitorMapInit change)
     {
-        if (draft.Map.Monitors.Version == 0
-            && change.Monitors is { Version: 1, Members.Count: > 0 })
+        if (draft.Map.Monitors.Version == 0 && change.Monitors is { Version: 1, Members.Count: > 0 })
         {
             draft.Map = draft.Map with { Monitors = MonitorMap.FromWire(change.Monitors) };
         }
-        else if (draft.Map.Monitors is { Version: > 0 } current
-            && MonitorMap.FromWire(change.Monitors) is var moved && moved.Version == current.Version + 1
-            && moved.Members.Select(static m => m.Name).SequenceEqual(current.Members.Select(static m => m.Name)))
+        else if (
+            draft.Map.Monitors is { Version: > 0 } current
+            && MonitorMap.FromWire(change.Monitors) is var moved
+            && moved.Version == current.Version + 1
+            && moved.Members.Select(static m => m.Name).SequenceEqual(current.Members.Select(static m => m.Name))
+        )
         {
-            // Only the addresses change, so the quorum stays the same. Pending joins refer to the old network, and are canceled.
+            // Only the addresses change, so the quorum stays the same. Pending joins refer to the old network, and are
+            // canceled.
             draft.Map = draft.Map with { Monitors = moved };
         }
 
@@ -57,12 +60,21 @@ internal static class MonitorMembershipHandler
         if (existing is not null != add.IsMove)
         {
             return existing is null
-                ? ChangeResult.NotFound(ErrorCode.MonitorNotFound, $"mon.{add.Name} does not exist; use 'cairn mon add' to add it")
+                ? ChangeResult.NotFound(
+                    ErrorCode.MonitorNotFound,
+                    $"mon.{add.Name} does not exist; use 'cairn mon add' to add it"
+                )
                 : ChangeResult.Exists(
-                    $"mon.{add.Name} already exists at {existing.Address}; use 'cairn mon replace' to change its address");
+                    $"mon.{add.Name} already exists at {existing.Address}; use 'cairn mon replace' to change its address"
+                );
         }
 
-        if (monitors.Members.Concat(monitors.Joining).FirstOrDefault(m => m.Name != add.Name && HasAddressConflict(m, entry)) is { } other)
+        if (
+            monitors
+                .Members.Concat(monitors.Joining)
+                .FirstOrDefault(m => m.Name != add.Name && HasAddressConflict(m, entry)) is
+            { } other
+        )
         {
             return ChangeResult.Exists($"address {add.Address} is already in use by mon.{other.Name}");
         }
@@ -70,13 +82,17 @@ internal static class MonitorMembershipHandler
         if (monitors.Members.Length + monitors.Joining.Length >= MaxMonitors)
         {
             return ChangeResult.Refused(
-                ErrorCode.LimitExceeded, $"cannot add another monitor: the limit of {MaxMonitors} monitors has been reached");
+                ErrorCode.LimitExceeded,
+                $"cannot add another monitor: the limit of {MaxMonitors} monitors has been reached"
+            );
         }
 
         draft.Map = draft.Map with { Monitors = monitors.WithJoining(entry) };
-        return ChangeResult.Ok(add.IsMove
-            ? $"the address of mon.{add.Name} will change to {add.Address} once the monitor is running at that address"
-            : $"adding mon.{add.Name}; start it at {add.Address}, and it will join the quorum once it has caught up");
+        return ChangeResult.Ok(
+            add.IsMove
+                ? $"the address of mon.{add.Name} will change to {add.Address} once the monitor is running at that address"
+                : $"adding mon.{add.Name}; start it at {add.Address}, and it will join the quorum once it has caught up"
+        );
     }
 
     public static ChangeResult Remove(Draft draft, MonRemove remove)
@@ -106,7 +122,10 @@ internal static class MonitorMembershipHandler
 
         if (monitors.Members.Length == 1)
         {
-            return ChangeResult.Refused(ErrorCode.QuorumAtRisk, $"cannot remove mon.{remove.Name}: it is the only monitor");
+            return ChangeResult.Refused(
+                ErrorCode.QuorumAtRisk,
+                $"cannot remove mon.{remove.Name}: it is the only monitor"
+            );
         }
 
         draft.Map = draft.Map with { Monitors = monitors.WithoutMember(remove.Name).WithoutJoining(remove.Name) };
@@ -127,19 +146,29 @@ internal static class MonitorMembershipHandler
         {
             return ChangeResult.Refused(
                 ErrorCode.QuorumAtRisk,
-                $"cannot change the address of mon.{change.Name}: it is the only monitor; add another monitor first");
+                $"cannot change the address of mon.{change.Name}: it is the only monitor; add another monitor first"
+            );
         }
 
-        draft.Map = draft.Map with { Monitors = moves ? monitors.WithoutMember(change.Name) : monitors.WithMember(joiner) };
+        draft.Map = draft.Map with
+        {
+            Monitors = moves ? monitors.WithoutMember(change.Name) : monitors.WithMember(joiner),
+        };
         return ChangeResult.Ok();
     }
 
-    private static ChangeResult? CheckInitialized(MonitorMap monitors) => monitors.Version > 0 ? null
-        : ChangeResult.Refused(
-            ErrorCode.UpgradeRequired,
-            "cannot change monitor membership: it is still defined by the configuration files, "
-            + "because some monitors have not replied yet or their configured monitor lists differ; see 'cairn versions'");
+    private static ChangeResult? CheckInitialized(MonitorMap monitors) =>
+        monitors.Version > 0
+            ? null
+            : ChangeResult.Refused(
+                ErrorCode.UpgradeRequired,
+                "cannot change monitor membership: it is still defined by the configuration files, "
+                    + "because some monitors have not replied yet or their configured monitor lists differ; see 'cairn versions'"
+            );
 
     private static bool HasAddressConflict(MonitorEntry a, MonitorEntry b) =>
-        a.Address == b.Address || a.RaftAddress == b.RaftAddress || a.Address == b.RaftAddress || a.RaftAddress == b.Address;
+        a.Address == b.Address
+        || a.RaftAddress == b.RaftAddress
+        || a.Address == b.RaftAddress
+        || a.RaftAddress == b.Address;
 }

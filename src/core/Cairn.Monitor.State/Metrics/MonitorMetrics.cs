@@ -12,8 +12,14 @@ internal static class MonitorMetrics
         MetricFamily quorum = page.AddGauge("ceph_mon_quorum_status", "Whether a monitor is in the quorum.");
         MetricFamily metadata = page.AddGauge("ceph_mon_metadata", "Monitor metadata: host, address and version.");
         // In Ceph a separate manager daemon does this work, and dashboards and alerts check that one is running.
-        MetricFamily manager = page.AddGauge("ceph_mgr_status", "Whether a monitor is the leader and therefore exports cluster metrics.");
-        MetricFamily expiry = page.AddGauge("cairn_mon_certificate_expiry_timestamp_seconds", "Expiry time of a monitor's certificate.");
+        MetricFamily manager = page.AddGauge(
+            "ceph_mgr_status",
+            "Whether a monitor is the leader and therefore exports cluster metrics."
+        );
+        MetricFamily expiry = page.AddGauge(
+            "cairn_mon_certificate_expiry_timestamp_seconds",
+            "Expiry time of a monitor's certificate."
+        );
         foreach (string name in input.Monitors)
         {
             (string, string) daemon = ("ceph_daemon", $"mon.{name}");
@@ -22,7 +28,12 @@ internal static class MonitorMetrics
             quorum.Add(isInQuorum ? 1 : 0, daemon);
             string address = OsdMapMetrics.GetHostFromAddress(input.Map.Monitors.FindMember(name)?.Address ?? "");
             metadata.Add(
-                1, daemon, ("hostname", stat?.Host ?? address), ("public_addr", address), ("ceph_version", stat?.Version ?? ""));
+                1,
+                daemon,
+                ("hostname", stat?.Host ?? address),
+                ("public_addr", address),
+                ("ceph_version", stat?.Version ?? "")
+            );
             if (isInQuorum)
             {
                 manager.Add(name == leader ? 1 : 0, daemon);

@@ -4,8 +4,8 @@ using Cairn.Maps.Namespaces;
 namespace Cairn.Monitor.State.Namespaces;
 
 /// <summary>
-/// Bounds what the clients of one pool can add to the map, which every daemon and client holds. Locks and snapshots have separate budgets,
-/// so that too many snapshots never keep a guest from writing.
+/// Bounds what the clients of one pool can add to the map, which every daemon and client holds. Locks and snapshots
+/// have separate budgets, so that too many snapshots never keep a guest from writing.
 /// </summary>
 internal static class MapBudget
 {
@@ -20,15 +20,23 @@ internal static class MapBudget
 
     private const int ScheduleBytes = 64;
 
-    /// <summary>A lock that is already held has a reserve, so that a guest can still migrate in a pool that is at its limit.</summary>
+    /// <summary>
+    /// A lock that is already held has a reserve, so that a guest can still migrate in a pool that is at its limit.
+    /// </summary>
     public static bool AllowsLockChange(OsdMap map, NamespaceState before, NamespaceState after) =>
         map.Namespaces.Values.Where(n => n.Id.Pool == after.Id.Pool).Sum(static n => (long)n.GetEncodedSize())
             < (before.Writers.IsEmpty ? MaxLockBytes : MaxLockBytes * 5 / 4)
         || after.GetEncodedSize() <= before.GetEncodedSize();
 
     /// <summary>Returns the bytes of snapshots and schedules, by pool.</summary>
-    public static Dictionary<long, long> GetSnapshotBytes(OsdMap map) => map.Snapshots
-        .Select(static s => (s.Key.Pool, Bytes: (long)s.Value.GetEncodedSize(s.Key)))
-        .Concat(map.SnapshotSchedules.Values.Select(static s => (s.Id.Pool, Bytes: (long)ScheduleBytes + s.SnapshotIds.Length)))
-        .AggregateBy(static s => s.Pool, 0L, static (sum, s) => sum + s.Bytes).ToDictionary();
+    public static Dictionary<long, long> GetSnapshotBytes(OsdMap map) =>
+        map
+            .Snapshots.Select(static s => (s.Key.Pool, Bytes: (long)s.Value.GetEncodedSize(s.Key)))
+            .Concat(
+                map.SnapshotSchedules.Values.Select(static s =>
+                    (s.Id.Pool, Bytes: (long)ScheduleBytes + s.SnapshotIds.Length)
+                )
+            )
+            .AggregateBy(static s => s.Pool, 0L, static (sum, s) => sum + s.Bytes)
+            .ToDictionary();
 }

@@ -7,12 +7,14 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Namespaces;
 
 /// <summary>
-/// Finds the pools whose PGs have all reported that the objects of removed namespaces are purged. Those namespaces can then be pruned from
-/// the map.
+/// Finds the pools whose PGs have all reported that the objects of removed namespaces are purged. Those namespaces can
+/// then be pruned from the map.
 /// </summary>
 public static class PurgeCompletionDetector
 {
-    /// <param name="getPgs">Lists the PGs. This is expensive, so it is called only while namespaces are being purged.</param>
+    /// <param name="getPgs">
+    /// Lists the PGs. This is expensive, so it is called only while namespaces are being purged.
+    /// </param>
     public static ImmutableArray<NamespacesRemoved> Evaluate(OsdMap map, Func<IReadOnlyList<PgView>> getPgs)
     {
         IReadOnlyList<PgView>? pgs = null;
@@ -23,7 +25,9 @@ public static class PurgeCompletionDetector
             // Once a PG has reported this it stays true, because clients can no longer write to the namespace.
             uint through = pgs.Where(v => v.Pg.Pool == pool).Min(static v => v.Stat?.NamespacesRemovedThrough ?? 0);
             bool IsPurged(NamespaceState state) =>
-                state.Id.Pool == pool && state.Removal is { IsBeingDeleted: true } removal && removal.PurgeStartedIn.Value <= through;
+                state.Id.Pool == pool
+                && state.Removal is { IsBeingDeleted: true } removal
+                && removal.PurgeStartedIn.Value <= through;
             if (map.Namespaces.Values.Any(IsPurged))
             {
                 changes.Add(new NamespacesRemoved { Pool = pool, Through = through });

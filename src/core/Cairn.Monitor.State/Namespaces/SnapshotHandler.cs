@@ -9,9 +9,9 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Namespaces;
 
 /// <summary>
-/// Handles namespace snapshots. A snapshot takes effect at the first epoch that contains it: a primary with that map clones an object
-/// before modifying it. A removed snapshot is simply dropped from the map. The OSDs determine which clones that frees, and the pool is
-/// marked for trimming until they are done.
+/// Handles namespace snapshots. A snapshot takes effect at the first epoch that contains it: a primary with that map
+/// clones an object before modifying it. A removed snapshot is simply dropped from the map. The OSDs determine which
+/// clones that frees, and the pool is marked for trimming until they are done.
 /// </summary>
 internal static class SnapshotHandler
 {
@@ -41,7 +41,10 @@ internal static class SnapshotHandler
 
         draft.Map = Add(draft, draft.Map, ids);
         string names = string.Join(", ", ids.Select(id => NamespaceValidator.FormatName(draft.Map, id)));
-        return ChangeResult.Ok($"created snapshot {draft.Map.NewestSnapshot} of {names}") with { Snapshot = draft.Map.NewestSnapshot };
+        return ChangeResult.Ok($"created snapshot {draft.Map.NewestSnapshot} of {names}") with
+        {
+            Snapshot = draft.Map.NewestSnapshot,
+        };
     }
 
     /// <returns>The refusal, or null if the map has room for more snapshots in these pools.</returns>
@@ -53,7 +56,8 @@ internal static class SnapshotHandler
         }
 
         Dictionary<long, long> used = MapBudget.GetSnapshotBytes(map);
-        bool isFull = pools.Any(p => used.GetValueOrDefault(p) >= MapBudget.MaxSnapshotBytes)
+        bool isFull =
+            pools.Any(p => used.GetValueOrDefault(p) >= MapBudget.MaxSnapshotBytes)
             || used.Values.Sum() >= MapBudget.MaxTotalSnapshotBytes;
         if (!isFull)
         {
@@ -62,17 +66,23 @@ internal static class SnapshotHandler
 
         return ChangeResult.Refused(
             ErrorCode.LimitExceeded,
-            "cannot create the snapshot: the space allowed for snapshots in the cluster map is exhausted; remove some snapshots first");
+            "cannot create the snapshot: the space allowed for snapshots in the cluster map is exhausted; remove some snapshots first"
+        );
     }
 
-    /// <summary>Returns the map with a new snapshot of these namespaces, whose ID is <see cref="OsdMap.NewestSnapshot"/>.</summary>
+    /// <summary>
+    /// Returns the map with a new snapshot of these namespaces, whose ID is <see cref="OsdMap.NewestSnapshot"/>.
+    /// </summary>
     public static OsdMap Add(Draft draft, OsdMap map, IEnumerable<NamespaceId> ids)
     {
         var snapshot = new Snapshot(map.NewestSnapshot + 1, draft.StampUnixMs);
         return map with
         {
             Snapshots = map.Snapshots.SetItems(
-                ids.Select(id => KeyValuePair.Create(id, map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).With(snapshot)))),
+                ids.Select(id =>
+                    KeyValuePair.Create(id, map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).With(snapshot))
+                )
+            ),
             NewestSnapshot = snapshot.Id,
             LastSnapshotEpoch = draft.NextEpoch,
         };
@@ -83,11 +93,13 @@ internal static class SnapshotHandler
     {
         SnapshotSet before = map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty);
         SnapshotSet after = before.Without(snapshots.ToHashSet());
-        return ReferenceEquals(before, after) ? map : map with
-        {
-            Snapshots = after.IsEmpty ? map.Snapshots.Remove(id) : map.Snapshots.SetItem(id, after),
-            SnapshotTrims = map.SnapshotTrims.SetItem(id.Pool, draft.NextEpoch),
-        };
+        return ReferenceEquals(before, after)
+            ? map
+            : map with
+            {
+                Snapshots = after.IsEmpty ? map.Snapshots.Remove(id) : map.Snapshots.SetItem(id, after),
+                SnapshotTrims = map.SnapshotTrims.SetItem(id.Pool, draft.NextEpoch),
+            };
     }
 
     public static ChangeResult Remove(Draft draft, SnapshotRemove command)
@@ -95,7 +107,10 @@ internal static class SnapshotHandler
         if (command.Namespace is not { } name || command.Snapshots.Count > MaxRemovalsPerCommand)
         {
             return ChangeResult.Invalid(
-                command.Namespace is null ? "a namespace is required" : $"too many snapshots (maximum {MaxRemovalsPerCommand})");
+                command.Namespace is null
+                    ? "a namespace is required"
+                    : $"too many snapshots (maximum {MaxRemovalsPerCommand})"
+            );
         }
 
         var id = new NamespaceId(name.Pool, name.Namespace);
@@ -104,12 +119,16 @@ internal static class SnapshotHandler
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool {id.Pool} does not exist");
         }
 
-        int removed = command.Snapshots.Distinct().Count(draft.Map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).Contains);
+        int removed = command
+            .Snapshots.Distinct()
+            .Count(draft.Map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).Contains);
         draft.Map = Remove(draft, draft.Map, id, command.Snapshots);
         return ChangeResult.Ok($"removed {removed} snapshot(s) of {NamespaceValidator.FormatName(draft.Map, id)}");
     }
 
-    /// <summary>Records that the OSDs have trimmed a pool and store only the clones that its live snapshots need.</summary>
+    /// <summary>
+    /// Records that the OSDs have trimmed a pool and store only the clones that its live snapshots need.
+    /// </summary>
     public static ChangeResult RecordTrimCompletion(Draft draft, SnapshotsTrimmed change)
     {
         if (draft.Map.SnapshotTrims.TryGetValue(change.Pool, out Epoch since) && since.Value <= change.Through)

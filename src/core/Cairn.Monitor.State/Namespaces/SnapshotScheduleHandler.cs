@@ -10,8 +10,8 @@ namespace Cairn.Monitor.State.Namespaces;
 
 /// <summary>Handles snapshot schedules, which create and remove snapshots without a running client.</summary>
 /// <remarks>
-/// The leader determines from its wall clock that a schedule is due, and proposes only that fact. This class decides what to create and
-/// remove from the entry's timestamp, so it is harmless if two leaders propose it.
+/// The leader determines from its wall clock that a schedule is due, and proposes only that fact. This class decides
+/// what to create and remove from the entry's timestamp, so it is harmless if two leaders propose it.
 /// </remarks>
 internal static class SnapshotScheduleHandler
 {
@@ -22,7 +22,8 @@ internal static class SnapshotScheduleHandler
         if (command.Namespace is not { } name || command.Rules.Count > MaxRules)
         {
             return ChangeResult.Invalid(
-                command.Namespace is null ? "a namespace is required" : $"too many retention rules (maximum {MaxRules})");
+                command.Namespace is null ? "a namespace is required" : $"too many retention rules (maximum {MaxRules})"
+            );
         }
 
         var id = new NamespaceId(name.Pool, name.Namespace);
@@ -45,16 +46,20 @@ internal static class SnapshotScheduleHandler
         }
 
         SnapshotSchedule schedule = draft.Map.SnapshotSchedules.GetValueOrDefault(id) is { } before
-            ? before with { Rules = rules }
+            ? before with
+            {
+                Rules = rules,
+            }
             : new SnapshotSchedule(id, rules);
         SetSchedule(draft, schedule);
         return ChangeResult.Ok($"set the snapshot schedule of {label} to {string.Join(' ', rules)}");
     }
 
     /// <returns>The validation error, or null.</returns>
-    public static string? Validate(ImmutableArray<RetentionRule> rules) => rules.Length > MaxRules
-        ? $"too many retention rules (maximum {MaxRules})"
-        : rules.Select(static r => r.ValidationError).FirstOrDefault(static f => f is not null);
+    public static string? Validate(ImmutableArray<RetentionRule> rules) =>
+        rules.Length > MaxRules
+            ? $"too many retention rules (maximum {MaxRules})"
+            : rules.Select(static r => r.ValidationError).FirstOrDefault(static f => f is not null);
 
     /// <summary>Detaches a snapshot from its schedule, so that it is kept until it is removed manually.</summary>
     public static ChangeResult Detach(Draft draft, SnapshotDetach command)
@@ -68,10 +73,16 @@ internal static class SnapshotScheduleHandler
         string label = NamespaceValidator.FormatName(draft.Map, id);
         if (!draft.Map.GetSnapshots(id.Pool, id.Name).Contains(command.Snapshot))
         {
-            return ChangeResult.NotFound(ErrorCode.SnapshotNotFound, $"snapshot {command.Snapshot} of {label} does not exist");
+            return ChangeResult.NotFound(
+                ErrorCode.SnapshotNotFound,
+                $"snapshot {command.Snapshot} of {label} does not exist"
+            );
         }
 
-        if (draft.Map.SnapshotSchedules.GetValueOrDefault(id) is { } schedule && schedule.SnapshotIds.Contains(command.Snapshot))
+        if (
+            draft.Map.SnapshotSchedules.GetValueOrDefault(id) is { } schedule
+            && schedule.SnapshotIds.Contains(command.Snapshot)
+        )
         {
             SetSchedule(draft, schedule with { SnapshotIds = schedule.SnapshotIds.Remove(command.Snapshot) });
         }
@@ -79,12 +90,15 @@ internal static class SnapshotScheduleHandler
         return ChangeResult.Ok($"snapshot {command.Snapshot} of {label} will be kept until it is removed manually");
     }
 
-    /// <summary>Creates the snapshots that are due, all at the same point in time, and then removes those that no rule retains.</summary>
+    /// <summary>
+    /// Creates the snapshots that are due, all at the same point in time, and then removes those that no rule retains.
+    /// </summary>
     public static ChangeResult RunSchedules(Draft draft)
     {
         SnapshotSchedule[] due =
         [
-            .. SnapshotScheduleEvaluator.FindDueSchedules(draft.Map, draft.Volumes, draft.StampUnixMs)
+            .. SnapshotScheduleEvaluator
+                .FindDueSchedules(draft.Map, draft.Volumes, draft.StampUnixMs)
                 .Where(s => NamespaceValidator.ValidateForSnapshots(draft, s.Id) is null),
         ];
 
@@ -95,7 +109,9 @@ internal static class SnapshotScheduleHandler
         foreach (SnapshotSchedule[] batch in due.Chunk(SnapshotHandler.MaxNamespacesPerCommand))
         {
             var create = new SnapshotCreate();
-            create.Namespaces.AddRange(batch.Select(static s => new NamespaceName { Pool = s.Id.Pool, Namespace = s.Id.Name }));
+            create.Namespaces.AddRange(
+                batch.Select(static s => new NamespaceName { Pool = s.Id.Pool, Namespace = s.Id.Name })
+            );
             ChangeResult result = SnapshotHandler.Create(draft, create);
             if (result.Status != CommandStatus.Ok)
             {
@@ -105,7 +121,13 @@ internal static class SnapshotScheduleHandler
             foreach (SnapshotSchedule schedule in batch)
             {
                 RemoveExpired(
-                    draft, schedule with { SnapshotIds = schedule.SnapshotIds.Add(result.Snapshot), LastUnixMs = draft.StampUnixMs });
+                    draft,
+                    schedule with
+                    {
+                        SnapshotIds = schedule.SnapshotIds.Add(result.Snapshot),
+                        LastUnixMs = draft.StampUnixMs,
+                    }
+                );
             }
         }
 
@@ -123,10 +145,19 @@ internal static class SnapshotScheduleHandler
             (live, expired) = (draft.Map.GetSnapshots(schedule.Id.Pool, schedule.Id.Name), []);
         }
 
-        SetSchedule(draft, schedule with { SnapshotIds = [.. schedule.SnapshotIds.Where(m => live.Contains(m) && !expired.Contains(m))] });
+        SetSchedule(
+            draft,
+            schedule with
+            {
+                SnapshotIds = [.. schedule.SnapshotIds.Where(m => live.Contains(m) && !expired.Contains(m))],
+            }
+        );
         foreach (ulong[] batch in expired.Chunk(SnapshotHandler.MaxRemovalsPerCommand))
         {
-            var remove = new SnapshotRemove { Namespace = new NamespaceName { Pool = schedule.Id.Pool, Namespace = schedule.Id.Name } };
+            var remove = new SnapshotRemove
+            {
+                Namespace = new NamespaceName { Pool = schedule.Id.Pool, Namespace = schedule.Id.Name },
+            };
             remove.Snapshots.AddRange(batch);
             SnapshotHandler.Remove(draft, remove);
         }

@@ -5,10 +5,14 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Namespaces;
 
-/// <summary>Handles removed namespaces. The OSDs purge their objects, and once all PGs are done, they are pruned from the map.</summary>
+/// <summary>
+/// Handles removed namespaces. The OSDs purge their objects, and once all PGs are done, they are pruned from the map.
+/// </summary>
 internal static class TrashHandler
 {
-    /// <summary>Marks the namespaces whose retention period has expired, so that the OSDs purge them from the next epoch on.</summary>
+    /// <summary>
+    /// Marks the namespaces whose retention period has expired, so that the OSDs purge them from the next epoch on.
+    /// </summary>
     public static void StartPurgingExpired(Draft draft)
     {
         foreach (NamespaceState state in draft.Map.Namespaces.Values)
@@ -25,9 +29,12 @@ internal static class TrashHandler
     {
         NamespaceId[] purged =
         [
-            .. draft.Map.Namespaces.Values
-                .Where(n => n.Id.Pool == change.Pool
-                    && n.Removal is { IsBeingDeleted: true } removal && removal.PurgeStartedIn.Value <= change.Through)
+            .. draft
+                .Map.Namespaces.Values.Where(n =>
+                    n.Id.Pool == change.Pool
+                    && n.Removal is { IsBeingDeleted: true } removal
+                    && removal.PurgeStartedIn.Value <= change.Through
+                )
                 .Select(static n => n.Id),
         ];
         draft.Map = draft.Map with

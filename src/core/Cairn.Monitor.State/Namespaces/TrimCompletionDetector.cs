@@ -6,8 +6,8 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Namespaces;
 
 /// <summary>
-/// Finds the pools whose PGs have all reported that removed snapshots are trimmed. The pool's pending trim can then be dropped from the
-/// map.
+/// Finds the pools whose PGs have all reported that removed snapshots are trimmed. The pool's pending trim can then be
+/// dropped from the map.
 /// </summary>
 public static class TrimCompletionDetector
 {

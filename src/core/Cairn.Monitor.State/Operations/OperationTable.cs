@@ -4,7 +4,9 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Monitor.State.Operations;
 
-/// <summary>The long operations in progress and the latest that have ended. Records are never modified; a change replaces them.</summary>
+/// <summary>
+/// The long operations in progress and the latest that have ended. Records are never modified; a change replaces them.
+/// </summary>
 public sealed record OperationTable(ImmutableSortedDictionary<ulong, OperationRecord> Records)
 {
     private const int MaxEnded = 100;
@@ -18,7 +20,11 @@ public sealed record OperationTable(ImmutableSortedDictionary<ulong, OperationRe
 
     /// <summary>Returns an operation's OSDs, except those that have been removed or replaced in the meantime.</summary>
     public static OsdId[] GetOsds(OsdMap map, OperationRecord operation) =>
-        [.. operation.Targets.Where(t => map.GetOsd(new OsdId(t.Osd))?.Uuid == WireGuid.Read(t.Uuid)).Select(static t => new OsdId(t.Osd))];
+        [
+            .. operation
+                .Targets.Where(t => map.GetOsd(new OsdId(t.Osd))?.Uuid == WireGuid.Read(t.Uuid))
+                .Select(static t => new OsdId(t.Osd)),
+        ];
 
     /// <summary>Returns the OSDs that an operation may stop at any moment.</summary>
     public IEnumerable<OsdId> GetStopping(OsdMap map) =>
@@ -27,7 +33,9 @@ public sealed record OperationTable(ImmutableSortedDictionary<ulong, OperationRe
     internal OperationTable With(OperationRecord operation)
     {
         ImmutableSortedDictionary<ulong, OperationRecord> all = Records.SetItem(operation.Id, operation);
-        IEnumerable<OperationRecord> ended = all.Values.Where(r => r.Phase >= OperationPhase.Completed && r.Id != operation.Id);
+        IEnumerable<OperationRecord> ended = all.Values.Where(r =>
+            r.Phase >= OperationPhase.Completed && r.Id != operation.Id
+        );
         return new(all.RemoveRange(ended.SkipLast(MaxEnded - 1).Select(static r => r.Id)));
     }
 }

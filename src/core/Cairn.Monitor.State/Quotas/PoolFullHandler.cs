@@ -4,7 +4,9 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Quotas;
 
-/// <summary>Marks a pool full when it reaches its quota, and clears the flag when it is below the quota again.</summary>
+/// <summary>
+/// Marks a pool full when it reaches its quota, and clears the flag when it is below the quota again.
+/// </summary>
 internal static class PoolFullHandler
 {
     public static ChangeResult Apply(Draft draft, PoolFull change)

@@ -5,14 +5,18 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Quotas;
 
-/// <summary>Decides when to set a pool's full flag, which makes OSDs reject writes to it, and when to clear it again.</summary>
+/// <summary>
+/// Decides when to set a pool's full flag, which makes OSDs reject writes to it, and when to clear it again.
+/// </summary>
 /// <remarks>
-/// Source: Ceph documentation, "Pools", "Setting pool quotas". Writes continue until the statistics reflect them, so a pool may slightly
-/// exceed its quota.
+/// Source: Ceph documentation, "Pools", "Setting pool quotas". Writes continue until the statistics reflect them, so a
+/// pool may slightly exceed its quota.
 /// </remarks>
 public static class QuotaEvaluator
 {
-    /// <param name="getPgs">Lists the PGs. That is expensive, so it is only called if a pool has a quota or is flagged full.</param>
+    /// <param name="getPgs">
+    /// Lists the PGs. That is expensive, so it is only called if a pool has a quota or is flagged full.
+    /// </param>
     public static ImmutableArray<PoolFull> Evaluate(OsdMap map, Func<IReadOnlyList<PgView>> getPgs)
     {
         IReadOnlyList<PgView>? pgs = null;
@@ -28,7 +32,8 @@ public static class QuotaEvaluator
             pgs ??= getPgs();
             PgView[] own = [.. pgs.Where(v => v.Pg.Pool == pool.Id)];
             bool full = PoolQuota.GetFullReason(pool, PgSummary.Compute(own)) is not null;
-            // A new leader does not have reports for every PG, and partial totals cannot prove that the pool is below its quota.
+            // A new leader does not have reports for every PG, and partial totals cannot prove that the pool is below
+            // its quota.
             if (full != flagged && (full || !PoolQuota.IsSet(pool) || own.All(static v => v.Stat is not null)))
             {
                 changes.Add(new PoolFull { Pool = pool.Id, Full = full });

@@ -6,8 +6,9 @@ using Cairn.Monitor.State.Applying;
 namespace Cairn.Monitor.State.Records;
 
 /// <summary>
-/// Accepts a client's record of a change that it makes through the OSDs. The command itself changes nothing, and is logged like any
-/// other. Only a client that could make the change can record it, and a record cannot pass for a command that the monitors have applied.
+/// Accepts a client's record of a change that it makes through the OSDs. The command itself changes nothing, and is
+/// logged like any other. Only a client that could make the change can record it, and a record cannot pass for a
+/// command that the monitors have applied.
 /// </summary>
 internal static class AuditRecordHandler
 {

@@ -6,13 +6,13 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Records;
 
 /// <summary>
-/// The cluster log, which records who ran which command and when OSDs and the health changed. It is part of the replicated state, so all
-/// monitors have the same log, including one that has just joined.
+/// The cluster log, which records who ran which command and when OSDs and the health changed. It is part of the
+/// replicated state, so all monitors have the same log, including one that has just joined.
 /// </summary>
 /// <remarks>
-/// The log is bounded, and the oldest records of the most frequent kind are dropped first. Ten thousand volumes that are attached each
-/// night must not displace the record of who removed an OSD last month. The records of OSD state changes are displaced only by newer
-/// ones, once they take up half of the log.
+/// The log is bounded, and the oldest records of the most frequent kind are dropped first. Ten thousand volumes that
+/// are attached each night must not displace the record of who removed an OSD last month. The records of OSD state
+/// changes are displaced only by newer ones, once they take up half of the log.
 /// </remarks>
 public sealed record ClusterLog
 {
@@ -30,9 +30,12 @@ public sealed record ClusterLog
 
     /// <summary>The newest record of each health check that is currently raised.</summary>
     public IEnumerable<HealthRecord> RaisedChecks =>
-        Topics.Values.Select(static t => t.Newest.Health).Where(static h => h is { Severity: not HealthSeverity.HealthOk });
+        Topics
+            .Values.Select(static t => t.Newest.Health)
+            .Where(static h => h is { Severity: not HealthSeverity.HealthOk });
 
-    public IEnumerable<ClusterRecord> GetRecords() => Topics.Values.SelectMany(static t => t.Records).OrderBy(static r => r.Number);
+    public IEnumerable<ClusterRecord> GetRecords() =>
+        Topics.Values.SelectMany(static t => t.Records).OrderBy(static r => r.Number);
 
     /// <summary>Returns the records that match a filter, oldest first.</summary>
     public IReadOnlyList<ClusterRecord> Find(RecordFilter filter)
@@ -61,7 +64,11 @@ public sealed record ClusterLog
         ClusterLog log = this;
         foreach (string name in Topics.Keys)
         {
-            while (log.Topics.TryGetValue(name, out LogTopic? topic) && topic.CanTrim && clockMs - topic.Oldest.ClockMs > maxAgeMs)
+            while (
+                log.Topics.TryGetValue(name, out LogTopic? topic)
+                && topic.CanTrim
+                && clockMs - topic.Oldest.ClockMs > maxAgeMs
+            )
             {
                 log = log.WithoutOldest(name);
             }
@@ -81,7 +88,10 @@ public sealed record ClusterLog
     }
 
     internal static ClusterLog Restore(IEnumerable<ClusterRecord> records, ulong newest) =>
-        records.Aggregate(Empty, static (log, record) => log.Add(record)) with { Newest = newest };
+        records.Aggregate(Empty, static (log, record) => log.Add(record)) with
+        {
+            Newest = newest,
+        };
 
     private static string GetTopic(ClusterRecord record) =>
         record.Osd is not null ? OsdTopic : record.Health?.Code ?? $"command {record.Command?.Action}";
@@ -108,6 +118,9 @@ public sealed record ClusterLog
     }
 
     private string? FindLargestTopic() =>
-        Topics.Where(static t => t.Key != OsdTopic && t.Value.CanTrim)
-            .OrderByDescending(static t => t.Value.Bytes).Select(static t => t.Key).FirstOrDefault();
+        Topics
+            .Where(static t => t.Key != OsdTopic && t.Value.CanTrim)
+            .OrderByDescending(static t => t.Value.Bytes)
+            .Select(static t => t.Key)
+            .FirstOrDefault();
 }

@@ -5,17 +5,20 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Records;
 
 /// <summary>
-/// Determines which health changes to log by comparing the current health with the cluster log. No check that is still raised is missed
-/// after a leader change, and none is logged twice.
+/// Determines which health changes to log by comparing the current health with the cluster log. No check that is still
+/// raised is missed after a leader change, and none is logged twice.
 /// </summary>
 /// <remarks>
-/// Of a flapping check, only whole short episodes are omitted, and the next record counts them. The end of a logged episode is always
-/// logged, so the log never shows a cleared check as raised, which would give its next episode a false start time after a leader change.
-/// Every monitor passes in the leader's reports, so that the count survives a leader change.
+/// Of a flapping check, only whole short episodes are omitted, and the next record counts them. The end of a logged
+/// episode is always logged, so the log never shows a cleared check as raised, which would give its next episode a
+/// false start time after a leader change. Every monitor passes in the leader's reports, so that the count survives a
+/// leader change.
 /// </remarks>
 public sealed class HealthLogPolicy
 {
-    /// <summary>A check that changes this many times within an hour is considered flapping until it has been stable for an hour.</summary>
+    /// <summary>
+    /// A check that changes this many times within an hour is considered flapping until it has been stable for an hour.
+    /// </summary>
     private const int FlapThreshold = 6;
 
     private const long PeriodMs = 3_600_000;
@@ -26,7 +29,9 @@ public sealed class HealthLogPolicy
     /// <summary>An episode that lasts this long is always logged.</summary>
     private const long LongEpisodeMs = 60_000;
 
-    /// <summary>Each episode of this check already has two OSD records, and an administrator needs all of them after an outage.</summary>
+    /// <summary>
+    /// Each episode of this check already has two OSD records, and an administrator needs all of them after an outage.
+    /// </summary>
     private const string UnlimitedCode = "OSD_DOWN";
 
     private readonly SortedDictionary<string, UnloggedEpisodes> _unlogged = new(StringComparer.Ordinal);
@@ -34,14 +39,20 @@ public sealed class HealthLogPolicy
     /// <param name="nowMs">The current cluster time.</param>
     public ImmutableArray<HealthRecord> GetChangesToLog(ClusterLog log, HealthReport report, long nowMs)
     {
-        var checks = report.Checks.ToImmutableSortedDictionary(static c => c.Code, static c => c, StringComparer.Ordinal);
+        var checks = report.Checks.ToImmutableSortedDictionary(
+            static c => c.Code,
+            static c => c,
+            StringComparer.Ordinal
+        );
         string[] codes = [.. log.RaisedChecks.Select(static h => h.Code).Union(checks.Keys).Union(_unlogged.Keys)];
         var changes = ImmutableArray.CreateBuilder<HealthRecord>();
         foreach (string code in codes.Order(StringComparer.Ordinal))
         {
             IReadOnlyList<ClusterRecord> recent = log.GetLatestHealthRecords(code, FlapThreshold);
             ClusterRecord? last = recent.Count > 0 ? recent[^1] : null;
-            bool isFlapping = code != UnlimitedCode && nowMs - last?.ClockMs < PeriodMs
+            bool isFlapping =
+                code != UnlimitedCode
+                && nowMs - last?.ClockMs < PeriodMs
                 && (last!.Health.IsFlapping || (recent.Count == FlapThreshold && nowMs - recent[0].ClockMs < PeriodMs));
             bool isLimited = isFlapping && nowMs - last!.ClockMs < FlapLogIntervalMs;
             HealthCheck? check = checks.GetValueOrDefault(code);
@@ -59,25 +70,47 @@ public sealed class HealthLogPolicy
         return changes.ToImmutable();
     }
 
-    private static HealthRecord? GetChangeOfRaisedCheck(HealthRecord logged, HealthCheck? check, bool isProvisional, bool isLimited)
+    private static HealthRecord? GetChangeOfRaisedCheck(
+        HealthRecord logged,
+        HealthCheck? check,
+        bool isProvisional,
+        bool isLimited
+    )
     {
-        // If a check cleared and was raised again between two polls, its start time shows that. The time is trusted only once the leader
-        // has received all reports.
+        // If a check cleared and was raised again between two polls, its start time shows that. The time is trusted
+        // only once the leader has received all reports.
         if (!isProvisional && (check is null || check.SinceUnixMs > logged.SinceUnixMs))
         {
-            return check is not null && !isLimited ? CreateRecord(check) : new HealthRecord
-            {
-                Code = logged.Code, Severity = HealthSeverity.HealthOk, Summary = logged.Summary, SinceUnixMs = logged.SinceUnixMs,
-            };
+            return check is not null && !isLimited
+                ? CreateRecord(check)
+                : new HealthRecord
+                {
+                    Code = logged.Code,
+                    Severity = HealthSeverity.HealthOk,
+                    Summary = logged.Summary,
+                    SinceUnixMs = logged.SinceUnixMs,
+                };
         }
 
         return check is null || check.Severity == logged.Severity || isLimited ? null : CreateRecord(check);
     }
 
     private static HealthRecord? GetChangeOfClearedCheck(
-        UnloggedEpisodes? unlogged, HealthCheck? check, bool isProvisional, bool isLimited, long nowMs)
+        UnloggedEpisodes? unlogged,
+        HealthCheck? check,
+        bool isProvisional,
+        bool isLimited,
+        long nowMs
+    )
     {
-        if (unlogged is null || (check is null ? isLimited || isProvisional : isLimited && nowMs - unlogged.LastSeenFromMs < LongEpisodeMs))
+        if (
+            unlogged is null
+            || (
+                check is null
+                    ? isLimited || isProvisional
+                    : isLimited && nowMs - unlogged.LastSeenFromMs < LongEpisodeMs
+            )
+        )
         {
             return null;
         }
@@ -90,9 +123,17 @@ public sealed class HealthLogPolicy
     }
 
     private static HealthRecord CreateRecord(HealthCheck check) =>
-        new() { Code = check.Code, Severity = check.Severity, Summary = check.Summary, SinceUnixMs = check.SinceUnixMs };
+        new()
+        {
+            Code = check.Code,
+            Severity = check.Severity,
+            Summary = check.Summary,
+            SinceUnixMs = check.SinceUnixMs,
+        };
 
-    /// <returns>The episodes that began after the check's last record, including the current one, or null if there are none.</returns>
+    /// <returns>
+    /// The episodes that began after the check's last record, including the current one, or null if there are none.
+    /// </returns>
     private UnloggedEpisodes? TrackEpisodes(string code, ClusterRecord? last, HealthCheck? check, long nowMs)
     {
         ulong number = last?.Number ?? 0;
@@ -104,8 +145,13 @@ public sealed class HealthLogPolicy
 
         if (check is not null && check.SinceUnixMs != unlogged?.Last.SinceUnixMs)
         {
-            _unlogged[code] = unlogged =
-                new UnloggedEpisodes(number, (unlogged?.Count ?? 0) + 1, unlogged?.FirstSinceUnixMs ?? check.SinceUnixMs, check, nowMs);
+            _unlogged[code] = unlogged = new UnloggedEpisodes(
+                number,
+                (unlogged?.Count ?? 0) + 1,
+                unlogged?.FirstSinceUnixMs ?? check.SinceUnixMs,
+                check,
+                nowMs
+            );
         }
 
         // A follower may receive a report that is older than the record that cleared the check.
@@ -119,5 +165,11 @@ public sealed class HealthLogPolicy
     }
 
     /// <param name="LastSeenFromMs">The cluster time at which the latest episode was first seen.</param>
-    private sealed record UnloggedEpisodes(ulong AfterRecord, uint Count, long FirstSinceUnixMs, HealthCheck Last, long LastSeenFromMs);
+    private sealed record UnloggedEpisodes(
+        ulong AfterRecord,
+        uint Count,
+        long FirstSinceUnixMs,
+        HealthCheck Last,
+        long LastSeenFromMs
+    );
 }

@@ -4,7 +4,9 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Records;
 
-/// <summary>The records of one kind of command, of one health check, or of the OSDs, oldest first. There is at least one.</summary>
+/// <summary>
+/// The records of one kind of command, of one health check, or of the OSDs, oldest first. There is at least one.
+/// </summary>
 internal sealed record LogTopic(ImmutableList<ClusterRecord> Records, long Bytes)
 {
     public static LogTopic Empty { get; } = new([], 0);
@@ -14,8 +16,8 @@ internal sealed record LogTopic(ImmutableList<ClusterRecord> Records, long Bytes
     public ClusterRecord Newest => Records[^1];
 
     /// <summary>
-    /// Whether the oldest record can be trimmed. A raised check keeps its newest record regardless of age; otherwise it would appear to be
-    /// raised again.
+    /// Whether the oldest record can be trimmed. A raised check keeps its newest record regardless of age; otherwise it
+    /// would appear to be raised again.
     /// </summary>
     public bool CanTrim => Records.Count > 1 || Newest.Health is null or { Severity: HealthSeverity.HealthOk };
 

@@ -14,7 +14,9 @@ public sealed record RecoveredMaps(string Source, ImmutableArray<OsdMap> Maps)
     public OsdMap Newest => Maps[^1];
 
     /// <summary>Whether the newest map is the given map or descends from it.</summary>
-    /// <returns>Also true if this cannot be determined because the given map is older than all known ancestors.</returns>
+    /// <returns>
+    /// Also true if this cannot be determined because the given map is older than all known ancestors.
+    /// </returns>
     public bool DescendsFrom(MapVersion map)
     {
         if (map.Epoch >= Oldest.Epoch)
@@ -22,7 +24,10 @@ public sealed record RecoveredMaps(string Source, ImmutableArray<OsdMap> Maps)
             return map.Epoch <= Newest.Epoch && Maps[(int)(map.Epoch.Value - Oldest.Epoch.Value)].Digest == map.Digest;
         }
 
-        ulong digest = map.Epoch.Next == Oldest.Epoch ? Oldest.Parent : map.Epoch == Oldest.MilestoneEpoch ? Oldest.Milestone : 0;
+        ulong digest =
+            map.Epoch.Next == Oldest.Epoch ? Oldest.Parent
+            : map.Epoch == Oldest.MilestoneEpoch ? Oldest.Milestone
+            : 0;
         return digest == 0 || digest == map.Digest;
     }
 }

@@ -7,7 +7,11 @@ namespace Cairn.Monitor.State.Safety;
 /// <summary>What only the leader knows about the cluster, for the map of one state.</summary>
 /// <param name="Pgs">A view of every PG in that map.</param>
 /// <param name="Osds">The latest report of each OSD.</param>
-public sealed record ClusterObservation(IReadOnlyList<PgView> Pgs, IReadOnlyList<OsdStat> Osds, IReadOnlyList<ObservedMonitor> Monitors)
+public sealed record ClusterObservation(
+    IReadOnlyList<PgView> Pgs,
+    IReadOnlyList<OsdStat> Osds,
+    IReadOnlyList<ObservedMonitor> Monitors
+)
 {
     public IEnumerable<string> GetMonitorsOnHost(string host) =>
         Monitors.Where(m => string.Equals(m.Host, host, StringComparison.OrdinalIgnoreCase)).Select(static m => m.Name);

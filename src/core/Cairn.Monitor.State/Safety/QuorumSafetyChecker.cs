@@ -6,7 +6,10 @@ public static class QuorumSafetyChecker
     /// <param name="members">The names of all monitors.</param>
     /// <param name="inQuorum">The monitors that the leader can reach, including itself.</param>
     public static SafetyVerdict Check(
-        IReadOnlyCollection<string> members, IEnumerable<string> inQuorum, IReadOnlyCollection<string> stopping)
+        IReadOnlyCollection<string> members,
+        IEnumerable<string> inQuorum,
+        IReadOnlyCollection<string> stopping
+    )
     {
         string[] present = [.. inQuorum.Order(StringComparer.Ordinal)];
         string[] remaining = [.. present.Except(stopping)];
@@ -17,7 +20,13 @@ public static class QuorumSafetyChecker
                 ErrorCode.QuorumAtRisk,
                 $"quorum would be lost: it requires {needed} of {members.Count} monitor(s), "
                     + $"but {(remaining.Length == 0 ? "" : "only ")}{FormatNames(remaining)} would remain",
-                [.. members.Except(present).Order(StringComparer.Ordinal).Select(m => $"mon.{m} is already out of quorum")]);
+                [
+                    .. members
+                        .Except(present)
+                        .Order(StringComparer.Ordinal)
+                        .Select(m => $"mon.{m} is already out of quorum"),
+                ]
+            );
     }
 
     private static string FormatNames(string[] remaining) =>

@@ -5,42 +5,58 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Monitor.State.Secrets;
 
-/// <summary>The secrets of OSDs and clients. They are not part of the map, and each is returned only to its owner.</summary>
+/// <summary>
+/// The secrets of OSDs and clients. They are not part of the map, and each is returned only to its owner.
+/// </summary>
 public sealed class SecretStore
 {
     /// <summary>
-    /// The owner of the recovery keys that the monitors hold from a recovery until all OSDs have new disk keys. No entity has this name.
+    /// The owner of the recovery keys that the monitors hold from a recovery until all OSDs have new disk keys. No
+    /// entity has this name.
     /// </summary>
     public const string Monitors = "mon";
 
-    private static readonly ImmutableSortedDictionary<string, Secret> NoSecrets =
-        ImmutableSortedDictionary.Create<string, Secret>(StringComparer.Ordinal);
+    private static readonly ImmutableSortedDictionary<string, Secret> NoSecrets = ImmutableSortedDictionary.Create<
+        string,
+        Secret
+    >(StringComparer.Ordinal);
 
     private readonly ImmutableSortedDictionary<string, ImmutableSortedDictionary<string, Secret>> _owners;
 
-    private SecretStore(ImmutableSortedDictionary<string, ImmutableSortedDictionary<string, Secret>> owners) => _owners = owners;
+    private SecretStore(ImmutableSortedDictionary<string, ImmutableSortedDictionary<string, Secret>> owners) =>
+        _owners = owners;
 
     public static SecretStore Empty { get; } =
-        new(ImmutableSortedDictionary.Create<string, ImmutableSortedDictionary<string, Secret>>(StringComparer.Ordinal));
+        new(
+            ImmutableSortedDictionary.Create<string, ImmutableSortedDictionary<string, Secret>>(StringComparer.Ordinal)
+        );
 
     public IEnumerable<Secret> All => _owners.Values.SelectMany(static secrets => secrets.Values);
 
-    public static SecretStore Create(IEnumerable<Secret> secrets) => secrets.Aggregate(Empty, static (store, secret) => store.With(secret));
+    public static SecretStore Create(IEnumerable<Secret> secrets) =>
+        secrets.Aggregate(Empty, static (store, secret) => store.With(secret));
 
     /// <summary>Returns an entity's secrets by name.</summary>
     public ImmutableSortedDictionary<string, Secret> Of(string owner) => _owners.GetValueOrDefault(owner, NoSecrets);
 
-    public SecretStore With(Secret secret) => new(_owners.SetItem(secret.Owner, Of(secret.Owner).SetItem(secret.Name, secret)));
+    public SecretStore With(Secret secret) =>
+        new(_owners.SetItem(secret.Owner, Of(secret.Owner).SetItem(secret.Name, secret)));
 
     public SecretStore Without(string owner) => _owners.ContainsKey(owner) ? new(_owners.Remove(owner)) : this;
 
     public SecretStore Without(string owner, string name) =>
         Of(owner).Remove(name) is { IsEmpty: false } rest ? new(_owners.SetItem(owner, rest)) : Without(owner);
 
-    /// <summary>Lists the encrypted OSDs that have not finished replacing their disk keys. An OSD removes its old key last.</summary>
-    public IEnumerable<OsdId> GetOsdsWithOldKeys(OsdMap map) => map.Encryption.EncryptedOsds.Select(static id => new OsdId(id))
-        .Where(osd => Of($"{osd}") is var keys
-            && !(keys.Count == 1 && DiskKeyName.Parse(keys.Keys.First())?.Epoch == map.Encryption.KeyEpoch));
+    /// <summary>
+    /// Lists the encrypted OSDs that have not finished replacing their disk keys. An OSD removes its old key last.
+    /// </summary>
+    public IEnumerable<OsdId> GetOsdsWithOldKeys(OsdMap map) =>
+        map
+            .Encryption.EncryptedOsds.Select(static id => new OsdId(id))
+            .Where(osd =>
+                Of($"{osd}") is var keys
+                && !(keys.Count == 1 && DiskKeyName.Parse(keys.Keys.First())?.Epoch == map.Encryption.KeyEpoch)
+            );
 
     internal int CountClientSecrets() =>
         _owners.Where(static o => o.Key.StartsWith("client.", StringComparison.Ordinal)).Sum(static o => o.Value.Count);

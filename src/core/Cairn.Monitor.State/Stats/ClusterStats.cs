@@ -6,8 +6,8 @@ using Google.Protobuf.Collections;
 namespace Cairn.Monitor.State.Stats;
 
 /// <summary>
-/// The OSD and PG statistics that OSDs have reported to the leader. The state is mutable, in memory only, and updated by one thread at a
-/// time. It is lost on a leader change and rebuilt within seconds.
+/// The OSD and PG statistics that OSDs have reported to the leader. The state is mutable, in memory only, and updated
+/// by one thread at a time. It is lost on a leader change and rebuilt within seconds.
 /// </summary>
 public sealed class ClusterStats
 {
@@ -17,8 +17,8 @@ public sealed class ClusterStats
     private const string Peering = "peering";
 
     /// <summary>
-    /// Mapping a single PG costs several times as much per PG as mapping an entire pool. After this many, more are sure to follow, as when
-    /// a new leader receives reports for all PGs or a large pool was created.
+    /// Mapping a single PG costs several times as much per PG as mapping an entire pool. After this many, more are sure
+    /// to follow, as when a new leader receives reports for all PGs or a large pool was created.
     /// </summary>
     private const int MaxIndividualMappings = 20_000;
 
@@ -44,17 +44,22 @@ public sealed class ClusterStats
     /// <summary>Returns when the OSD last reported, or null if it never has.</summary>
     public long? GetLastReportMs(OsdId osd) => _osds.GetValueOrDefault(osd)?.AtMs;
 
-    /// <summary>Returns the client load on each OSD. Down or silent OSDs are omitted, because their last reports are stale.</summary>
-    public IEnumerable<(OsdId Osd, IReadOnlyList<ClientLoad> Load)> GetClientLoads(OsdMap map, long nowMs) => _osds
-        .Where(o => o.Value.Load.Count > 0 && map.IsUp(o.Key) && nowMs - o.Value.AtMs <= LoadLifetimeMs)
-        .Select(static o => (o.Key, o.Value.Load));
+    /// <summary>
+    /// Returns the client load on each OSD. Down or silent OSDs are omitted, because their last reports are stale.
+    /// </summary>
+    public IEnumerable<(OsdId Osd, IReadOnlyList<ClientLoad> Load)> GetClientLoads(OsdMap map, long nowMs) =>
+        _osds
+            .Where(o => o.Value.Load.Count > 0 && map.IsUp(o.Key) && nowMs - o.Value.AtMs <= LoadLifetimeMs)
+            .Select(static o => (o.Key, o.Value.Load));
 
-    /// <summary>Returns the fullest OSD that is in, with its utilization. The utilization is 0 if no OSD has reported.</summary>
-    public (OsdId Osd, double Used) GetFullestOsd(OsdMap map) => Osds
-        .Where(s => s.CapacityBytes > 0 && map.GetOsd(new OsdId(s.Osd)) is { In: true })
-        .Select(static s => (Osd: new OsdId(s.Osd), Used: 1 - ((double)s.AvailableBytes / s.CapacityBytes)))
-        .DefaultIfEmpty()
-        .MaxBy(static o => o.Used);
+    /// <summary>
+    /// Returns the fullest OSD that is in, with its utilization. The utilization is 0 if no OSD has reported.
+    /// </summary>
+    public (OsdId Osd, double Used) GetFullestOsd(OsdMap map) =>
+        Osds.Where(s => s.CapacityBytes > 0 && map.GetOsd(new OsdId(s.Osd)) is { In: true })
+            .Select(static s => (Osd: new OsdId(s.Osd), Used: 1 - ((double)s.AvailableBytes / s.CapacityBytes)))
+            .DefaultIfEmpty()
+            .MaxBy(static o => o.Used);
 
     public void Clear()
     {
@@ -66,7 +71,13 @@ public sealed class ClusterStats
     }
 
     /// <summary>Records a report. A report from an earlier incarnation of the OSD is dropped.</summary>
-    public void Record(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgStats, long nowMs, IReadOnlyList<ClientLoad>? load = null)
+    public void Record(
+        OsdMap map,
+        OsdStat osd,
+        IReadOnlyList<PgStat> pgStats,
+        long nowMs,
+        IReadOnlyList<ClientLoad>? load = null
+    )
     {
         OsdId id = new(osd.Osd);
         if (map.GetOsd(id) is not { } state || state.UpFrom.Value > osd.UpFrom)
@@ -80,7 +91,8 @@ public sealed class ClusterStats
             (_lastMapping, _individualMappings) = (ClusterMapping.Compute(map, _lastMapping), 0);
         }
 
-        ClusterMapping? clusterMapping = _lastMapping is not null && map.HasSameCrushInputs(_lastMapping.Map) ? _lastMapping : null;
+        ClusterMapping? clusterMapping =
+            _lastMapping is not null && map.HasSameCrushInputs(_lastMapping.Map) ? _lastMapping : null;
         foreach (PgStat pg in pgStats.Where(pg => pg.ActingPrimary == osd.Osd && pg.ReportedEpoch <= map.Epoch.Value))
         {
             Record(map, clusterMapping, pg, nowMs);
@@ -128,15 +140,26 @@ public sealed class ClusterStats
             (PoolPgStats reports, PoolMapping mappings) = (GetReports(pool), clusterMapping[pool.Id]);
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
-                // Most PGs have not changed since the last call. Reusing their views saves hundreds of thousands of allocations.
+                // Most PGs have not changed since the last call. Reusing their views saves hundreds of thousands of
+                // allocations.
                 (PgStat? stat, PgView? view) = (reports.Stats[seed], reports.Views[seed]);
-                PgMapping mapping = view is not null && mappings.IsUnchanged(seed, view.Mapping) ? view.Mapping : mappings[seed];
-                bool isSame = view is not null && ReferenceEquals(view.Stat, stat) && ReferenceEquals(view.Mapping, mapping);
+                PgMapping mapping =
+                    view is not null && mappings.IsUnchanged(seed, view.Mapping) ? view.Mapping : mappings[seed];
+                bool isSame =
+                    view is not null && ReferenceEquals(view.Stat, stat) && ReferenceEquals(view.Mapping, mapping);
                 string state = stat is null
                     ? "unknown"
                     : GetEffectivePgState(map, mapping, stat, isFresh, isSame && view!.State != Peering);
-                views[next++] = isSame && view!.State == state ? view
-                    : reports.Views[seed] = new PgView(new PgId(pool.Id, seed), stat, state, _stateParser.Parse(state), mapping);
+                views[next++] =
+                    isSame && view!.State == state
+                        ? view
+                        : reports.Views[seed] = new PgView(
+                            new PgId(pool.Id, seed),
+                            stat,
+                            state,
+                            _stateParser.Parse(state),
+                            mapping
+                        );
             }
         }
 
@@ -165,7 +188,8 @@ public sealed class ClusterStats
         }
 
         OsdId reporter = new(stat.ActingPrimary);
-        bool sameInterval = mapping.ActingPrimary == reporter
+        bool sameInterval =
+            mapping.ActingPrimary == reporter
             && (setsVerified || (AreEqual(mapping.Acting, stat.Acting) && AreEqual(mapping.Up, stat.Up)))
             && map.GetOsd(reporter)!.UpFrom.Value <= stat.ReportedEpoch;
         if (!sameInterval)
@@ -177,7 +201,9 @@ public sealed class ClusterStats
         return isFresh[reporter.Value] ? stat.State : _stateParser.AddStalePrefix(stat.State);
     }
 
-    /// <param name="clusterMapping">A mapping whose CRUSH results are valid for this map, or null if none is available.</param>
+    /// <param name="clusterMapping">
+    /// A mapping whose CRUSH results are valid for this map, or null if none is available.
+    /// </param>
     private void Record(OsdMap map, ClusterMapping? clusterMapping, PgStat pg, long nowMs)
     {
         PgId id = new(pg.Pool, pg.Seed);
@@ -191,18 +217,22 @@ public sealed class ClusterStats
         bool samePrimary = before?.ActingPrimary == pg.ActingPrimary;
         if (samePrimary)
         {
-            if (before!.ReportedEpoch > pg.ReportedEpoch
-                || (before.ReportedEpoch == pg.ReportedEpoch && before.ReportedSequence >= pg.ReportedSequence))
+            if (
+                before!.ReportedEpoch > pg.ReportedEpoch
+                || (before.ReportedEpoch == pg.ReportedEpoch && before.ReportedSequence >= pg.ReportedSequence)
+            )
             {
                 return;
             }
         }
         else
         {
-            // Only a PG's primary can report for it. Mapping the PG for every report is too slow, so only the first report from an OSD is
-            // verified. Its later epochs are ignored here, so that a former primary cannot lock out its successor by reporting ever newer
-            // ones.
-            PgMapping mapping = clusterMapping is null ? map.MapPg(id) : clusterMapping[pg.Pool].RecomputeMapping(map, pg.Seed);
+            // Only a PG's primary can report for it. Mapping the PG for every report is too slow, so only the first
+            // report from an OSD is verified. Its later epochs are ignored here, so that a former primary cannot lock
+            // out its successor by reporting ever newer ones.
+            PgMapping mapping = clusterMapping is null
+                ? map.MapPg(id)
+                : clusterMapping[pg.Pool].RecomputeMapping(map, pg.Seed);
             _individualMappings += clusterMapping is null ? 1 : 0;
             if (mapping.ActingPrimary.Value != pg.ActingPrimary || reports.PrimarySince[pg.Seed] > pg.ReportedEpoch)
             {

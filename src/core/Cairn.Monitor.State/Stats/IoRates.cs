@@ -18,7 +18,8 @@ public sealed class IoRates
     public RateMeter RecoveredBytes { get; } = new();
 
     /// <summary>
-    /// Adds the increase between two reports from the same primary. A counter that decreased belongs to a new primary and adds nothing.
+    /// Adds the increase between two reports from the same primary. A counter that decreased belongs to a new primary
+    /// and adds nothing.
     /// </summary>
     public void Add(PgStat? before, PgStat current, long nowMs)
     {
@@ -31,5 +32,6 @@ public sealed class IoRates
     }
 
     // The first report to a new leader contains all-time totals, which say nothing about the current rate.
-    private static ulong GetIncrease(ulong? before, ulong current) => before is { } old && current >= old ? current - old : 0;
+    private static ulong GetIncrease(ulong? before, ulong current) =>
+        before is { } old && current >= old ? current - old : 0;
 }

@@ -3,7 +3,8 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Stats;
 
 /// <summary>
-/// Parses states such as <c>active+undersized+degraded</c>. The same few strings arrive very often, so each is parsed only once.
+/// Parses states such as <c>active+undersized+degraded</c>. The same few strings arrive very often, so each is parsed
+/// only once.
 /// </summary>
 internal sealed class PgStateParser
 {
@@ -14,11 +15,15 @@ internal sealed class PgStateParser
 
     /// <summary>Interns the text, so that many PGs can share one string.</summary>
     public string Intern(string text) =>
-        _known.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(text, out string? interned, out _) ? interned : text;
+        _known.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(text, out string? interned, out _)
+            ? interned
+            : text;
 
     /// <summary>Returns the state to show for a PG whose primary is silent or down.</summary>
     public string AddStalePrefix(string text) =>
-        _stale.TryGetValue(text, out string? cached) ? cached : _stale.Count < MaxCached ? _stale[text] = $"stale+{text}" : $"stale+{text}";
+        _stale.TryGetValue(text, out string? cached) ? cached
+        : _stale.Count < MaxCached ? _stale[text] = $"stale+{text}"
+        : $"stale+{text}";
 
     public PgStates Parse(string text)
     {

@@ -7,12 +7,13 @@ namespace Cairn.Monitor.State.Stats;
 public static class PoolCapacityEstimator
 {
     /// <summary>
-    /// Returns the pool's available capacity. A pool is full as soon as one of its OSDs is, so the limit is the OSD with the least free
-    /// space relative to its share of the pool's PGs.
+    /// Returns the pool's available capacity. A pool is full as soon as one of its OSDs is, so the limit is the OSD
+    /// with the least free space relative to its share of the pool's PGs.
     /// </summary>
     /// <param name="pgs">The PGs of the pool.</param>
     /// <returns>
-    /// The number of bytes of client data before replication, or null if the pool has no OSDs or some have not reported their size.
+    /// The number of bytes of client data before replication, or null if the pool has no OSDs or some have not reported
+    /// their size.
     /// </returns>
     public static ulong? GetAvailableBytes(OsdMap map, ClusterStats stats, IReadOnlyCollection<PgView> pgs)
     {

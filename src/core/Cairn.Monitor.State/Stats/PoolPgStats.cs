@@ -14,7 +14,9 @@ internal sealed class PoolPgStats
 
     public PgView?[] Views => _views;
 
-    /// <summary>The epoch of the first report from the OSD that reported last. That report was verified against the map.</summary>
+    /// <summary>
+    /// The epoch of the first report from the OSD that reported last. That report was verified against the map.
+    /// </summary>
     public uint[] PrimarySince => _primarySince;
 
     public void EnsureCapacity(uint pgs)
@@ -28,9 +30,9 @@ internal sealed class PoolPgStats
     }
 
     /// <summary>
-    /// Stores a report. If only counters have changed, they are copied into the stored report, so an existing view may see them change.
-    /// Every PG reports every five seconds, and in a large cluster, reports with that lifetime would produce 50 MB per second of the
-    /// garbage that is most expensive to collect.
+    /// Stores a report. If only counters have changed, they are copied into the stored report, so an existing view may
+    /// see them change. Every PG reports every five seconds, and in a large cluster, reports with that lifetime would
+    /// produce 50 MB per second of the garbage that is most expensive to collect.
     /// </summary>
     public void Store(PgStat stat)
     {
@@ -44,7 +46,9 @@ internal sealed class PoolPgStats
         }
     }
 
-    /// <summary>The generated Equals covers all fields, including future ones. The counters are made equal while it runs.</summary>
+    /// <summary>
+    /// The generated Equals covers all fields, including future ones. The counters are made equal while it runs.
+    /// </summary>
     private bool DiffersOnlyInCounters(PgStat stat, PgStat stored)
     {
         CopyCounters(stat, _scratch);
@@ -57,10 +61,23 @@ internal sealed class PoolPgStats
     /// <summary>Copies the fields that keep changing in a healthy PG.</summary>
     private static void CopyCounters(PgStat from, PgStat to)
     {
-        (to.ReportedEpoch, to.ReportedSequence, to.LastEpochClean) = (from.ReportedEpoch, from.ReportedSequence, from.LastEpochClean);
-        (to.LastUpdateEpoch, to.LastUpdateVersion, to.LogEntries) = (from.LastUpdateEpoch, from.LastUpdateVersion, from.LogEntries);
+        (to.ReportedEpoch, to.ReportedSequence, to.LastEpochClean) = (
+            from.ReportedEpoch,
+            from.ReportedSequence,
+            from.LastEpochClean
+        );
+        (to.LastUpdateEpoch, to.LastUpdateVersion, to.LogEntries) = (
+            from.LastUpdateEpoch,
+            from.LastUpdateVersion,
+            from.LogEntries
+        );
         (to.Objects, to.Bytes, to.ObjectCopies) = (from.Objects, from.Bytes, from.ObjectCopies);
-        (to.ReadOps, to.ReadBytes, to.WriteOps, to.WriteBytes) = (from.ReadOps, from.ReadBytes, from.WriteOps, from.WriteBytes);
+        (to.ReadOps, to.ReadBytes, to.WriteOps, to.WriteBytes) = (
+            from.ReadOps,
+            from.ReadBytes,
+            from.WriteOps,
+            from.WriteBytes
+        );
         (to.LastActiveUnixMs, to.LastCleanUnixMs) = (from.LastActiveUnixMs, from.LastCleanUnixMs);
     }
 }

@@ -5,13 +5,14 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Stats;
 
 /// <summary>
-/// Estimates how long recovery and backfill will take, from the rate at which the PGs' backlogs have shrunk. There are two possible
-/// bottlenecks. One is the entire cluster: all work at the combined rate of all OSDs. The other is the OSD with the most work, which
-/// continues alone after the others finish, at best as fast as the fastest OSD so far. The estimate is the longer of the two times.
+/// Estimates how long recovery and backfill will take, from the rate at which the PGs' backlogs have shrunk. There are
+/// two possible bottlenecks. One is the entire cluster: all work at the combined rate of all OSDs. The other is the OSD
+/// with the most work, which continues alone after the others finish, at best as fast as the fastest OSD so far. The
+/// estimate is the longer of the two times.
 /// </summary>
 /// <remarks>
-/// Work is measured in bytes, plus a fixed cost per object. If it were measured in objects, a pool of small objects would make the estimate
-/// too optimistic for a pool of large ones.
+/// Work is measured in bytes, plus a fixed cost per object. If it were measured in objects, a pool of small objects
+/// would make the estimate too optimistic for a pool of large ones.
 /// </remarks>
 public sealed class RecoveryEstimator
 {
@@ -24,7 +25,8 @@ public sealed class RecoveryEstimator
     private const long StallTimeoutMs = 60_000;
 
     /// <summary>
-    /// The rate is averaged over the last third of the time so far, within these bounds. That keeps it steady in a long recovery.
+    /// The rate is averaged over the last third of the time so far, within these bounds. That keeps it steady in a long
+    /// recovery.
     /// </summary>
     private const double MinWindowMs = 15_000;
     private const double MaxWindowMs = 600_000;
@@ -40,11 +42,14 @@ public sealed class RecoveryEstimator
     public void Clear() => _backlogs.Clear();
 
     /// <summary>Removes the PGs of a deleted pool.</summary>
-    public void RemovePool(long pool) => _backlogs.Keys.Where(pg => pg.Pool == pool).ToList().ForEach(pg => _backlogs.Remove(pg));
+    public void RemovePool(long pool) =>
+        _backlogs.Keys.Where(pg => pg.Pool == pool).ToList().ForEach(pg => _backlogs.Remove(pg));
 
     /// <summary>Records a report from a PG's primary.</summary>
     /// <param name="size">The pool's size.</param>
-    /// <param name="isActive">Whether the PG is active. A peering PG does not know its backlog, and reports none.</param>
+    /// <param name="isActive">
+    /// Whether the PG is active. A peering PG does not know its backlog, and reports none.
+    /// </param>
     public void Record(PgId pg, PgStat stat, int size, bool isActive, long nowMs)
     {
         // Copies that have no OSD yet, for example while one is down but still in, are not being recovered.
@@ -103,7 +108,9 @@ public sealed class RecoveryEstimator
         return new RecoveryEstimate(bytes, (long)Math.Clamp(spans * _spanMs, 1, 1e15));
     }
 
-    /// <summary>Decays the work done and the time that it took. It runs at most once a second, because it visits all OSDs.</summary>
+    /// <summary>
+    /// Decays the work done and the time that it took. It runs at most once a second, because it visits all OSDs.
+    /// </summary>
     private void ApplyDecay(long nowMs)
     {
         long elapsedMs = nowMs - _decayedMs;
@@ -120,7 +127,9 @@ public sealed class RecoveryEstimator
         }
     }
 
-    /// <summary>An OSD as a sender or as a receiver. The two roles are independent and have separate reservations.</summary>
+    /// <summary>
+    /// An OSD as a sender or as a receiver. The two roles are independent and have separate reservations.
+    /// </summary>
     private readonly record struct RecoveryParticipant(int Osd, bool Receives);
 
     private sealed record PgBacklog(PgStat Stat, double Copies)
@@ -132,11 +141,16 @@ public sealed class RecoveryEstimator
         /// <summary>Charges the work to the primary, and in equal parts to the OSDs that lack objects.</summary>
         public void ApportionRecoveryCost(double work, Dictionary<RecoveryParticipant, double> roles)
         {
-            CollectionsMarshal.GetValueRefOrAddDefault(roles, new RecoveryParticipant(Stat.ActingPrimary, false), out _) += work;
+            CollectionsMarshal.GetValueRefOrAddDefault(
+                roles,
+                new RecoveryParticipant(Stat.ActingPrimary, false),
+                out _
+            ) += work;
             int[] lacking = [.. Stat.Up.Where(osd => !Stat.CompleteReplicas.Contains(osd))];
             foreach (int osd in lacking)
             {
-                CollectionsMarshal.GetValueRefOrAddDefault(roles, new RecoveryParticipant(osd, true), out _) += work / lacking.Length;
+                CollectionsMarshal.GetValueRefOrAddDefault(roles, new RecoveryParticipant(osd, true), out _) +=
+                    work / lacking.Length;
             }
         }
     }

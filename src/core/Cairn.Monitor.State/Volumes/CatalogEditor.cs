@@ -9,8 +9,8 @@ using Cairn.Monitor.State.Namespaces;
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// A transaction on the catalog and the map. Changes are applied to the draft only if <see cref="Run"/> succeeds, so a refused command has
-/// no effect, even if its handler has already made changes.
+/// A transaction on the catalog and the map. Changes are applied to the draft only if <see cref="Run"/> succeeds, so a
+/// refused command has no effect, even if its handler has already made changes.
 /// </summary>
 internal sealed class CatalogEditor : CatalogView
 {
@@ -20,7 +20,9 @@ internal sealed class CatalogEditor : CatalogView
     private CatalogEditor(Draft draft, string entity)
         : base(draft.Map, draft.Volumes, entity) => Draft = draft;
 
-    /// <summary>The draft, for its clock, epoch and OSDs. Its map and catalog are those from before the transaction.</summary>
+    /// <summary>
+    /// The draft, for its clock, epoch and OSDs. Its map and catalog are those from before the transaction.
+    /// </summary>
     public Draft Draft { get; }
 
     /// <summary>The reply of a volume command.</summary>
@@ -74,63 +76,91 @@ internal sealed class CatalogEditor : CatalogView
         foreach (NamespaceWriter writer in fenced)
         {
             NamespaceState state = GetLock(volume);
-            SetLock(state with
-            {
-                Writers = state.Writers.Remove(writer), PreviousServers = PreviousServer.UpdateAfterRelease(state, writer, isForced: true),
-            });
+            SetLock(
+                state with
+                {
+                    Writers = state.Writers.Remove(writer),
+                    PreviousServers = PreviousServer.UpdateAfterRelease(state, writer, isForced: true),
+                }
+            );
         }
 
         return fenced.Length;
     }
 
     /// <summary>
-    /// Counts an owner whose lock has just been broken as evicted, so that the caller waits for the owner's lease to expire. The owner's
-    /// tombstone has no endpoint, and records the cluster time at which the lock was broken. After a recovery, an owner may be unknown.
+    /// Counts an owner whose lock has just been broken as evicted, so that the caller waits for the owner's lease to
+    /// expire. The owner's tombstone has no endpoint, and records the cluster time at which the lock was broken. After
+    /// a recovery, an owner may be unknown.
     /// </summary>
     public void CountBrokenLock(CatalogVolume volume)
     {
-        bool mayHaveLease = IsInGracePeriod(volume.Pool)
-            || volume.Handles.Any(h => h is { Lapsed: true, Endpoint.Length: 0 } && Draft.ClockMs - h.SinceUnixMs < VolumeHandle.LeaseMs);
+        bool mayHaveLease =
+            IsInGracePeriod(volume.Pool)
+            || volume.Handles.Any(h =>
+                h is { Lapsed: true, Endpoint.Length: 0 } && Draft.ClockMs - h.SinceUnixMs < VolumeHandle.LeaseMs
+            );
         Reply.Evicted = Math.Max(Reply.Evicted, mayHaveLease ? 1u : 0);
     }
 
-    /// <summary>Makes every handle on the current content invalid, including those that the monitors no longer know of.</summary>
+    /// <summary>
+    /// Makes every handle on the current content invalid, including those that the monitors no longer know of.
+    /// </summary>
     public CatalogVolume Invalidate(CatalogVolume volume)
     {
         CountBrokenLock(volume);
         VolumePublishHandler.Withdraw(this, volume);
         FenceWriters(volume, static _ => true);
         FenceReaders(volume);
-        return DropHandles(Update(volume, static r => r.ValidFrom = r.Version), static h => h.Snapshot == 0, mayReconnect: true);
+        return DropHandles(
+            Update(volume, static r => r.ValidFrom = r.Version),
+            static h => h.Snapshot == 0,
+            mayReconnect: true
+        );
     }
 
     /// <summary>Drops handles, and removes the temporary snapshots that they own.</summary>
-    /// <param name="mayReconnect">Whether a server's clients may reconnect. If so, the server's handle is kept as a tombstone.</param>
-    public CatalogVolume DropHandles(CatalogVolume volume, Func<VolumeHandle, bool> predicate, bool mayReconnect = false)
+    /// <param name="mayReconnect">
+    /// Whether a server's clients may reconnect. If so, the server's handle is kept as a tombstone.
+    /// </param>
+    public CatalogVolume DropHandles(
+        CatalogVolume volume,
+        Func<VolumeHandle, bool> predicate,
+        bool mayReconnect = false
+    )
     {
         VolumeHandle[] dropped = [.. volume.Handles.Where(predicate)];
         VolumeHandle[] kept = [.. volume.Handles.Where(h => !predicate(h))];
-        IEnumerable<VolumeHandle> tombstones = dropped.Where(h => mayReconnect && h is { Snapshot: 0, Endpoint.Length: > 0 })
+        IEnumerable<VolumeHandle> tombstones = dropped
+            .Where(h => mayReconnect && h is { Snapshot: 0, Endpoint.Length: > 0 })
             .Select(static h => new VolumeHandle(h) { Lapsed = true })
-            .Concat(kept.Where(static h => h.Lapsed)).GroupBy(static h => h.Entity)
+            .Concat(kept.Where(static h => h.Lapsed))
+            .GroupBy(static h => h.Entity)
             .SelectMany(static own => own.DistinctBy(static h => h.Endpoint).Take(MaxTombstonesPerVolume));
         volume = Put(volume with { Handles = [.. kept.Where(static h => !h.Lapsed), .. tombstones] });
 
-        // A catalog that is not loaded comes from a backup. Its snapshot may have been committed since, and any change would make it look
-        // newer than the volume directory. Loading removes the snapshots that are still temporary.
+        // A catalog that is not loaded comes from a backup. Its snapshot may have been committed since, and any change
+        // would make it look newer than the volume directory. Loading removes the snapshots that are still temporary.
         bool isLoaded = Catalog.Pools[volume.Pool].IsLoaded;
-        return RemoveSnapshots(volume, [.. dropped.Where(h => isLoaded && h.OwnsSnapshot).Select(static h => h.Snapshot)]);
+        return RemoveSnapshots(
+            volume,
+            [.. dropped.Where(h => isLoaded && h.OwnsSnapshot).Select(static h => h.Snapshot)]
+        );
     }
 
     public bool IsInGracePeriod(long pool, long extraMs = 0) =>
         Catalog.Pools.GetValueOrDefault(pool)?.GraceEndsMs is > 0 and var endsMs && Draft.ClockMs < endsMs + extraMs;
 
-    /// <summary>Requires that the catalog lists every handle in the pool. Clients retry the command until it does.</summary>
-    public void RequireKnownUsers(long pool, long extraMs = 0) => VolumeRefusedException.ThrowIf(
-        IsInGracePeriod(pool, extraMs)
-            ? $"the monitors have just been recovered and are waiting for the clients of pool '{GetPoolName(pool)}'; try again shortly"
-            : null,
-        ErrorCode.VolumeCatalogLoading);
+    /// <summary>
+    /// Requires that the catalog lists every handle in the pool. Clients retry the command until it does.
+    /// </summary>
+    public void RequireKnownUsers(long pool, long extraMs = 0) =>
+        VolumeRefusedException.ThrowIf(
+            IsInGracePeriod(pool, extraMs)
+                ? $"the monitors have just been recovered and are waiting for the clients of pool '{GetPoolName(pool)}'; try again shortly"
+                : null,
+            ErrorCode.VolumeCatalogLoading
+        );
 
     /// <summary>Requires that none of these handles is open, unless the caller forces the change.</summary>
     /// <param name="action">The refused action, such as "remove volume 'vms/db'".</param>
@@ -140,10 +170,12 @@ internal sealed class CatalogEditor : CatalogView
         VolumeHandle[] users = [.. GetUsers(volume).Where(predicate)];
         if (users.Length > 0 && !force)
         {
-            // If only jobs have the volume open, the client retries briefly, because a killed job's handle expires within seconds.
+            // If only jobs have the volume open, the client retries briefly, because a killed job's handle expires
+            // within seconds.
             throw new VolumeRefusedException(
                 users.All(static h => h.RunsJob) ? ErrorCode.VolumeBusy : ErrorCode.VolumeInUse,
-                $"cannot {action}: it is open on {FormatUsers(users)}; close it, or use --force to disconnect it");
+                $"cannot {action}: it is open on {FormatUsers(users)}; close it, or use --force to disconnect it"
+            );
         }
 
         if (users.Length > 0)
@@ -153,38 +185,59 @@ internal sealed class CatalogEditor : CatalogView
         }
     }
 
-    /// <summary>Requires that no host has been given the volume, even if it does not have it open at the moment.</summary>
+    /// <summary>
+    /// Requires that no host has been given the volume, even if it does not have it open at the moment.
+    /// </summary>
     /// <inheritdoc cref="RequireClosed"/>
     public void RequireUnpublished(CatalogVolume volume, bool force, string action)
     {
         if (GetPublications(volume).Any())
         {
-            VolumeRefusedException.ThrowIf(force ? null : $"cannot {action}: {DescribePublications(volume)}", ErrorCode.VolumeInUse);
+            VolumeRefusedException.ThrowIf(
+                force ? null : $"cannot {action}: {DescribePublications(volume)}",
+                ErrorCode.VolumeInUse
+            );
             Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "unpublish volumes");
         }
     }
 
     /// <summary>Requires that no clone depends on these snapshots.</summary>
     /// <inheritdoc cref="RequireClosed"/>
-    public void RequireNoClones(IEnumerable<(VolumeKey Volume, ulong Snapshot)> snapshots, string action, long? exceptInPool = null)
+    public void RequireNoClones(
+        IEnumerable<(VolumeKey Volume, ulong Snapshot)> snapshots,
+        string action,
+        long? exceptInPool = null
+    )
     {
         foreach (Pool pending in Catalog.GetPendingPools(Map).Where(p => p.Id != exceptInPool && snapshots.Any()))
         {
             GetPool(pending.Id);
         }
 
-        CatalogVolume[] clones = [.. snapshots.SelectMany(s => GetClones(s.Volume, s.Snapshot)).Where(c => c.Pool != exceptInPool)];
+        CatalogVolume[] clones =
+        [
+            .. snapshots.SelectMany(s => GetClones(s.Volume, s.Snapshot)).Where(c => c.Pool != exceptInPool),
+        ];
         if (clones.Length > 0)
         {
-            IEnumerable<string> names = clones.Select(c => GetPath(Redact(c))
-                + (c.Record.Trash is not null ? " (in the trash)" : c.Record.Parent.Size == 0 ? " (through its older snapshots)" : ""));
+            IEnumerable<string> names = clones.Select(c =>
+                GetPath(Redact(c))
+                + (
+                    c.Record.Trash is not null ? " (in the trash)"
+                    : c.Record.Parent.Size == 0 ? " (through its older snapshots)"
+                    : ""
+                )
+            );
             throw new VolumeRefusedException(
                 ErrorCode.VolumeHasClones,
                 $"cannot {action}: cloned volumes depend on it: {FormatList(names, clones.Length)}. Flatten them with "
                     + "'cairn volume flatten', and remove any of their snapshots that were taken before flattening"
-                    + (clones.Any(static c => c.Record.Trash is not null)
-                        ? ". Clones in the trash must first be restored, or purged with 'cairn volume trash purge'"
-                        : ""));
+                    + (
+                        clones.Any(static c => c.Record.Trash is not null)
+                            ? ". Clones in the trash must first be restored, or purged with 'cairn volume trash purge'"
+                            : ""
+                    )
+            );
         }
     }
 
@@ -195,8 +248,11 @@ internal sealed class CatalogEditor : CatalogView
         {
             VolumeRefusedException.ThrowIf(VolumeNames.ValidateSnapshot(name), ErrorCode.InvalidName);
             VolumeRefusedException.ThrowIf(
-                volume.Snapshots.Values.Any(s => s.Name == name) ? $"snapshot '{GetPath(volume)}@{name}' already exists" : null,
-                ErrorCode.SnapshotExists);
+                volume.Snapshots.Values.Any(s => s.Name == name)
+                    ? $"snapshot '{GetPath(volume)}@{name}' already exists"
+                    : null,
+                ErrorCode.SnapshotExists
+            );
         }
     }
 
@@ -211,10 +267,14 @@ internal sealed class CatalogEditor : CatalogView
         return Map.NewestSnapshot;
     }
 
-    /// <summary>Whether a clone, a handle or a job may need the snapshot. After a recovery, not all of them are known at once.</summary>
+    /// <summary>
+    /// Whether a clone, a handle or a job may need the snapshot. After a recovery, not all of them are known at once.
+    /// </summary>
     public bool IsSnapshotNeeded(CatalogVolume volume, ulong snapshot) =>
-        Catalog.GetPendingPools(Map).Any() || IsInGracePeriod(volume.Pool)
-        || !Catalog.GetChildren(volume.Key, snapshot).IsEmpty || volume.LiveHandles.Any(h => h.Snapshot == snapshot)
+        Catalog.GetPendingPools(Map).Any()
+        || IsInGracePeriod(volume.Pool)
+        || !Catalog.GetChildren(volume.Key, snapshot).IsEmpty
+        || volume.LiveHandles.Any(h => h.Snapshot == snapshot)
         || (volume.Record.Job is { } job && (job.Snapshot == snapshot || job.UndoSnapshot == snapshot));
 
     public CatalogVolume RemoveSnapshots(CatalogVolume volume, IReadOnlyCollection<ulong> snapshots)
@@ -236,12 +296,18 @@ internal sealed class CatalogEditor : CatalogView
         return pruned.Equals(volume.Record) ? volume : Update(volume, r => SizeHistory.Prune(r, live));
     }
 
-    /// <summary>Marks the pool's volume directory as owned by the monitors. Every OSD that is up must support this.</summary>
+    /// <summary>
+    /// Marks the pool's volume directory as owned by the monitors. Every OSD that is up must support this.
+    /// </summary>
     public void ClaimDirectory(long pool)
     {
         if (!Map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog))
         {
-            Pool claimed = Map.Pools[pool] with { Flags = Map.Pools[pool].Flags | PoolFlags.VolumeCatalog, LastChange = Draft.NextEpoch };
+            Pool claimed = Map.Pools[pool] with
+            {
+                Flags = Map.Pools[pool].Flags | PoolFlags.VolumeCatalog,
+                LastChange = Draft.NextEpoch,
+            };
             Map = Map with { Pools = Map.Pools.SetItem(pool, claimed) };
         }
     }

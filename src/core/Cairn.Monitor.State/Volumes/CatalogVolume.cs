@@ -3,7 +3,9 @@ using Cairn.Maps.Volumes;
 
 namespace Cairn.Monitor.State.Volumes;
 
-/// <summary>A volume in the catalog. Its protobuf messages are never modified; a change replaces them with copies.</summary>
+/// <summary>
+/// A volume in the catalog. Its protobuf messages are never modified; a change replaces them with copies.
+/// </summary>
 public sealed record CatalogVolume(long Pool, VolumeRecord Record)
 {
     public VolumeKey Key => new(Pool, Record.Id);
@@ -28,17 +30,26 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
 
     private long SnapshotBytes { get; init; }
 
-    public static CatalogVolume FromWire(VolumeState wire) => new(wire.Pool, wire.Record)
-    {
-        Snapshots = wire.Snapshots.ToImmutableSortedDictionary(static s => s.Snapshot, static s => s),
-        RemovedSnapshots = [.. wire.Snapshots.Where(static s => s.Removed).Select(static s => s.Snapshot)],
-        SnapshotBytes = wire.Snapshots.Sum(GetBytes),
-        Handles = [.. wire.Handles],
-    };
+    public static CatalogVolume FromWire(VolumeState wire) =>
+        new(wire.Pool, wire.Record)
+        {
+            Snapshots = wire.Snapshots.ToImmutableSortedDictionary(static s => s.Snapshot, static s => s),
+            RemovedSnapshots = [.. wire.Snapshots.Where(static s => s.Removed).Select(static s => s.Snapshot)],
+            SnapshotBytes = wire.Snapshots.Sum(GetBytes),
+            Handles = [.. wire.Handles],
+        };
 
-    public VolumeState ToWire() => new() { Pool = Pool, Record = Record, Snapshots = { Snapshots.Values }, Handles = { Handles } };
+    public VolumeState ToWire() =>
+        new()
+        {
+            Pool = Pool,
+            Record = Record,
+            Snapshots = { Snapshots.Values },
+            Handles = { Handles },
+        };
 
-    public SnapshotRecord GetSnapshot(ulong id) => Snapshots.GetValueOrDefault(id) ?? new SnapshotRecord { Snapshot = id };
+    public SnapshotRecord GetSnapshot(ulong id) =>
+        Snapshots.GetValueOrDefault(id) ?? new SnapshotRecord { Snapshot = id };
 
     public CatalogVolume WithSnapshot(ulong id, Action<SnapshotRecord> change)
     {
@@ -53,12 +64,13 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
         };
     }
 
-    public CatalogVolume WithoutSnapshots(IReadOnlyCollection<ulong> ids) => this with
-    {
-        Snapshots = Snapshots.RemoveRange(ids),
-        RemovedSnapshots = RemovedSnapshots.Except(ids),
-        SnapshotBytes = SnapshotBytes - ids.Distinct().Sum(id => GetBytes(Snapshots.GetValueOrDefault(id))),
-    };
+    public CatalogVolume WithoutSnapshots(IReadOnlyCollection<ulong> ids) =>
+        this with
+        {
+            Snapshots = Snapshots.RemoveRange(ids),
+            RemovedSnapshots = RemovedSnapshots.Except(ids),
+            SnapshotBytes = SnapshotBytes - ids.Distinct().Sum(id => GetBytes(Snapshots.GetValueOrDefault(id))),
+        };
 
     private static long GetBytes(SnapshotRecord? snapshot) => snapshot?.CalculateSize() ?? 0;
 }

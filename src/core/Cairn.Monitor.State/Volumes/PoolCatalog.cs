@@ -3,22 +3,29 @@ using Cairn.Maps.Volumes;
 
 namespace Cairn.Monitor.State.Volumes;
 
-/// <summary>The volumes of one pool, including its trash. Its indexes make the cost of a command independent of the volume count.</summary>
+/// <summary>
+/// The volumes of one pool, including its trash. Its indexes make the cost of a command independent of the volume
+/// count.
+/// </summary>
 public sealed record PoolCatalog
 {
     private const int MaxJournalEntries = 4096;
 
     public static PoolCatalog Empty { get; } = new();
 
-    /// <summary>Whether the volume directory has been loaded. Until then, the pool's volumes cannot be opened or changed.</summary>
+    /// <summary>
+    /// Whether the volume directory has been loaded. Until then, the pool's volumes cannot be opened or changed.
+    /// </summary>
     public bool IsLoaded { get; init; }
 
-    /// <summary>Whether the volume directory that is being loaded was not reserved, so that clients may have written it.</summary>
+    /// <summary>
+    /// Whether the volume directory that is being loaded was not reserved, so that clients may have written it.
+    /// </summary>
     public bool IsUntrusted { get; init; }
 
     /// <summary>
-    /// The cluster time at which the grace period after a monitor recovery ends. The volume directory has no handles, so until clients have
-    /// registered theirs again, a volume may be open although the catalog does not show it.
+    /// The cluster time at which the grace period after a monitor recovery ends. The volume directory has no handles,
+    /// so until clients have registered theirs again, a volume may be open although the catalog does not show it.
     /// </summary>
     public long GraceEndsMs { get; init; }
 
@@ -37,13 +44,21 @@ public sealed record PoolCatalog
 
     public ImmutableSortedSet<(long PurgeAtMs, string Id)> Trash { get; private init; } = [];
 
-    /// <summary>The IDs of the volumes that have an unfinished job or a corrupt record, and are not in the trash.</summary>
-    public ImmutableSortedSet<string> Unsettled { get; private init; } = ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
+    /// <summary>
+    /// The IDs of the volumes that have an unfinished job or a corrupt record, and are not in the trash.
+    /// </summary>
+    public ImmutableSortedSet<string> Unsettled { get; private init; } =
+        ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
 
-    /// <summary>The latest changes, oldest first: each volume's ID with the version before. It is not included in Raft snapshots.</summary>
+    /// <summary>
+    /// The latest changes, oldest first: each volume's ID with the version before. It is not included in Raft
+    /// snapshots.
+    /// </summary>
     private ImmutableList<(ulong Before, string Id)> Journal { get; init; } = [];
 
-    /// <summary>Returns the entries to write to a volume directory that matches an earlier state. A null value is a removal.</summary>
+    /// <summary>
+    /// Returns the entries to write to a volume directory that matches an earlier state. A null value is a removal.
+    /// </summary>
     /// <returns>Null if the journal does not reach back that far.</returns>
     public IReadOnlyDictionary<string, byte[]?>? GetDirectoryChanges(PoolCatalog saved)
     {
@@ -53,11 +68,16 @@ public sealed record PoolCatalog
         }
 
         int first = Journal.FindLastIndex(change => change.Before < saved.Version) + 1;
-        string[] ids = [.. Journal.GetRange(first, Journal.Count - first).Select(static change => change.Id).Distinct()];
+        string[] ids =
+        [
+            .. Journal.GetRange(first, Journal.Count - first).Select(static change => change.Id).Distinct(),
+        ];
         return Compare(saved.Encode(ids), Encode(ids));
     }
 
-    /// <summary>Returns the entries to write to a volume directory with the given content. A null value is a removal.</summary>
+    /// <summary>
+    /// Returns the entries to write to a volume directory with the given content. A null value is a removal.
+    /// </summary>
     public IReadOnlyDictionary<string, byte[]?> GetDirectoryChanges(IEnumerable<KeyValuePair<string, byte[]>> stored) =>
         Compare(stored.Where(static e => e.Key != VolumeDirectory.VersionKey), Encode(Volumes.Keys));
 
@@ -91,7 +111,9 @@ public sealed record PoolCatalog
     internal PoolCatalog WithVersion(ulong version) => this with { Version = version, Journal = [] };
 
     private static SortedDictionary<string, byte[]?> Compare(
-        IEnumerable<KeyValuePair<string, byte[]>> before, IEnumerable<KeyValuePair<string, byte[]>> after)
+        IEnumerable<KeyValuePair<string, byte[]>> before,
+        IEnumerable<KeyValuePair<string, byte[]>> after
+    )
     {
         Dictionary<string, byte[]> stale = new(before);
         SortedDictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
@@ -112,6 +134,7 @@ public sealed record PoolCatalog
     }
 
     private IEnumerable<KeyValuePair<string, byte[]>> Encode(IEnumerable<string> ids) =>
-        ids.Select(id => Volumes.GetValueOrDefault(id)).OfType<CatalogVolume>()
+        ids.Select(id => Volumes.GetValueOrDefault(id))
+            .OfType<CatalogVolume>()
             .SelectMany(static v => VolumeDirectory.Encode(v.Record, v.Snapshots.Values));
 }

@@ -5,7 +5,9 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Volumes;
 
-/// <summary>Binds per-volume grants to volume IDs, so that a grant survives a rename and never applies to another volume.</summary>
+/// <summary>
+/// Binds per-volume grants to volume IDs, so that a grant survives a rename and never applies to another volume.
+/// </summary>
 internal static partial class VolumeGrantResolver
 {
     /// <returns>The refusal, or null if <paramref name="caps"/> has been resolved.</returns>
@@ -14,18 +16,26 @@ internal static partial class VolumeGrantResolver
         if (draft.Map.VolumeFences is null)
         {
             return CatalogProfile().IsMatch($"{caps.Mon},{caps.Osd}")
-                ? ChangeResult.Invalid(ErrorCode.VolumeCatalogLoading, "to use this volume profile, create a pool first")
+                ? ChangeResult.Invalid(
+                    ErrorCode.VolumeCatalogLoading,
+                    "to use this volume profile, create a pool first"
+                )
                 : null;
         }
 
         CatalogView view = new(draft.Map, draft.Volumes);
-        string AddIds(string text) => UnresolvedGrant().Replace(text, match =>
-        {
-            (string pool, string name) = (match.Groups[1].Value.Trim('"', '\''), match.Groups[2].Value.Trim('"', '\''));
-            long poolId = draft.Map.FindPool(pool)?.Id
-                ?? throw new VolumeRefusedException(ErrorCode.PoolNotFound, $"pool '{pool}' does not exist");
-            return $"{match.Value} id={view.Find(new VolumeTarget { Pool = poolId, Name = name }, VolumeAccess.Read, "").Record.Id}";
-        });
+        string AddIds(string text) =>
+            UnresolvedGrant()
+                .Replace(text, match =>
+                {
+                    (string pool, string name) = (
+                        match.Groups[1].Value.Trim('"', '\''),
+                        match.Groups[2].Value.Trim('"', '\'')
+                    );
+                    long poolId = draft.Map.FindPool(pool)?.Id
+                        ?? throw new VolumeRefusedException(ErrorCode.PoolNotFound, $"pool '{pool}' does not exist");
+                    return $"{match.Value} id={view.Find(new VolumeTarget { Pool = poolId, Name = name }, VolumeAccess.Read, "").Record.Id}";
+                });
         try
         {
             caps = new ClientCaps(AddIds(caps.Mon), AddIds(caps.Osd));

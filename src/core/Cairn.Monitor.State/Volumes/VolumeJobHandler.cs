@@ -7,9 +7,9 @@ using Cairn.Monitor.State.Applying;
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// Begins and completes the operations that a client performs on a volume's objects. When a job begins, a single step checks every limit,
-/// records the job and invalidates all other handles. Completion can fail only if the job has been superseded. A client can therefore be
-/// killed at any point, and the job can be run again from the start.
+/// Begins and completes the operations that a client performs on a volume's objects. When a job begins, a single step
+/// checks every limit, records the job and invalidates all other handles. Completion can fail only if the job has been
+/// superseded. A client can therefore be killed at any point, and the job can be run again from the start.
 /// </summary>
 internal static class VolumeJobHandler
 {
@@ -20,18 +20,23 @@ internal static class VolumeJobHandler
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
         VolumeJob job = new() { Kind = command.BeginJob.Kind, StartedUnixMs = editor.Draft.StampUnixMs };
         VolumeRefusedException.ThrowIf(
-            volume.Record.Damage.Length > 0 ? $"volume '{editor.GetPath(volume)}' is damaged: {volume.Record.Damage}" : null,
-            ErrorCode.VolumeDamaged);
+            volume.Record.Damage.Length > 0
+                ? $"volume '{editor.GetPath(volume)}' is damaged: {volume.Record.Damage}"
+                : null,
+            ErrorCode.VolumeDamaged
+        );
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         VolumeCommandHandler.RequireSizeHistoryCapacity(editor, volume);
 
         if (command.BeginJob.MirrorId != "")
         {
             VolumeRefusedException.ThrowIf(
-                volume.Record.Mirror is { Role: VolumeMirrorRole.Standby } mirror && mirror.Id == command.BeginJob.MirrorId
+                volume.Record.Mirror is { Role: VolumeMirrorRole.Standby } mirror
+                && mirror.Id == command.BeginJob.MirrorId
                     ? null
                     : $"volume '{editor.GetPath(volume)}' is no longer a standby",
-                ErrorCode.ConcurrentChange);
+                ErrorCode.ConcurrentChange
+            );
         }
         else if (job.Kind is VolumeJobKind.ImportDiff or VolumeJobKind.Shrink)
         {
@@ -60,7 +65,9 @@ internal static class VolumeJobHandler
     {
         VolumeJob job = new()
         {
-            Kind = VolumeJobKind.Import, StartedUnixMs = editor.Draft.StampUnixMs, NewSnapshot = command.Create.Import.NewSnapshot,
+            Kind = VolumeJobKind.Import,
+            StartedUnixMs = editor.Draft.StampUnixMs,
+            NewSnapshot = command.Create.Import.NewSnapshot,
         };
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         editor.RequireSnapshotName(volume, job.NewSnapshot);
@@ -73,30 +80,50 @@ internal static class VolumeJobHandler
     public static string Finish(CatalogEditor editor, VolumeCommand command)
     {
         VolumeFinishJob finish = command.FinishJob;
-        CatalogVolume volume =
-            editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume", orIfPublished: finish.Kind == VolumeJobKind.Flatten);
+        CatalogVolume volume = editor.Find(
+            command.Volumes[0],
+            VolumeAccess.Use,
+            "change this volume",
+            orIfPublished: finish.Kind == VolumeJobKind.Flatten
+        );
         VolumeRefusedException.ThrowIf(
-            editor.GetInvalidationReason(volume, 0, finish.OpenedVersion, command.Client.Host), ErrorCode.VolumeInvalidated);
+            editor.GetInvalidationReason(volume, 0, finish.OpenedVersion, command.Client.Host),
+            ErrorCode.VolumeInvalidated
+        );
 
         // A writer that took over in the meantime may have changed what the job has already processed.
         NamespaceState state = editor.GetLock(volume);
         NamespaceWriter? writer = state.FindWriter(editor.Entity, command.Client.Id);
         VolumeRefusedException.ThrowIf(
-            writer?.Since.Value != finish.LockEpoch ? $"volume '{editor.GetPath(volume)}' has been taken over by another process" : null,
-            ErrorCode.VolumeFenced);
-        VolumeJob? job = volume.Record.Job is { MoveSource: null } recorded && recorded.Kind == finish.Kind ? recorded : null;
+            writer?.Since.Value != finish.LockEpoch
+                ? $"volume '{editor.GetPath(volume)}' has been taken over by another process"
+                : null,
+            ErrorCode.VolumeFenced
+        );
+        VolumeJob? job =
+            volume.Record.Job is { MoveSource: null } recorded && recorded.Kind == finish.Kind ? recorded : null;
         VolumeRefusedException.ThrowIf(
-            job is null && (finish.Kind != VolumeJobKind.Flatten || volume.Record.IsInconsistent) ? "the volume has no such job" : null);
+            job is null && (finish.Kind != VolumeJobKind.Flatten || volume.Record.IsInconsistent)
+                ? "the volume has no such job"
+                : null
+        );
 
         volume = editor.Update(volume, record =>
         {
             bool isFlatten = finish.Kind == VolumeJobKind.Flatten;
             ulong size = finish.Kind == VolumeJobKind.ImportDiff ? job!.Size : record.Size;
             SizeHistory.Set(
-                record, editor.GetSnapshots(volume), size, isFlatten ? record.PreviousSize : 0, isFlatten ? 0 : record.Parent?.Size ?? 0);
+                record,
+                editor.GetSnapshots(volume),
+                size,
+                isFlatten ? record.PreviousSize : 0,
+                isFlatten ? 0 : record.Parent?.Size ?? 0
+            );
             record.Job = job is null ? record.Job : null;
         });
-        editor.FenceReaders(volume); // After a flatten, a missing object no longer means that the data is in the parent.
+
+        // After a flatten, a missing object no longer means that the data is in the parent.
+        editor.FenceReaders(volume);
         editor.Reply.Id = volume.Record.Id;
         if (job is not null)
         {
@@ -114,13 +141,25 @@ internal static class VolumeJobHandler
 
     private static void Start(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, VolumeJob job) =>
         VolumeOpenHandler.Register(
-            editor, command, editor.Update(volume, r => r.Job = job), new VolumeHandle { Writable = true, RunsJob = true });
+            editor,
+            command,
+            editor.Update(volume, r => r.Job = job),
+            new VolumeHandle { Writable = true, RunsJob = true }
+        );
 
-    private static CatalogVolume BeginRestore(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, VolumeJob job)
+    private static CatalogVolume BeginRestore(
+        CatalogEditor editor,
+        VolumeCommand command,
+        CatalogVolume volume,
+        VolumeJob job
+    )
     {
         VolumeRecord record = volume.Record;
         job.UndoSnapshot = record.IsInconsistent ? record.Job.UndoSnapshot : 0;
-        job.Snapshot = editor.FindSnapshot(volume, command.Snapshot.Length > 0 ? command.Snapshot : $"{job.UndoSnapshot}");
+        job.Snapshot = editor.FindSnapshot(
+            volume,
+            command.Snapshot.Length > 0 ? command.Snapshot : $"{job.UndoSnapshot}"
+        );
         volume = TakeOver(editor, command, volume, "restore");
         if (!record.IsInconsistent)
         {
@@ -128,12 +167,20 @@ internal static class VolumeJobHandler
         }
 
         SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(record, job.Snapshot);
-        return editor.Update(
-            volume, r => SizeHistory.Set(r, editor.GetSnapshots(volume), sizes.Size, sizes.PreviousSize, sizes.ParentSize));
+        return editor.Update(volume, r =>
+            SizeHistory.Set(r, editor.GetSnapshots(volume), sizes.Size, sizes.PreviousSize, sizes.ParentSize)
+        );
     }
 
-    /// <summary>The client compares the undo snapshot with the diff's base. Both are immutable, so the result remains valid.</summary>
-    private static CatalogVolume BeginDiffImport(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, VolumeJob job)
+    /// <summary>
+    /// The client compares the undo snapshot with the diff's base. Both are immutable, so the result remains valid.
+    /// </summary>
+    private static CatalogVolume BeginDiffImport(
+        CatalogEditor editor,
+        VolumeCommand command,
+        CatalogVolume volume,
+        VolumeJob job
+    )
     {
         (job.Size, job.NewSnapshot) = (command.BeginJob.Size, command.BeginJob.NewSnapshot);
         VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(job.Size));
@@ -143,9 +190,14 @@ internal static class VolumeJobHandler
         RequireSettled(editor, volume);
         editor.RequireReadable(volume, 0);
         editor.RequireReadable(volume, job.Snapshot);
-        (volume, job.UndoSnapshot) = AddUndoSnapshot(editor, TakeOver(editor, command, volume, "import a diff into"), BeforeImportPrefix);
-        return editor.Update(
-            volume, r => SizeHistory.Set(r, editor.GetSnapshots(volume), Math.Max(r.Size, job.Size), 0, r.Parent?.Size ?? 0));
+        (volume, job.UndoSnapshot) = AddUndoSnapshot(
+            editor,
+            TakeOver(editor, command, volume, "import a diff into"),
+            BeforeImportPrefix
+        );
+        return editor.Update(volume, r =>
+            SizeHistory.Set(r, editor.GetSnapshots(volume), Math.Max(r.Size, job.Size), 0, r.Parent?.Size ?? 0)
+        );
     }
 
     private static CatalogVolume BeginShrink(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
@@ -153,12 +205,15 @@ internal static class VolumeJobHandler
         VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(command.BeginJob.Size));
         editor.RequireConsistent(volume);
         volume = TakeOver(editor, command, volume, "shrink");
-        return editor.Update(volume, r => SizeHistory.Set(
-            r,
-            editor.GetSnapshots(volume),
-            Math.Min(r.Size, VolumeNames.AlignSize(command.BeginJob.Size)),
-            Math.Max(r.Size, r.PreviousSize),
-            r.Parent?.Size ?? 0));
+        return editor.Update(volume, r =>
+            SizeHistory.Set(
+                r,
+                editor.GetSnapshots(volume),
+                Math.Min(r.Size, VolumeNames.AlignSize(command.BeginJob.Size)),
+                Math.Max(r.Size, r.PreviousSize),
+                r.Parent?.Size ?? 0
+            )
+        );
     }
 
     private static CatalogVolume BeginFlatten(CatalogEditor editor, CatalogVolume volume)
@@ -167,11 +222,18 @@ internal static class VolumeJobHandler
         editor.RequireReadable(volume, 0);
         NamespaceState state = editor.GetLock(volume);
         VolumeHandle[] writers =
-            [.. editor.GetUsers(volume).Where(h => h.RunsJob || (h.Writable && state.FindWriter(h.Entity, h.Client.Id) is not null))];
+        [
+            .. editor
+                .GetUsers(volume)
+                .Where(h => h.RunsJob || (h.Writable && state.FindWriter(h.Entity, h.Client.Id) is not null)),
+        ];
         VolumeRefusedException.ThrowIf(
-            writers.Length == 0 ? null : $"cannot flatten volume '{editor.GetPath(volume)}': it is open for writing on "
-                + $"{CatalogView.FormatUsers(writers)}; that client will flatten it in the background",
-            writers.All(static h => h.RunsJob) ? ErrorCode.VolumeBusy : ErrorCode.VolumeInUse);
+            writers.Length == 0
+                ? null
+                : $"cannot flatten volume '{editor.GetPath(volume)}': it is open for writing on "
+                    + $"{CatalogView.FormatUsers(writers)}; that client will flatten it in the background",
+            writers.All(static h => h.RunsJob) ? ErrorCode.VolumeBusy : ErrorCode.VolumeInUse
+        );
         return volume;
     }
 
@@ -179,7 +241,10 @@ internal static class VolumeJobHandler
     public static void RequireSettled(CatalogEditor editor, CatalogVolume volume)
     {
         editor.RequireConsistent(volume);
-        VolumeRefusedException.ThrowIf(volume.Record.PreviousSize > 0 ? editor.DescribeJob(volume) : null, ErrorCode.VolumeIncomplete);
+        VolumeRefusedException.ThrowIf(
+            volume.Record.PreviousSize > 0 ? editor.DescribeJob(volume) : null,
+            ErrorCode.VolumeIncomplete
+        );
     }
 
     public static CatalogVolume TakeOver(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, string verb)
@@ -190,7 +255,11 @@ internal static class VolumeJobHandler
         return editor.Invalidate(volume);
     }
 
-    private static (CatalogVolume Volume, ulong Snapshot) AddUndoSnapshot(CatalogEditor editor, CatalogVolume volume, string prefix)
+    private static (CatalogVolume Volume, ulong Snapshot) AddUndoSnapshot(
+        CatalogEditor editor,
+        CatalogVolume volume,
+        string prefix
+    )
     {
         editor.RequireSnapshotCapacity([volume.Pool]);
         ulong id = editor.AddSnapshot([volume]);
@@ -209,7 +278,8 @@ internal static class VolumeJobHandler
             volume = editor.Put(volume.WithSnapshot(editor.Reply.Snapshot, s => s.Name = job.NewSnapshot));
         }
 
-        bool isObsolete = (job.Kind == VolumeJobKind.ImportDiff || job.Snapshot == job.UndoSnapshot)
+        bool isObsolete =
+            (job.Kind == VolumeJobKind.ImportDiff || job.Snapshot == job.UndoSnapshot)
             && volume.GetSnapshot(job.UndoSnapshot).Name.StartsWith(BeforeImportPrefix, StringComparison.Ordinal);
         return isObsolete && !editor.IsSnapshotNeeded(volume, job.UndoSnapshot)
             ? editor.RemoveSnapshots(volume, [job.UndoSnapshot])
@@ -217,9 +287,11 @@ internal static class VolumeJobHandler
     }
 
     /// <summary>In a full pool, the job would block while the volume is unavailable.</summary>
-    private static void RequireQuota(CatalogEditor editor, CatalogVolume volume) => VolumeRefusedException.ThrowIf(
-        editor.Map.Pools[volume.Pool].Flags.HasFlag(PoolFlags.Full)
-            ? $"pool '{editor.GetPoolName(volume.Pool)}' has reached its quota; raise the quota or free some space first"
-            : null,
-        ErrorCode.QuotaExceeded);
+    private static void RequireQuota(CatalogEditor editor, CatalogVolume volume) =>
+        VolumeRefusedException.ThrowIf(
+            editor.Map.Pools[volume.Pool].Flags.HasFlag(PoolFlags.Full)
+                ? $"pool '{editor.GetPoolName(volume.Pool)}' has reached its quota; raise the quota or free some space first"
+                : null,
+            ErrorCode.QuotaExceeded
+        );
 }

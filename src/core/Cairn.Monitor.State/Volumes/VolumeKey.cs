@@ -11,5 +11,6 @@ public readonly record struct VolumeKey(long Pool, string Id) : IComparable<Volu
     public static VolumeKey? FromNamespace(NamespaceId id) =>
         VolumeNamespace.IsVolume(id.Name) ? new VolumeKey(id.Pool, id.Name[VolumeNamespace.Prefix.Length..]) : null;
 
-    public int CompareTo(VolumeKey other) => Pool != other.Pool ? Pool.CompareTo(other.Pool) : string.CompareOrdinal(Id, other.Id);
+    public int CompareTo(VolumeKey other) =>
+        Pool != other.Pool ? Pool.CompareTo(other.Pool) : string.CompareOrdinal(Id, other.Id);
 }

@@ -30,27 +30,42 @@ internal sealed class VolumeLoadTracker
         {
             ClientLoad sums = new()
             {
-                ReadOps = reads.Ops, ReadBytes = reads.Bytes, ReadSeconds = reads.LatencyUs / 1e6,
-                WriteOps = writes.Ops, WriteBytes = writes.Bytes, WriteSeconds = writes.LatencyUs / 1e6,
+                ReadOps = reads.Ops,
+                ReadBytes = reads.Bytes,
+                ReadSeconds = reads.LatencyUs / 1e6,
+                WriteOps = writes.Ops,
+                WriteBytes = writes.Bytes,
+                WriteSeconds = writes.LatencyUs / 1e6,
             };
             entry.Total.Add(sums);
             long untilMs = nowMs + (long)Math.Min(load.IntervalMs, MaxIntervalMs) + GraceMs;
-            entry.Rates.Add(new(session, handle, new ClientLoad().Add(sums, 1000.0 / Math.Max(load.IntervalMs, 1)), untilMs));
+            entry.Rates.Add(
+                new(session, handle, new ClientLoad().Add(sums, 1000.0 / Math.Max(load.IntervalMs, 1)), untilMs)
+            );
         }
     }
 
     public void RemoveClosed(VolumeCatalog catalog) =>
-        _volumes.Keys.Where(key => catalog.Find(key)?.LiveHandles.Any() != true).ToList().ForEach(key => _volumes.Remove(key));
+        _volumes
+            .Keys.Where(key => catalog.Find(key)?.LiveHandles.Any() != true)
+            .ToList()
+            .ForEach(key => _volumes.Remove(key));
 
     public IReadOnlyList<VolumeLoadReport> GetReports(CatalogView view, long nowMs) =>
-    [
-        .. from entry in _volumes
-           let volume = view.Catalog.Find(entry.Key)
-           where volume is { Record.Trash: null }
-           select new VolumeLoadReport(
-               view.GetPoolName(entry.Key.Pool), volume.Record.Name, entry.Value.Total.Clone(),
-               ClientLoadAggregator.Sum(entry.Value.Rates.Where(r => r.UntilMs >= nowMs).Select(static r => r.Rate), entry.Key.Pool)),
-    ];
+        [
+            .. from entry in _volumes
+            let volume = view.Catalog.Find(entry.Key)
+            where volume is { Record.Trash: null }
+            select new VolumeLoadReport(
+                view.GetPoolName(entry.Key.Pool),
+                volume.Record.Name,
+                entry.Value.Total.Clone(),
+                ClientLoadAggregator.Sum(
+                    entry.Value.Rates.Where(r => r.UntilMs >= nowMs).Select(static r => r.Rate),
+                    entry.Key.Pool
+                )
+            ),
+        ];
 
     private sealed record HandleRate(VolumeSession Session, ulong Handle, ClientLoad Rate, long UntilMs);
 }

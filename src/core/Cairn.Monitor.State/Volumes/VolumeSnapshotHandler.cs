@@ -10,12 +10,15 @@ using Cairn.Monitor.State.Records;
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// Handles the snapshots of volumes. A new snapshot is temporary until its creator has verified that it is consistent across all writers
-/// and has committed it. A temporary snapshot, including one that an export reads from, is removed when its handle is closed or expires.
+/// Handles the snapshots of volumes. A new snapshot is temporary until its creator has verified that it is consistent
+/// across all writers and has committed it. A temporary snapshot, including one that an export reads from, is removed
+/// when its handle is closed or expires.
 /// </summary>
 internal static class VolumeSnapshotHandler
 {
-    /// <summary>Any reader can mark a snapshot as a diff base. The limit, per client, lets the schedule still free space.</summary>
+    /// <summary>
+    /// Any reader can mark a snapshot as a diff base. The limit, per client, lets the schedule still free space.
+    /// </summary>
     private const int MaxDiffBases = 16;
 
     private const int MaxReleasesPerEntry = 200;
@@ -23,7 +26,12 @@ internal static class VolumeSnapshotHandler
     public static string Create(CatalogEditor editor, VolumeCommand command)
     {
         VolumeSnapshotCreate create = command.SnapshotCreate;
-        CatalogVolume[] volumes = FindAll(editor, command, create.Name, create.ReadOnly ? VolumeAccess.Read : VolumeAccess.Use);
+        CatalogVolume[] volumes = FindAll(
+            editor,
+            command,
+            create.Name,
+            create.ReadOnly ? VolumeAccess.Read : VolumeAccess.Use
+        );
         foreach (CatalogVolume volume in volumes)
         {
             editor.RequireConsistent(volume);
@@ -39,8 +47,11 @@ internal static class VolumeSnapshotHandler
         foreach (CatalogVolume volume in Enumerable.Reverse(volumes)) // The reply describes the one that is registered last.
         {
             VolumeOpenHandler.Register(
-                editor, command, volume.WithSnapshot(id, static s => s.Temporary = true),
-                new VolumeHandle { Snapshot = id, OwnsSnapshot = true });
+                editor,
+                command,
+                volume.WithSnapshot(id, static s => s.Temporary = true),
+                new VolumeHandle { Snapshot = id, OwnsSnapshot = true }
+            );
         }
 
         return "";
@@ -54,7 +65,8 @@ internal static class VolumeSnapshotHandler
             volumes.Sum(static v => (long)v.Record.CalculateSize()) > VolumeService.MaxReplyBytes / 2
                 ? "the records of these volumes are too large for one group snapshot"
                 : null,
-            ErrorCode.LimitExceeded);
+            ErrorCode.LimitExceeded
+        );
         foreach (CatalogVolume volume in volumes)
         {
             VolumeHandle handle = FindOwningHandle(editor, command, volume);
@@ -75,19 +87,31 @@ internal static class VolumeSnapshotHandler
     /// <summary>Finds the command's handle, which owns a temporary snapshot.</summary>
     public static VolumeHandle FindOwningHandle(CatalogView view, VolumeCommand command, CatalogVolume volume) =>
         volume.Handles.FirstOrDefault(h => h.OwnsSnapshot && VolumeOpenHandler.IsSame(view, command, h))
-        ?? throw new VolumeRefusedException(ErrorCode.SnapshotNotFound, "the snapshot expired before it was completed; try again");
+        ?? throw new VolumeRefusedException(
+            ErrorCode.SnapshotNotFound,
+            "the snapshot expired before it was completed; try again"
+        );
 
     public static string Remove(CatalogEditor editor, VolumeCommand command)
     {
         bool isDeferred = command.SnapshotRemoveDeferred is not null;
         IReadOnlyList<string> labels = (command.SnapshotRemove ?? command.SnapshotRemoveDeferred!).Snapshots;
-        bool isBackup = !command.Force && !isDeferred && labels.Count > 0
+        bool isBackup =
+            !command.Force
+            && !isDeferred
+            && labels.Count > 0
             && labels.All(l => editor.IsBackupSnapshot(command.Volumes[0], l));
-        CatalogVolume volume =
-            editor.Find(command.Volumes[0], isBackup ? VolumeAccess.Read : VolumeAccess.Manage, "remove snapshots", orIfKept: true);
-        VolumeRefusedException.ThrowIf(labels.Count > SnapshotHandler.MaxRemovalsPerCommand
-            ? $"too many snapshots (maximum {SnapshotHandler.MaxRemovalsPerCommand})"
-            : null);
+        CatalogVolume volume = editor.Find(
+            command.Volumes[0],
+            isBackup ? VolumeAccess.Read : VolumeAccess.Manage,
+            "remove snapshots",
+            orIfKept: true
+        );
+        VolumeRefusedException.ThrowIf(
+            labels.Count > SnapshotHandler.MaxRemovalsPerCommand
+                ? $"too many snapshots (maximum {SnapshotHandler.MaxRemovalsPerCommand})"
+                : null
+        );
         SortedSet<ulong> ids = [.. labels.Select(label => editor.FindSnapshot(volume, label))];
         foreach (ulong id in ids)
         {
@@ -128,23 +152,34 @@ internal static class VolumeSnapshotHandler
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Manage, "change snapshot schedules");
         (NamespaceId id, SnapshotSet live) = (volume.Key.Namespace, editor.GetSnapshots(volume));
-        ImmutableArray<RetentionRule> rules = [.. command.SnapshotSchedule.Rules.Select(SnapshotScheduleCodec.FromWire)];
+        ImmutableArray<RetentionRule> rules =
+        [
+            .. command.SnapshotSchedule.Rules.Select(SnapshotScheduleCodec.FromWire),
+        ];
         VolumeRefusedException.ThrowIf(SnapshotScheduleHandler.Validate(rules));
         SnapshotSchedule? old = editor.Map.SnapshotSchedules.GetValueOrDefault(id);
         if (rules.IsEmpty)
         {
-            editor.Put((old?.SnapshotIds ?? []).Where(live.Contains).Aggregate(
-                volume, static (v, s) => v.WithSnapshot(s, static r => r.Scheduled = true)));
+            editor.Put(
+                (old?.SnapshotIds ?? [])
+                    .Where(live.Contains)
+                    .Aggregate(volume, static (v, s) => v.WithSnapshot(s, static r => r.Scheduled = true))
+            );
             editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.Remove(id) });
             return $"stopped the snapshot schedule of volume '{editor.GetPath(volume)}'; "
                 + "existing snapshots are kept, but a future schedule may remove them";
         }
 
         editor.RequireSnapshotCapacity(old is null ? [volume.Pool] : []);
-        IEnumerable<ulong> adopted = volume.Snapshots.Values.Where(static s => s.Scheduled).Select(static s => s.Snapshot);
+        IEnumerable<ulong> adopted = volume
+            .Snapshots.Values.Where(static s => s.Scheduled)
+            .Select(static s => s.Snapshot);
         SnapshotSchedule schedule = old is null
             ? new SnapshotSchedule(id, rules) { SnapshotIds = [.. adopted] }
-            : old with { Rules = rules };
+            : old with
+            {
+                Rules = rules,
+            };
         editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.SetItem(id, schedule) });
         editor.Reply.Expired = (uint)PredictExpired(editor, schedule, live).Count(s => CanExpire(editor, volume, s));
         return $"set the snapshot schedule of volume '{editor.GetPath(volume)}' to {string.Join(' ', rules)}";
@@ -154,7 +189,8 @@ internal static class VolumeSnapshotHandler
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Read, "export this volume");
         bool canManage = editor.Allows(VolumeAccess.Manage, volume.Pool, volume.Record.Id);
-        bool IsMarked(SnapshotRecord snapshot) => canManage ? IsDiffBase(snapshot) : snapshot.DiffBaseClients.Contains(editor.Entity);
+        bool IsMarked(SnapshotRecord snapshot) =>
+            canManage ? IsDiffBase(snapshot) : snapshot.DiffBaseClients.Contains(editor.Entity);
         void Release(SnapshotRecord snapshot)
         {
             string[] others = [.. snapshot.DiffBaseClients.Where(client => !canManage && client != editor.Entity)];
@@ -166,20 +202,26 @@ internal static class VolumeSnapshotHandler
         ulong previous = command.MarkDiffBase.Previous;
         volume = IsMarked(volume.GetSnapshot(previous)) ? volume.WithSnapshot(previous, Release) : volume;
         ulong marked = editor.FindSnapshot(volume, command.Snapshot);
-        foreach (SnapshotRecord old in volume.Snapshots.Values.Where(s => IsMarked(s) && s.Snapshot != marked).SkipLast(MaxDiffBases - 1))
+        foreach (
+            SnapshotRecord old in volume
+                .Snapshots.Values.Where(s => IsMarked(s) && s.Snapshot != marked)
+                .SkipLast(MaxDiffBases - 1)
+        )
         {
             volume = volume.WithSnapshot(old.Snapshot, Release);
         }
 
         editor.Put(volume.WithSnapshot(marked, s =>
-        {
-            s.DiffBase |= canManage;
-            s.DiffBaseClients.AddRange(canManage || IsMarked(s) ? [] : [editor.Entity]);
-        }));
+            {
+                s.DiffBase |= canManage;
+                s.DiffBaseClients.AddRange(canManage || IsMarked(s) ? [] : [editor.Entity]);
+            }));
         return "";
     }
 
-    /// <summary>Removes the snapshots that a schedule no longer retains, except for those that are still needed.</summary>
+    /// <summary>
+    /// Removes the snapshots that a schedule no longer retains, except for those that are still needed.
+    /// </summary>
     /// <param name="created">The snapshot that this run has created, for the cluster log.</param>
     public static void RemoveExpired(Draft draft, CatalogVolume volume, ulong created, IEnumerable<ulong> expired) =>
         CatalogEditor.Run(draft, "", editor =>
@@ -192,8 +234,14 @@ internal static class VolumeSnapshotHandler
 
     public static bool IsDiffBase(SnapshotRecord snapshot) => snapshot.DiffBase || snapshot.DiffBaseClients.Count > 0;
 
-    /// <summary>Returns the snapshots that the schedule's next run will expire, allowing for the snapshot that it will create.</summary>
-    private static ImmutableArray<ulong> PredictExpired(CatalogEditor editor, SnapshotSchedule schedule, SnapshotSet live)
+    /// <summary>
+    /// Returns the snapshots that the schedule's next run will expire, allowing for the snapshot that it will create.
+    /// </summary>
+    private static ImmutableArray<ulong> PredictExpired(
+        CatalogEditor editor,
+        SnapshotSchedule schedule,
+        SnapshotSet live
+    )
     {
         const long MonthSeconds = 31 * 86_400;
         long now = editor.Draft.StampUnixMs;
@@ -205,10 +253,21 @@ internal static class VolumeSnapshotHandler
     private static bool CanExpire(CatalogEditor editor, CatalogVolume volume, ulong snapshot) =>
         !editor.IsSnapshotNeeded(volume, snapshot) && !IsDiffBase(volume.GetSnapshot(snapshot));
 
-    private static CatalogVolume[] FindAll(CatalogEditor editor, VolumeCommand command, string name, VolumeAccess needed) =>
-    [
-        .. command.Volumes
-            .Select(t => editor.Find(t, editor.IsBackupSnapshot(t, name) ? VolumeAccess.Read : needed, "create a snapshot of this volume"))
-            .DistinctBy(static v => v.Key),
-    ];
+    private static CatalogVolume[] FindAll(
+        CatalogEditor editor,
+        VolumeCommand command,
+        string name,
+        VolumeAccess needed
+    ) =>
+        [
+            .. command
+                .Volumes.Select(t =>
+                    editor.Find(
+                        t,
+                        editor.IsBackupSnapshot(t, name) ? VolumeAccess.Read : needed,
+                        "create a snapshot of this volume"
+                    )
+                )
+                .DistinctBy(static v => v.Key),
+        ];
 }

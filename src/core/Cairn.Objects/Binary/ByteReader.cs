@@ -7,7 +7,10 @@ namespace Cairn.Objects.Binary;
 /// <exception cref="MalformedDataException">Thrown by any method if the input is malformed.</exception>
 public ref struct ByteReader(ReadOnlySpan<byte> data)
 {
-    private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+    private static readonly UTF8Encoding StrictUtf8 = new(
+        encoderShouldEmitUTF8Identifier: false,
+        throwOnInvalidBytes: true
+    );
 
     private ReadOnlySpan<byte> _rest = data;
 
@@ -48,14 +51,18 @@ public ref struct ByteReader(ReadOnlySpan<byte> data)
     public uint ReadVarUInt32()
     {
         ulong value = ReadVarUInt();
-        return value <= uint.MaxValue ? (uint)value : throw new MalformedDataException($"{value} does not fit in 32 bits");
+        return value <= uint.MaxValue
+            ? (uint)value
+            : throw new MalformedDataException($"{value} does not fit in 32 bits");
     }
 
     /// <summary>Reads a varint that must not exceed <paramref name="max"/>.</summary>
     public int ReadCount(int max)
     {
         ulong value = ReadVarUInt();
-        return value <= (ulong)max ? (int)value : throw new MalformedDataException($"count {value} exceeds the maximum of {max}");
+        return value <= (ulong)max
+            ? (int)value
+            : throw new MalformedDataException($"count {value} exceeds the maximum of {max}");
     }
 
     /// <summary>Reads a length-prefixed slice of the input. The slice is valid as long as the input is.</summary>

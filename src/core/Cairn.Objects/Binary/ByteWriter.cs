@@ -5,11 +5,15 @@ using System.Text;
 namespace Cairn.Objects.Binary;
 
 /// <summary>
-/// Writes the primitives of Cairn's own binary formats: little-endian numbers, LEB128 varints, length-prefixed bytes and UTF-8.
+/// Writes the primitives of Cairn's own binary formats: little-endian numbers, LEB128 varints, length-prefixed bytes
+/// and UTF-8.
 /// </summary>
 public readonly ref struct ByteWriter(IBufferWriter<byte> output)
 {
-    private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+    private static readonly UTF8Encoding StrictUtf8 = new(
+        encoderShouldEmitUTF8Identifier: false,
+        throwOnInvalidBytes: true
+    );
 
     public void WriteByte(byte value)
     {
@@ -64,7 +68,9 @@ public readonly ref struct ByteWriter(IBufferWriter<byte> output)
         }
     }
 
-    /// <exception cref="EncoderFallbackException">The string contains a lone surrogate and cannot be encoded as UTF-8.</exception>
+    /// <exception cref="EncoderFallbackException">
+    /// The string contains a lone surrogate and cannot be encoded as UTF-8.
+    /// </exception>
     public void WriteString(string value)
     {
         int length = StrictUtf8.GetByteCount(value);

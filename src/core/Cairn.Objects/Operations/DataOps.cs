@@ -25,9 +25,10 @@ public sealed record WriteSameOp(ulong Offset, ulong Length, ReadOnlyMemory<byte
 
     public override (ulong Offset, ulong Length) Extent => (Offset, Length);
 
-    public override string? ValidationError => Pattern.IsEmpty || Length % (ulong)Pattern.Length != 0
-        ? $"the length {Length} is not a multiple of the pattern's {Pattern.Length} bytes"
-        : null;
+    public override string? ValidationError =>
+        Pattern.IsEmpty || Length % (ulong)Pattern.Length != 0
+            ? $"the length {Length} is not a multiple of the pattern's {Pattern.Length} bytes"
+            : null;
 }
 
 /// <summary>The numeric values are part of the wire format.</summary>
@@ -38,10 +39,13 @@ public enum ChecksumKind
     XxHash64 = 3,
 }
 
-/// <summary>Returns the little-endian checksum of each chunk of a range, which is cut off at the end of the object.</summary>
+/// <summary>
+/// Returns the little-endian checksum of each chunk of a range, which is cut off at the end of the object.
+/// </summary>
 /// <param name="Length">The number of bytes, or 0 for all.</param>
 /// <param name="ChunkBytes">The size of each chunk except the last, or 0 for a single one.</param>
-public sealed record ChecksumOp(ChecksumKind Algorithm, ulong Offset, ulong Length, int ChunkBytes, ulong Seed) : ObjectOp
+public sealed record ChecksumOp(ChecksumKind Algorithm, ulong Offset, ulong Length, int ChunkBytes, ulong Seed)
+    : ObjectOp
 {
     public const int MaxChunks = 1 << 16;
 
@@ -100,7 +104,8 @@ public sealed record ZeroOp(ulong Offset, ulong Length) : ObjectOp
 }
 
 /// <summary>
-/// Reads up to <paramref name="Length"/> bytes, or to the end if it is 0. A read past the end returns fewer bytes or none.
+/// Reads up to <paramref name="Length"/> bytes, or to the end if it is 0. A read past the end returns fewer bytes or
+/// none.
 /// </summary>
 public sealed record ReadOp(ulong Offset, ulong Length) : ObjectOp
 {
@@ -109,14 +114,18 @@ public sealed record ReadOp(ulong Offset, ulong Length) : ObjectOp
     public override StepTraits Traits => StepTraits.ReturnsResult | StepTraits.UsesData;
 
     /// <remarks>
-    /// A client that does not know an object's size requests more than it needs, so a large length does not imply a large reply.
+    /// A client that does not know an object's size requests more than it needs, so a large length does not imply a
+    /// large reply.
     /// </remarks>
-    public override long ReplyBytes => Length is 0 or > ReplySizeEstimator.TypicalObject ? ReplySizeEstimator.TypicalObject : (long)Length;
+    public override long ReplyBytes =>
+        Length is 0 or > ReplySizeEstimator.TypicalObject ? ReplySizeEstimator.TypicalObject : (long)Length;
 
     public override string? ValidationError => CheckOverflow(Offset, Length);
 }
 
-/// <summary>Fails the operation unless the data at the offset equals the given data. Bytes past the end count as zero.</summary>
+/// <summary>
+/// Fails the operation unless the data at the offset equals the given data. Bytes past the end count as zero.
+/// </summary>
 public sealed record CompareExtentOp(ulong Offset, ReadOnlyMemory<byte> Data) : ObjectOp
 {
     public override string Kind => "compare-extent";
@@ -129,8 +138,8 @@ public sealed record CompareExtentOp(ulong Offset, ReadOnlyMemory<byte> Data) : 
 }
 
 /// <summary>
-/// Returns the allocated ranges of the object's data, at 4 KiB granularity (see <see cref="StoredRange"/>). All other ranges read as
-/// zeroes.
+/// Returns the allocated ranges of the object's data, at 4 KiB granularity (see <see cref="StoredRange"/>). All other
+/// ranges read as zeroes.
 /// </summary>
 public sealed record ListExtentsOp(ulong Offset, ulong Length) : ObjectOp
 {
@@ -144,8 +153,8 @@ public sealed record ListExtentsOp(ulong Offset, ulong Length) : ObjectOp
 }
 
 /// <summary>
-/// Returns the ranges that may have changed since a snapshot, in the same format as <see cref="ListExtentsOp"/>. If the object did not
-/// exist in the snapshot, the entire object is returned as changed.
+/// Returns the ranges that may have changed since a snapshot, in the same format as <see cref="ListExtentsOp"/>. If the
+/// object did not exist in the snapshot, the entire object is returned as changed.
 /// </summary>
 public sealed record ListChangedExtentsOp(ulong Since, ulong Offset, ulong Length) : ObjectOp
 {
@@ -159,7 +168,8 @@ public sealed record ListChangedExtentsOp(ulong Since, ulong Offset, ulong Lengt
 }
 
 /// <summary>
-/// Rolls back the object's data, size, xattrs and omap to a snapshot. An object that did not exist in the snapshot is removed.
+/// Rolls back the object's data, size, xattrs and omap to a snapshot. An object that did not exist in the snapshot is
+/// removed.
 /// </summary>
 public sealed record RollbackOp(ulong Snapshot) : ObjectOp
 {
@@ -167,5 +177,6 @@ public sealed record RollbackOp(ulong Snapshot) : ObjectOp
 
     public override StepTraits Traits => StepTraits.Writes | StepTraits.UsesData;
 
-    public override string? ValidationError => Snapshot is 0 or ObjectId.Head ? "rollback requires a snapshot ID" : null;
+    public override string? ValidationError =>
+        Snapshot is 0 or ObjectId.Head ? "rollback requires a snapshot ID" : null;
 }

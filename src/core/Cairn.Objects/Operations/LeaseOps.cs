@@ -5,14 +5,15 @@ using Cairn.Maps.Leases;
 namespace Cairn.Objects.Operations;
 
 /// <summary>
-/// Acquires a lock, which creates the object if necessary, or registers a watch. Returns a <see cref="Lease"/> with only the version. The
-/// holder can repeat the step.
+/// Acquires a lock, which creates the object if necessary, or registers a watch. Returns a <see cref="Lease"/> with
+/// only the version. The holder can repeat the step.
 /// </summary>
 public sealed record AcquireLeaseOp(Lease Lease) : ObjectOp
 {
     public override string Kind => Lease.Kind == LeaseKind.Watch ? "watch" : "lock";
 
-    public override StepTraits Traits => StepTraits.Writes | StepTraits.ReturnsResult | StepTraits.UsesLeases | StepTraits.Standalone;
+    public override StepTraits Traits =>
+        StepTraits.Writes | StepTraits.ReturnsResult | StepTraits.UsesLeases | StepTraits.Standalone;
 
     public override Access RequiredAccess => Lease.Kind == LeaseKind.Watch ? Access.Read | Access.Write : Access.Write;
 
@@ -21,10 +22,11 @@ public sealed record AcquireLeaseOp(Lease Lease) : ObjectOp
     public override string? ValidationError =>
         Lease.Id == 0 || Lease.Kind is < LeaseKind.Exclusive or > LeaseKind.Watch ? "a lease requires an ID and a kind"
         : Lease.DurationMs is < ObjectLimits.MinLeaseMs or > ObjectLimits.MaxLeaseMs
-            && (Lease.DurationMs > 0 || Lease.Kind == LeaseKind.Watch)
+        && (Lease.DurationMs > 0 || Lease.Kind == LeaseKind.Watch)
             ? $"a lease must last from a second to a day, not {Lease.DurationMs} ms"
-        : new[] { Lease.Name, Lease.Tag, Lease.Description }
-            .Any(static text => Encoding.UTF8.GetByteCount(text) > ObjectLimits.MaxLeaseTextBytes || OmapKeyEncoding.IsBinary(text))
+        : new[] { Lease.Name, Lease.Tag, Lease.Description }.Any(static text =>
+            Encoding.UTF8.GetByteCount(text) > ObjectLimits.MaxLeaseTextBytes || OmapKeyEncoding.IsBinary(text)
+        )
             ? $"the name, tag and description of a lock must each be at most {ObjectLimits.MaxLeaseTextBytes} bytes of UTF-8"
         : null;
 }
@@ -35,11 +37,13 @@ public sealed record ReleaseLeaseOp(ulong Id, bool IsBreak = false) : ObjectOp
 {
     public override string Kind => "release";
 
-    public override StepTraits Traits => StepTraits.Writes | StepTraits.EnablesReclaim | StepTraits.UsesLeases | StepTraits.Standalone;
+    public override StepTraits Traits =>
+        StepTraits.Writes | StepTraits.EnablesReclaim | StepTraits.UsesLeases | StepTraits.Standalone;
 }
 
 /// <summary>
-/// Restarts a lock's lease, without writing to a disk. That succeeds even after expiry, until the lease has been removed.
+/// Restarts a lock's lease, without writing to a disk. That succeeds even after expiry, until the lease has been
+/// removed.
 /// </summary>
 public sealed record RenewLockOp(ulong Id) : ObjectOp
 {
@@ -50,7 +54,9 @@ public sealed record RenewLockOp(ulong Id) : ObjectOp
     public override Access RequiredAccess => Access.Write;
 }
 
-/// <summary>Fails the operation with <see cref="OpStatus.LeaseLost"/> unless the sender holds this lock on the object.</summary>
+/// <summary>
+/// Fails the operation with <see cref="OpStatus.LeaseLost"/> unless the sender holds this lock on the object.
+/// </summary>
 public sealed record AssertLockOp(ulong Id) : ObjectOp
 {
     public override string Kind => "assert-lock";
@@ -74,14 +80,22 @@ public sealed record ListLeasesOp : ObjectOp
 /// <param name="Received">The version of the newest reply.</param>
 /// <param name="Acknowledgements">The IDs of notifications, each with the watcher's reply.</param>
 public sealed record PollWatchOp(
-    ulong Id, Eversion Received, int Max, IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> Acknowledgements) : ObjectOp
+    ulong Id,
+    Eversion Received,
+    int Max,
+    IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> Acknowledgements
+) : ObjectOp
 {
     public const int MaxAcknowledgements = 1024;
 
     public override string Kind => "poll-watch";
 
     public override StepTraits Traits =>
-        StepTraits.ReturnsResult | StepTraits.UsesLeases | StepTraits.Standalone | StepTraits.KeepsAlive | StepTraits.WaitsForClients;
+        StepTraits.ReturnsResult
+        | StepTraits.UsesLeases
+        | StepTraits.Standalone
+        | StepTraits.KeepsAlive
+        | StepTraits.WaitsForClients;
 
     public override Access RequiredAccess => Access.Read | Access.Write;
 
@@ -90,13 +104,15 @@ public sealed record PollWatchOp(
     public override IReadOnlyList<string> Names => [.. Acknowledgements.Select(static a => a.Key)];
 
     public override string? ValidationError =>
-        Acknowledgements.Count > MaxAcknowledgements || Acknowledgements.Any(static a => a.Value.Length > ObjectLimits.MaxNotifyReplyBytes)
+        Acknowledgements.Count > MaxAcknowledgements
+        || Acknowledgements.Any(static a => a.Value.Length > ObjectLimits.MaxNotifyReplyBytes)
             ? $"a poll can have {MaxAcknowledgements} acknowledgements of up to {ObjectLimits.MaxNotifyReplyBytes} bytes each"
             : null;
 }
 
 /// <summary>
-/// Sends a notification to the object's watchers. Returns a <see cref="NotifyResult"/> when all have replied, or at the timeout.
+/// Sends a notification to the object's watchers. Returns a <see cref="NotifyResult"/> when all have replied, or at the
+/// timeout.
 /// </summary>
 public sealed record NotifyOp(ReadOnlyMemory<byte> Payload, ulong TimeoutMs) : ObjectOp
 {
@@ -113,13 +129,14 @@ public sealed record NotifyOp(ReadOnlyMemory<byte> Payload, ulong TimeoutMs) : O
     public override string? ValidationError =>
         Payload.Length > ObjectLimits.MaxNotifyBytes
             ? $"a notification has {Payload.Length} bytes; the maximum is {ObjectLimits.MaxNotifyBytes}"
-        : TimeoutMs is 0 or > ObjectLimits.MaxLeaseMs ? $"the timeout must be from a millisecond to a day, not {TimeoutMs} ms"
+        : TimeoutMs is 0 or > ObjectLimits.MaxLeaseMs
+            ? $"the timeout must be from a millisecond to a day, not {TimeoutMs} ms"
         : null;
 }
 
 /// <summary>
-/// Returns, as the version of a stat, the first epoch of the PG's interval and the primary's monotonic clock in milliseconds. The object
-/// need not exist.
+/// Returns, as the version of a stat, the first epoch of the PG's interval and the primary's monotonic clock in
+/// milliseconds. The object need not exist.
 /// </summary>
 public sealed record ReadClockOp : ObjectOp
 {
@@ -129,8 +146,9 @@ public sealed record ReadClockOp : ObjectOp
 }
 
 /// <summary>
-/// Fails the operation unless <see cref="ReadClockOp"/> would return the same epoch and an earlier time. A client that reads the clock and
-/// then renews a lock on another object can thus make sure that a write is applied only while it holds that lock.
+/// Fails the operation unless <see cref="ReadClockOp"/> would return the same epoch and an earlier time. A client that
+/// reads the clock and then renews a lock on another object can thus make sure that a write is applied only while it
+/// holds that lock.
 /// </summary>
 public sealed record AssertBeforeOp(Eversion Deadline) : ObjectOp
 {
@@ -140,7 +158,8 @@ public sealed record AssertBeforeOp(Eversion Deadline) : ObjectOp
 }
 
 /// <summary>
-/// Lists the PG's objects in the namespaces of <see cref="Maps.StripeNamespace.GetIntentNamespace"/>, and skips all others.
+/// Lists the PG's objects in the namespaces of <see cref="Maps.StripeNamespace.GetIntentNamespace"/>, and skips all
+/// others.
 /// </summary>
 public sealed record ListIntentsOp(ObjectId? After) : ObjectOp
 {

@@ -3,8 +3,9 @@ using Cairn.Maps.Auth;
 namespace Cairn.Objects.Operations;
 
 /// <summary>
-/// One step of a compound operation on a single object. The steps of an operation are applied atomically. This class describes everything
-/// that the client, the codec and the OSD need to know about a step; its effect on an object is implemented in <c>Cairn.Pg/Ops</c>.
+/// One step of a compound operation on a single object. The steps of an operation are applied atomically. This class
+/// describes everything that the client, the codec and the OSD need to know about a step; its effect on an object is
+/// implemented in <c>Cairn.Pg/Ops</c>.
 /// </summary>
 /// <remarks>Buffers are borrowed: the caller must not modify them until the operation completes.</remarks>
 public abstract record ObjectOp
@@ -23,10 +24,14 @@ public abstract record ObjectOp
     /// <summary>The bytes of data and values that the step carries outside the header.</summary>
     public virtual long PayloadBytes => 0;
 
-    /// <summary>An estimate of the number of bytes that the step returns, capped at the size of a typical object.</summary>
+    /// <summary>
+    /// An estimate of the number of bytes that the step returns, capped at the size of a typical object.
+    /// </summary>
     public virtual long ReplyBytes => 0;
 
-    /// <summary>The range that the step writes or compares. It must not extend beyond the maximum object size.</summary>
+    /// <summary>
+    /// The range that the step writes or compares. It must not extend beyond the maximum object size.
+    /// </summary>
     public virtual (ulong Offset, ulong Length) Extent => default;
 
     /// <summary>The name of the xattr that the step accesses, if any.</summary>
@@ -42,8 +47,8 @@ public abstract record ObjectOp
     public virtual IReadOnlyList<string> Names => Xattr is { } name ? [name] : OmapKeys;
 
     /// <summary>
-    /// The reason why the step is invalid regardless of the object and the limits, or null if it is valid. An invalid step cannot be
-    /// encoded.
+    /// The reason why the step is invalid regardless of the object and the limits, or null if it is valid. An invalid
+    /// step cannot be encoded.
     /// </summary>
     public virtual string? ValidationError => null;
 

@@ -1,7 +1,8 @@
 namespace Cairn.Objects.Operations;
 
 /// <summary>
-/// Creates an empty object. If <paramref name="Exclusive"/> is set and the object exists, fails with <see cref="OpStatus.Exists"/>.
+/// Creates an empty object. If <paramref name="Exclusive"/> is set and the object exists, fails with
+/// <see cref="OpStatus.Exists"/>.
 /// </summary>
 public sealed record CreateOp(bool Exclusive) : ObjectOp
 {
@@ -18,7 +19,9 @@ public sealed record RemoveOp : ObjectOp
     public override StepTraits Traits => StepTraits.Writes | StepTraits.UsesData | StepTraits.FreesSpace;
 }
 
-/// <summary>Returns the size, modification time and version, or <see cref="OpStatus.NotFound"/> if the object does not exist.</summary>
+/// <summary>
+/// Returns the size, modification time and version, or <see cref="OpStatus.NotFound"/> if the object does not exist.
+/// </summary>
 public sealed record StatOp : ObjectOp
 {
     public override string Kind => "stat";
@@ -40,10 +43,14 @@ public sealed record AssertVersionOp(Eversion Version) : ObjectOp
     public override StepTraits Traits => StepTraits.None;
 }
 
-/// <summary>Lists the objects in the operation's PG, starting after a cursor. The operation has no target object.</summary>
+/// <summary>
+/// Lists the objects in the operation's PG, starting after a cursor. The operation has no target object.
+/// </summary>
 public sealed record ListObjectsOp(ObjectId? After, int Max, string? Namespace) : ObjectOp
 {
-    /// <summary>The snapshot whose objects are listed. A namespace is required, because snapshots belong to namespaces.</summary>
+    /// <summary>
+    /// The snapshot whose objects are listed. A namespace is required, because snapshots belong to namespaces.
+    /// </summary>
     public ulong Snapshot { get; init; } = ObjectId.Head;
 
     public override string Kind => "list-objects";
@@ -56,18 +63,20 @@ public sealed record ListObjectsOp(ObjectId? After, int Max, string? Namespace) 
 
     public override IReadOnlyList<string> Names => Namespaces;
 
-    public override string? ValidationError => Max <= 0 ? $"the maximum number of entries must be positive, not {Max}"
+    public override string? ValidationError =>
+        Max <= 0 ? $"the maximum number of entries must be positive, not {Max}"
         : Snapshot != ObjectId.Head && Namespace is null ? "listing the objects in a snapshot requires a namespace"
         : null;
 }
 
 /// <summary>
-/// Lists the objects that may differ between two snapshots of a namespace, including those that exist in only one of them. Otherwise the
-/// same as <see cref="ListObjectsOp"/>.
+/// Lists the objects that may differ between two snapshots of a namespace, including those that exist in only one of
+/// them. Otherwise the same as <see cref="ListObjectsOp"/>.
 /// </summary>
 /// <param name="Since">The earlier snapshot; 0 means before any object existed.</param>
 /// <param name="Snapshot">The later snapshot; <see cref="ObjectId.Head"/> means the current contents.</param>
-public sealed record ListChangedObjectsOp(ObjectId? After, int Max, string Namespace, ulong Since, ulong Snapshot) : ObjectOp
+public sealed record ListChangedObjectsOp(ObjectId? After, int Max, string Namespace, ulong Since, ulong Snapshot)
+    : ObjectOp
 {
     public override string Kind => "list-changed";
 
@@ -79,14 +88,16 @@ public sealed record ListChangedObjectsOp(ObjectId? After, int Max, string Names
 
     public override IReadOnlyList<string> Names => Namespaces;
 
-    public override string? ValidationError => Max <= 0 ? $"the maximum number of entries must be positive, not {Max}"
+    public override string? ValidationError =>
+        Max <= 0 ? $"the maximum number of entries must be positive, not {Max}"
         : Since >= Snapshot ? $"snapshot {Since} is not older than snapshot {Snapshot}"
         : null;
 }
 
 /// <summary>
-/// Returns a bitmap of which of the given objects exist in the PG, starting with the lowest bit of the first byte. The cost depends on the
-/// number of names, not on the size of the PG. A client that takes over a namespace sends this to every PG, even with an empty list.
+/// Returns a bitmap of which of the given objects exist in the PG, starting with the lowest bit of the first byte. The
+/// cost depends on the number of names, not on the size of the PG. A client that takes over a namespace sends this to
+/// every PG, even with an empty list.
 /// </summary>
 public sealed record FindObjectsOp(string Namespace, IReadOnlyList<string> ObjectNames) : ObjectOp
 {
@@ -107,5 +118,7 @@ public sealed record FindObjectsOp(string Namespace, IReadOnlyList<string> Objec
     public override IReadOnlyList<string> Names => [Namespace, .. ObjectNames];
 
     public override string? ValidationError =>
-        ObjectNames.Count <= MaxObjectNames ? null : $"too many object names: {ObjectNames.Count} (maximum {MaxObjectNames})";
+        ObjectNames.Count <= MaxObjectNames
+            ? null
+            : $"too many object names: {ObjectNames.Count} (maximum {MaxObjectNames})";
 }

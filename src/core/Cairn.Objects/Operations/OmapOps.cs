@@ -12,8 +12,13 @@ public sealed record OmapSetOp(IReadOnlyList<KeyValuePair<string, ReadOnlyMemory
 
     public override string Kind => "omap-set";
 
-    public override StepTraits Traits => StepTraits.Writes
-        | (IsForReclaim && PayloadBytes + Values.Sum(static v => (long)v.Key.Length) <= MaxReclaimBytes ? StepTraits.EnablesReclaim : 0);
+    public override StepTraits Traits =>
+        StepTraits.Writes
+        | (
+            IsForReclaim && PayloadBytes + Values.Sum(static v => (long)v.Key.Length) <= MaxReclaimBytes
+                ? StepTraits.EnablesReclaim
+                : 0
+        );
 
     public override long PayloadBytes => Values.Sum(static v => (long)v.Value.Length);
 
@@ -71,8 +76,8 @@ public sealed record OmapAddOp(string Key, long Delta) : ObjectOp
 }
 
 /// <summary>
-/// Returns up to <paramref name="Max"/> omap entries in <see cref="Utf8Order"/>, starting after the key <paramref name="After"/>, or from
-/// the first key if it is null.
+/// Returns up to <paramref name="Max"/> omap entries in <see cref="Utf8Order"/>, starting after the key
+/// <paramref name="After"/>, or from the first key if it is null.
 /// </summary>
 public sealed record OmapGetRangeOp(string? After, int Max) : ObjectOp
 {
@@ -90,9 +95,11 @@ public sealed record OmapGetRangeOp(string? After, int Max) : ObjectOp
 
     public override long ReplyBytes => ReplySizeEstimator.OmapEntries;
 
-    public override IReadOnlyList<string> OmapKeys => [.. new[] { After, Prefix.Length > 0 ? Prefix : null }.OfType<string>()];
+    public override IReadOnlyList<string> OmapKeys =>
+        [.. new[] { After, Prefix.Length > 0 ? Prefix : null }.OfType<string>()];
 
-    public override string? ValidationError => Max > 0 ? null : $"the maximum number of entries must be positive, not {Max}";
+    public override string? ValidationError =>
+        Max > 0 ? null : $"the maximum number of entries must be positive, not {Max}";
 }
 
 public sealed record OmapCompareOp(string Key, Comparison Comparison, ReadOnlyMemory<byte> Value) : ObjectOp

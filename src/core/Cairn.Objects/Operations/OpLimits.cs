@@ -18,17 +18,19 @@ public sealed record OpLimits
     public int MaxXattrValueBytes { get; init; } = ObjectLimits.MaxXattrValueBytes;
 
     /// <summary>
-    /// The maximum size of the xattrs and omap entries in one operation, and of an object's xattrs. Ceph has no such limit; ours is the
-    /// size that every store can accept.
+    /// The maximum size of the xattrs and omap entries in one operation, and of an object's xattrs. Ceph has no such
+    /// limit; ours is the size that every store can accept.
     /// </summary>
     public int MaxAttributeBytes { get; init; } = ObjectLimits.MaxAttributeBytes;
 
-    /// <summary><c>osd_max_omap_entries_per_request</c>. The client fetches more entries with additional requests.</summary>
+    /// <summary>
+    /// <c>osd_max_omap_entries_per_request</c>. The client fetches more entries with additional requests.
+    /// </summary>
     public int MaxOmapEntries { get; init; } = 1024;
 
     /// <summary>
-    /// <c>osd_max_omap_bytes_per_request</c>: the maximum size of the keys and values of a range. The client fetches more with additional
-    /// requests. Ceph's default of 1 GiB would not fit in a message.
+    /// <c>osd_max_omap_bytes_per_request</c>: the maximum size of the keys and values of a range. The client fetches
+    /// more with additional requests. Ceph's default of 1 GiB would not fit in a message.
     /// </summary>
     public int MaxOmapRangeBytes { get; init; } = 8 << 20;
 
@@ -36,13 +38,14 @@ public sealed record OpLimits
     public long MaxReplyBytes { get; init; } = ObjectLimits.MaxReplyBytes;
 
     /// <summary>
-    /// The maximum size of the names and keys that one operation returns. The rest of the header is reserved for other fields.
+    /// The maximum size of the names and keys that one operation returns. The rest of the header is reserved for other
+    /// fields.
     /// </summary>
     public long MaxReplyNamesBytes { get; init; } = ObjectLimits.MaxMessageHeaderBytes - (1 << 20);
 
     /// <summary>
-    /// The maximum length of an omap key in UTF-8 bytes. Ceph has no such limit; ours keeps a key well below the page size of the store's
-    /// index.
+    /// The maximum length of an omap key in UTF-8 bytes. Ceph has no such limit; ours keeps a key well below the page
+    /// size of the store's index.
     /// </summary>
     public int MaxOmapKeyBytes { get; init; } = 4096;
 
@@ -50,7 +53,8 @@ public sealed record OpLimits
     public int MaxListEntries { get; init; } = 1024;
 
     /// <summary>
-    /// The maximum number of steps in one operation. It is far more than any client needs, and bounds the cost of a request.
+    /// The maximum number of steps in one operation. It is far more than any client needs, and bounds the cost of a
+    /// request.
     /// </summary>
     public int MaxSteps { get; init; } = ObjectLimits.MaxSteps;
 }

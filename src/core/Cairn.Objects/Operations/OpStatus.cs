@@ -24,8 +24,8 @@ public enum OpStatus
     VersionMismatch = 6,
 
     /// <summary>
-    /// The object would exceed <c>osd_max_object_size</c>, or the operation or its reply would exceed another limit. The message names the
-    /// limit.
+    /// The object would exceed <c>osd_max_object_size</c>, or the operation or its reply would exceed another limit.
+    /// The message names the limit.
     /// </summary>
     TooLarge = 7,
 
@@ -53,19 +53,20 @@ public enum OpStatus
     TimedOut = 16,
 
     /// <summary>
-    /// An operation that both writes and reads was applied exactly once, but its results were lost in transit. Read the object again.
+    /// An operation that both writes and reads was applied exactly once, but its results were lost in transit. Read the
+    /// object again.
     /// </summary>
     ResultsLost = 17,
 
     /// <summary>
-    /// A write was resent so late that its PG no longer knows whether it was applied. It will not be applied later; check the object before
-    /// retrying.
+    /// A write was resent so late that its PG no longer knows whether it was applied. It will not be applied later;
+    /// check the object before retrying.
     /// </summary>
     OutcomeUnknown = 18,
 
     /// <summary>
-    /// The object is the first underlying object of a striped object, but the operation treats it as the entire striped object. See
-    /// <see cref="StripedObjectFormat"/>.
+    /// The object is the first underlying object of a striped object, but the operation treats it as the entire striped
+    /// object. See <see cref="StripedObjectFormat"/>.
     /// </summary>
     Striped = 19,
 

@@ -1,9 +1,13 @@
 namespace Cairn.Objects.Operations;
 
-/// <summary>Performs the checks that need only the request itself. They run once, before the request waits for anything.</summary>
+/// <summary>
+/// Performs the checks that need only the request itself. They run once, before the request waits for anything.
+/// </summary>
 public static class OpValidator
 {
-    /// <summary>Reading a page takes about a millisecond, and operations are not preempted, so all other PGs of the shard wait.</summary>
+    /// <summary>
+    /// Reading a page takes about a millisecond, and operations are not preempted, so all other PGs of the shard wait.
+    /// </summary>
     private const int MaxOmapPages = 16;
 
     /// <returns>Null if the request is well formed.</returns>
@@ -14,18 +18,21 @@ public static class OpValidator
             return CreateInvalidArgument("the request has no client ID"); // In the log, client 0 has a special meaning.
         }
 
-        return op.Object is null ? ValidatePgSteps(op) : ValidateObject(op, op.Object, limits) ?? ValidateSteps(op.Steps, limits);
+        return op.Object is null
+            ? ValidatePgSteps(op)
+            : ValidateObject(op, op.Object, limits) ?? ValidateSteps(op.Steps, limits);
     }
 
     /// <remarks>
-    /// Only one step is allowed. Permissions are checked against that step, and a thousand pages would delay the other PGs and not fit in a
-    /// reply.
+    /// Only one step is allowed. Permissions are checked against that step, and a thousand pages would delay the other
+    /// PGs and not fit in a reply.
     /// </remarks>
     private static OpError? ValidatePgSteps(OsdOp op)
     {
         if (op.Steps.Count > 0 && !op.Steps[0].Traits.HasFlag(StepTraits.TargetsPg))
         {
-            return CreateInvalidArgument("the step applies to an object, but the operation does not specify one").WithStep(op.Steps, 0);
+            return CreateInvalidArgument("the step applies to an object, but the operation does not specify one")
+                .WithStep(op.Steps, 0);
         }
 
         if (op.Steps.Count != 1)
@@ -33,11 +40,13 @@ public static class OpValidator
             return CreateInvalidArgument($"a PG operation must have exactly one step, but has {op.Steps.Count}");
         }
 
-        ObjectId? after = (op.Steps[0] as ListObjectsOp)?.After ?? (op.Steps[0] as ListChangedObjectsOp)?.After
+        ObjectId? after = (op.Steps[0] as ListObjectsOp)?.After
+            ?? (op.Steps[0] as ListChangedObjectsOp)?.After
             ?? (op.Steps[0] as ListIntentsOp)?.After;
-        string? fault = after is not null && after.Pool != op.Pg.Pool
-            ? $"the listing cursor belongs to pool {after.Pool}, but the PG belongs to pool {op.Pg.Pool}"
-            : op.Steps[0].ValidationError;
+        string? fault =
+            after is not null && after.Pool != op.Pg.Pool
+                ? $"the listing cursor belongs to pool {after.Pool}, but the PG belongs to pool {op.Pg.Pool}"
+                : op.Steps[0].ValidationError;
         return fault is null ? null : CreateInvalidArgument(fault).WithStep(op.Steps, 0);
     }
 
@@ -55,7 +64,9 @@ public static class OpValidator
 
         if (OmapKeyEncoding.IsBinary(id.Name) || OmapKeyEncoding.IsBinary(id.Namespace))
         {
-            return CreateInvalidArgument("the object name or namespace contains an unpaired surrogate and cannot be encoded as UTF-8");
+            return CreateInvalidArgument(
+                "the object name or namespace contains an unpaired surrogate and cannot be encoded as UTF-8"
+            );
         }
 
         // An object that was created with a longer name before the limit was lowered can still be read and removed.
@@ -64,8 +75,10 @@ public static class OpValidator
             : ObjectLimits.MaxNameBytes;
         if (OmapKeyEncoding.GetByteCount(id.Name) is var bytes && bytes > nameMax)
         {
-            return new(OpStatus.NameTooLong,
-                $"the object name is {bytes} bytes long, which exceeds the limit of {nameMax} (osd_max_object_name_len)");
+            return new(
+                OpStatus.NameTooLong,
+                $"the object name is {bytes} bytes long, which exceeds the limit of {nameMax} (osd_max_object_name_len)"
+            );
         }
 
         if (OmapKeyEncoding.GetByteCount(id.Namespace) > ObjectLimits.MaxNamespaceBytes)
@@ -73,13 +86,14 @@ public static class OpValidator
             return new(
                 OpStatus.NameTooLong,
                 $"the namespace name is {OmapKeyEncoding.GetByteCount(id.Namespace)} bytes long, "
-                + $"which exceeds the limit of {ObjectLimits.MaxNamespaceBytes}");
+                    + $"which exceeds the limit of {ObjectLimits.MaxNamespaceBytes}"
+            );
         }
 
         return id.Snapshot == ObjectId.Head ? null
             : op.IsWrite ? CreateInvalidArgument("cannot write to a snapshot")
             : op.Steps.Any(static s => s.Traits.HasFlag(StepTraits.Standalone) || s is AssertLockOp)
-            ? CreateInvalidArgument("a snapshot has no locks or watches")
+                ? CreateInvalidArgument("a snapshot has no locks or watches")
             : null;
     }
 
@@ -93,7 +107,9 @@ public static class OpValidator
 
         if (steps.Count > limits.MaxSteps)
         {
-            return CreateInvalidArgument($"the operation has {steps.Count} steps, which exceeds the limit of {limits.MaxSteps}");
+            return CreateInvalidArgument(
+                $"the operation has {steps.Count} steps, which exceeds the limit of {limits.MaxSteps}"
+            );
         }
 
         if (steps.Count > 1 && steps.Any(static s => s is RollbackOp))
@@ -101,15 +117,23 @@ public static class OpValidator
             return CreateInvalidArgument("a restore cannot be combined with other steps");
         }
 
-        if (steps.Count > 1 && steps.FirstOrDefault(static s => s.Traits.HasFlag(StepTraits.Standalone)) is { } standalone)
+        if (
+            steps.Count > 1
+            && steps.FirstOrDefault(static s => s.Traits.HasFlag(StepTraits.Standalone)) is { } standalone
+        )
         {
             return CreateInvalidArgument($"a {standalone.Kind} step cannot be combined with other steps");
         }
 
-        if (steps.Count > MaxOmapPages
-            && steps.Count(static s => s is OmapGetRangeOp or OmapRemoveRangeOp) is > MaxOmapPages and int pages)
+        if (
+            steps.Count > MaxOmapPages
+            && steps.Count(static s => s is OmapGetRangeOp or OmapRemoveRangeOp) is > MaxOmapPages and int pages
+        )
         {
-            return new(OpStatus.TooLarge, $"the operation reads {pages} omap pages, which exceeds the limit of {MaxOmapPages}");
+            return new(
+                OpStatus.TooLarge,
+                $"the operation reads {pages} omap pages, which exceeds the limit of {MaxOmapPages}"
+            );
         }
 
         // The cost of each listing follows the object's extents, however small the range.
@@ -135,7 +159,10 @@ public static class OpValidator
 
         if (repeated > ObjectLimits.MaxWriteSameBytes)
         {
-            return new(OpStatus.TooLarge, $"the write-same steps fill {repeated} bytes; the limit is {ObjectLimits.MaxWriteSameBytes}");
+            return new(
+                OpStatus.TooLarge,
+                $"the write-same steps fill {repeated} bytes; the limit is {ObjectLimits.MaxWriteSameBytes}"
+            );
         }
 
         if (attributes > limits.MaxAttributeBytes)
@@ -143,14 +170,16 @@ public static class OpValidator
             return new(
                 OpStatus.TooLarge,
                 $"the operation changes {attributes} bytes of xattrs and omap entries, "
-                + $"which exceeds the limit of {limits.MaxAttributeBytes}");
+                    + $"which exceeds the limit of {limits.MaxAttributeBytes}"
+            );
         }
 
         return payload > limits.MaxOperationBytes
             ? new(
                 OpStatus.TooLarge,
                 $"the operation has a payload of {payload} bytes, which exceeds the limit of {limits.MaxOperationBytes} "
-                + "(osd_max_write_size)")
+                    + "(osd_max_write_size)"
+            )
             : null;
     }
 

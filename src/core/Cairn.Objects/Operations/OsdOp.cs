@@ -8,29 +8,33 @@ namespace Cairn.Objects.Operations;
 public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpoch, IReadOnlyList<ObjectOp> Steps)
 {
     /// <summary>
-    /// The latest backoff for the PG that the client has honored, or <see cref="NoBackoff"/> before the first one. 0 means that the client
-    /// does not support backoff.
+    /// The latest backoff for the PG that the client has honored, or <see cref="NoBackoff"/> before the first one. 0
+    /// means that the client does not support backoff.
     /// </summary>
     public uint Backoff { get; init; }
 
     public const uint NoBackoff = 1;
 
     /// <summary>
-    /// No PG forgets a request this quickly. A request that was delayed for longer may have been resent, executed elsewhere and forgotten
-    /// in the meantime, even if it was the first attempt when it was sent.
+    /// No PG forgets a request this quickly. A request that was delayed for longer may have been resent, executed
+    /// elsewhere and forgotten in the meantime, even if it was the first attempt when it was sent.
     /// </summary>
     private const long NegligibleDelayMs = 100;
 
-    /// <summary>The time since the request was first sent. 0 means that it was just sent and cannot have been executed before.</summary>
+    /// <summary>
+    /// The time since the request was first sent. 0 means that it was just sent and cannot have been executed before.
+    /// </summary>
     /// <remarks>
-    /// If the age were too low, a PG could mistake a request that it has forgotten for a new one and execute it twice. Every delay is
-    /// therefore added to the age (see <see cref="WithDelay"/>). The only exception is the transit time of a gRPC request.
+    /// If the age were too low, a PG could mistake a request that it has forgotten for a new one and execute it twice.
+    /// Every delay is therefore added to the age (see <see cref="WithDelay"/>). The only exception is the transit time
+    /// of a gRPC request.
     /// </remarks>
     public uint AgeMs { get; init; }
 
     /// <summary>
-    /// The newest <see cref="OsdOpReply.SnapshotEpoch"/> that the client has received, if it does not have that map yet; otherwise none.
-    /// The operation waits until the OSD has that map, so that a snapshot never contains a write without the writes that it depends on.
+    /// The newest <see cref="OsdOpReply.SnapshotEpoch"/> that the client has received, if it does not have that map
+    /// yet; otherwise none. The operation waits until the OSD has that map, so that a snapshot never contains a write
+    /// without the writes that it depends on.
     /// </summary>
     public Epoch SnapshotEpoch { get; init; }
 
@@ -38,8 +42,8 @@ public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpo
     public Epoch RequiredEpoch => SnapshotEpoch > MapEpoch ? SnapshotEpoch : MapEpoch;
 
     /// <summary>
-    /// The epoch of the client's map when it first issued the operation. Resends keep this epoch, so a client that has lost a namespace in
-    /// the meantime cannot get its old writes accepted by acquiring the namespace again.
+    /// The epoch of the client's map when it first issued the operation. Resends keep this epoch, so a client that has
+    /// lost a namespace in the meantime cannot get its old writes accepted by acquiring the namespace again.
     /// </summary>
     public Epoch StartEpoch
     {
@@ -47,7 +51,9 @@ public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpo
         init => field = value == MapEpoch ? Epoch.None : value;
     }
 
-    /// <summary>The pool's entry in <see cref="OsdMap.PoolIdentities"/> according to the client, or 0 if it is not checked.</summary>
+    /// <summary>
+    /// The pool's entry in <see cref="OsdMap.PoolIdentities"/> according to the client, or 0 if it is not checked.
+    /// </summary>
     public ulong PoolIdentity { get; init; }
 
     /// <summary>The client's span, if the client is tracing this operation.</summary>
@@ -55,10 +61,16 @@ public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpo
 
     public bool IsWrite => Steps.Any(static s => s.IsWrite);
 
-    /// <summary>Returns the request with its age increased by a delay in transit, or in a queue outside its PG.</summary>
-    public OsdOp WithDelay(long delayMs) => delayMs <= 0 || (AgeMs == 0 && delayMs < NegligibleDelayMs)
-        ? this
-        : this with { AgeMs = AgeMs + (uint)Math.Min(delayMs, uint.MaxValue - AgeMs) };
+    /// <summary>
+    /// Returns the request with its age increased by a delay in transit, or in a queue outside its PG.
+    /// </summary>
+    public OsdOp WithDelay(long delayMs) =>
+        delayMs <= 0 || (AgeMs == 0 && delayMs < NegligibleDelayMs)
+            ? this
+            : this with
+            {
+                AgeMs = AgeMs + (uint)Math.Min(delayMs, uint.MaxValue - AgeMs),
+            };
 }
 
 /// <summary>The result of one step.</summary>
@@ -79,15 +91,25 @@ public sealed record StepResult(OpStatus Status)
     /// <summary>Whether more entries follow those that a range or listing returned.</summary>
     public bool More { get; init; }
 
-    /// <summary>The cursor to continue a listing after. If null, continue after the last of <see cref="Objects"/>.</summary>
+    /// <summary>
+    /// The cursor to continue a listing after. If null, continue after the last of <see cref="Objects"/>.
+    /// </summary>
     public ObjectId? ListedTo { get; init; }
 }
 
 /// <summary>The reply to an <see cref="OsdOp"/>.</summary>
 /// <param name="Version">The object's version after a write, or the version that was read.</param>
 /// <param name="Message">If the status is not Ok, a human-readable description of which step failed and why.</param>
-public sealed record OsdOpReply(RequestId Id, OpStatus Status, Eversion Version, IReadOnlyList<StepResult> Results, string Message = "")
+public sealed record OsdOpReply(
+    RequestId Id,
+    OpStatus Status,
+    Eversion Version,
+    IReadOnlyList<StepResult> Results,
+    string Message = ""
+)
 {
-    /// <summary>The epoch in which the newest snapshot was created, if that is newer than the request's map; otherwise none.</summary>
+    /// <summary>
+    /// The epoch in which the newest snapshot was created, if that is newer than the request's map; otherwise none.
+    /// </summary>
     public Epoch SnapshotEpoch { get; init; }
 }

@@ -2,12 +2,14 @@ using Cairn.Maps.Auth;
 
 namespace Cairn.Objects.Operations;
 
-/// <summary>Makes a PG hold new operations on the given namespaces. The version in the reply identifies the pause.</summary>
+/// <summary>
+/// Makes a PG hold new operations on the given namespaces. The version in the reply identifies the pause.
+/// </summary>
 /// <remarks>
-/// This makes a snapshot point-in-time consistent for clients that coordinate their writes with each other. The client that creates the
-/// snapshot pauses every PG, has the monitors create the snapshot, and resumes every PG. A write that is not in the snapshot was therefore
-/// acknowledged after all PGs had paused. Any write that depends on it is held until its PG has the map with the snapshot, so it is not in
-/// the snapshot either.
+/// This makes a snapshot point-in-time consistent for clients that coordinate their writes with each other. The client
+/// that creates the snapshot pauses every PG, has the monitors create the snapshot, and resumes every PG. A write that
+/// is not in the snapshot was therefore acknowledged after all PGs had paused. Any write that depends on it is held
+/// until its PG has the map with the snapshot, so it is not in the snapshot either.
 /// </remarks>
 public sealed record PauseOp(IReadOnlyList<string> PausedNamespaces) : ObjectOp
 {
@@ -31,14 +33,18 @@ public sealed record PauseOp(IReadOnlyList<string> PausedNamespaces) : ObjectOp
     public override string? ValidationError => ValidateNamespaces(PausedNamespaces);
 
     internal static string? ValidateNamespaces(IReadOnlyList<string> namespaces) =>
-        namespaces.Count is > 0 and <= MaxNamespaces ? null : $"expected 1 to {MaxNamespaces} namespaces, got {namespaces.Count}";
+        namespaces.Count is > 0 and <= MaxNamespaces
+            ? null
+            : $"expected 1 to {MaxNamespaces} namespaces, got {namespaces.Count}";
 }
 
 /// <summary>
-/// Ends a pause. Returns <see cref="OpStatus.NotFound"/> if the pause had already ended, in which case a snapshot created in the meantime
-/// may be inconsistent.
+/// Ends a pause. Returns <see cref="OpStatus.NotFound"/> if the pause had already ended, in which case a snapshot
+/// created in the meantime may be inconsistent.
 /// </summary>
-/// <param name="PausedNamespaces">The namespaces of the <see cref="PauseOp"/>. The client's capabilities are checked against them.</param>
+/// <param name="PausedNamespaces">
+/// The namespaces of the <see cref="PauseOp"/>. The client's capabilities are checked against them.
+/// </param>
 /// <param name="Pause">The version from the reply to the pause.</param>
 public sealed record ResumeOp(IReadOnlyList<string> PausedNamespaces, Eversion Pause) : ObjectOp
 {

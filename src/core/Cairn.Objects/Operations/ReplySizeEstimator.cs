@@ -1,6 +1,8 @@
 namespace Cairn.Objects.Operations;
 
-/// <summary>Estimates the size of replies. Limits on in-flight memory must account for that data before it is read.</summary>
+/// <summary>
+/// Estimates the size of replies. Limits on in-flight memory must account for that data before it is read.
+/// </summary>
 public static class ReplySizeEstimator
 {
     /// <summary>Objects are rarely larger than this.</summary>

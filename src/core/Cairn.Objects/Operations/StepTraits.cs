@@ -10,10 +10,14 @@ public enum StepTraits
     /// <summary>The step may modify the object.</summary>
     Writes = 1,
 
-    /// <summary>The step returns a result. For a resent write, the PG log has the results only if they are small.</summary>
+    /// <summary>
+    /// The step returns a result. For a resent write, the PG log has the results only if they are small.
+    /// </summary>
     ReturnsResult = 2,
 
-    /// <summary>The step uses the object's data or size. On a striped object, it would see only the first stripe unit.</summary>
+    /// <summary>
+    /// The step uses the object's data or size. On a striped object, it would see only the first stripe unit.
+    /// </summary>
     UsesData = 4,
 
     /// <summary>The step needs no space, so a full cluster still allows it.</summary>

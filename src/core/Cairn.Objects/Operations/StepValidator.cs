@@ -16,7 +16,9 @@ public static class StepValidator
     {
         // Only xattrs and omap entries have names. For them the payload is their values.
         IReadOnlyList<string> names = step.IsWrite ? step.Names : [];
-        return names.Count == 0 ? ObjectLimits.AttributeOverhead : names.Sum(static n => GetAttributeBytes(n, 0)) + step.PayloadBytes;
+        return names.Count == 0
+            ? ObjectLimits.AttributeOverhead
+            : names.Sum(static n => GetAttributeBytes(n, 0)) + step.PayloadBytes;
     }
 
     public static long GetAttributeBytes(string name, int valueBytes) =>
@@ -27,7 +29,12 @@ public static class StepValidator
             ? new(
                 OpStatus.TooLarge,
                 $"{length} bytes at offset {offset} extend beyond the maximum object size of {limits.MaxObjectBytes} bytes "
-                + (limits.MaxObjectBytes < 1UL << 32 ? "(osd_max_object_size)" : "(the highest possible osd_max_object_size)"))
+                    + (
+                        limits.MaxObjectBytes < 1UL << 32
+                            ? "(osd_max_object_size)"
+                            : "(the highest possible osd_max_object_size)"
+                    )
+            )
             : null;
 
     private static OpError? ValidateXattrName(string name)
@@ -44,13 +51,17 @@ public static class StepValidator
 
         if (OmapKeyEncoding.IsBinary(name))
         {
-            return CreateInvalidArgument("the xattr name contains an unpaired surrogate and cannot be encoded as UTF-8");
+            return CreateInvalidArgument(
+                "the xattr name contains an unpaired surrogate and cannot be encoded as UTF-8"
+            );
         }
 
         int bytes = OmapKeyEncoding.GetByteCount(name);
         return bytes > ObjectLimits.MaxXattrNameBytes
             ? new(
-                OpStatus.NameTooLong, $"the xattr name is {bytes} bytes long, which exceeds the limit of {ObjectLimits.MaxXattrNameBytes}")
+                OpStatus.NameTooLong,
+                $"the xattr name is {bytes} bytes long, which exceeds the limit of {ObjectLimits.MaxXattrNameBytes}"
+            )
             : null;
     }
 
@@ -59,24 +70,33 @@ public static class StepValidator
             ? new(
                 OpStatus.TooLarge,
                 $"the value of xattr '{name}' is {step.PayloadBytes} bytes long, which exceeds the limit of {limits.MaxXattrValueBytes} "
-                + "(osd_max_attr_size)")
+                    + "(osd_max_attr_size)"
+            )
             : null;
 
     private static OpError? ValidateOmapKeys(IReadOnlyList<string> keys, OpLimits limits) =>
         keys.Count > limits.MaxOmapEntries
-            ? new(OpStatus.TooLarge, $"the step has {keys.Count} omap keys, which exceeds the limit of {limits.MaxOmapEntries}")
+            ? new(
+                OpStatus.TooLarge,
+                $"the step has {keys.Count} omap keys, which exceeds the limit of {limits.MaxOmapEntries}"
+            )
             : keys.Select(key => ValidateOmapKey(key, limits)).FirstOrDefault(static fault => fault is not null);
 
     private static OpError? ValidateOmapKey(string key, OpLimits limits)
     {
         if (!OmapKeyEncoding.IsValid(key))
         {
-            return CreateInvalidArgument("an omap key contains an unpaired surrogate that does not come from a binary key");
+            return CreateInvalidArgument(
+                "an omap key contains an unpaired surrogate that does not come from a binary key"
+            );
         }
 
         int bytes = OmapKeyEncoding.GetByteCount(key);
         return bytes > limits.MaxOmapKeyBytes
-            ? new(OpStatus.NameTooLong, $"an omap key is {bytes} bytes long, which exceeds the limit of {limits.MaxOmapKeyBytes}")
+            ? new(
+                OpStatus.NameTooLong,
+                $"an omap key is {bytes} bytes long, which exceeds the limit of {limits.MaxOmapKeyBytes}"
+            )
             : null;
     }
 

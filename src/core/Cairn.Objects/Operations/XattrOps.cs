@@ -41,7 +41,8 @@ public sealed record GetXattrsOp : ObjectOp
 }
 
 /// <summary>
-/// Fails the operation unless the stored value compares with the given value as specified. A missing xattr is treated as empty.
+/// Fails the operation unless the stored value compares with the given value as specified. A missing xattr is treated
+/// as empty.
 /// </summary>
 public sealed record CompareXattrOp(string Name, Comparison Comparison, ReadOnlyMemory<byte> Value) : ObjectOp
 {

@@ -7,7 +7,11 @@ public static class ObjectCloneQuery
 {
     /// <summary>Returns the object's head and clones, newest first, or nothing if the object does not exist.</summary>
     /// <param name="head">The id of the head.</param>
-    public static IEnumerable<(ObjectId Id, ObjectStat Stat)> ListHeadAndClones(IObjectCatalog catalog, PgId pg, ObjectId head)
+    public static IEnumerable<(ObjectId Id, ObjectStat Stat)> ListHeadAndClones(
+        IObjectCatalog catalog,
+        PgId pg,
+        ObjectId head
+    )
     {
         for (ObjectId id = head; catalog.TryStat(pg, id, out ObjectStat stat); id = head.AtSnapshot(stat.OlderClone))
         {
@@ -22,7 +26,12 @@ public static class ObjectCloneQuery
     /// <summary>Finds the clone or head that serves a snapshot.</summary>
     /// <param name="head">The id of the head.</param>
     /// <returns>Null if the object did not exist at that snapshot.</returns>
-    public static (ObjectId Id, ObjectStat Stat)? FindAtSnapshot(IObjectCatalog catalog, PgId pg, ObjectId head, ulong snapshot)
+    public static (ObjectId Id, ObjectStat Stat)? FindAtSnapshot(
+        IObjectCatalog catalog,
+        PgId pg,
+        ObjectId head,
+        ulong snapshot
+    )
     {
         (ObjectId Id, ObjectStat Stat)? found = null;
         foreach ((ObjectId Id, ObjectStat Stat) state in ListHeadAndClones(catalog, pg, head))
@@ -39,18 +48,27 @@ public static class ObjectCloneQuery
     }
 
     /// <summary>
-    /// Lists the ranges where a head or clone may differ from the object at an older snapshot, in order and clipped to its size.
+    /// Lists the ranges where a head or clone may differ from the object at an older snapshot, in order and clipped to
+    /// its size.
     /// </summary>
     /// <param name="since">The older snapshot; 0 means before the object existed.</param>
     public static IReadOnlyList<StoredRange> ListChangesSince(
-        IObjectCatalog catalog, PgId pg, (ObjectId Id, ObjectStat Stat) state, ulong since)
+        IObjectCatalog catalog,
+        PgId pg,
+        (ObjectId Id, ObjectStat Stat) state,
+        ulong since
+    )
     {
         List<StoredRange> found = [];
         (ObjectId Id, ObjectStat Stat) newer = state;
         while (since <= newer.Stat.Since)
         {
             ObjectId older = state.Id.AtSnapshot(newer.Stat.OlderClone);
-            if (newer.Stat.OlderClone < since || newer.Stat.OlderClone == 0 || !catalog.TryStat(pg, older, out ObjectStat stat))
+            if (
+                newer.Stat.OlderClone < since
+                || newer.Stat.OlderClone == 0
+                || !catalog.TryStat(pg, older, out ObjectStat stat)
+            )
             {
                 return [new StoredRange(0, state.Stat.Size)]; // The object did not exist in that snapshot.
             }
@@ -73,9 +91,15 @@ public static class ObjectCloneQuery
         return joined;
     }
 
-    /// <summary>Lists the ranges where a head or clone may differ from the next older clone, in order and clipped to its size.</summary>
+    /// <summary>
+    /// Lists the ranges where a head or clone may differ from the next older clone, in order and clipped to its size.
+    /// </summary>
     public static IReadOnlyList<StoredRange> ListChangesSinceClone(
-        IObjectCatalog catalog, PgId pg, (ObjectId Id, ObjectStat Stat) older, ObjectStat newer)
+        IObjectCatalog catalog,
+        PgId pg,
+        (ObjectId Id, ObjectStat Stat) older,
+        ObjectStat newer
+    )
     {
         // Changes beyond the end of the shorter of the two were not recorded.
         ulong both = Math.Min(older.Stat.Size, newer.Size);

@@ -1,7 +1,8 @@
 namespace Cairn.Objects.Transactions;
 
 /// <summary>
-/// The objects that a transaction has referenced so far, in order. There is almost always just one, in which case no list is allocated.
+/// The objects that a transaction has referenced so far, in order. There is almost always just one, in which case no
+/// list is allocated.
 /// </summary>
 internal struct ObjectIdTable
 {

@@ -12,8 +12,8 @@ public sealed record CreateCollection : StoreOp;
 public sealed record RemoveCollection : StoreOp;
 
 /// <summary>
-/// Moves every object whose <c>stable_mod(hash, PgNum)</c> equals the child's seed to <paramref name="Child"/>, creating it if necessary.
-/// Metadata stays with the parent.
+/// Moves every object whose <c>stable_mod(hash, PgNum)</c> equals the child's seed to <paramref name="Child"/>,
+/// creating it if necessary. Metadata stays with the parent.
 /// </summary>
 public sealed record SplitCollection(PgId Child, uint PgNum) : StoreOp;
 
@@ -26,9 +26,8 @@ public sealed record TouchObject(ObjectId Object) : PerObjectStoreOp(Object);
 public sealed record WriteData(ObjectId Object, ulong Offset, ReadOnlyMemory<byte> Data) : PerObjectStoreOp(Object);
 
 /// <summary>
-/// Like <see cref="WriteData"/>, with the data that <paramref name="Source"/> has in the same range, which is not copied. The source must
-/// be
-/// the object's <see cref="ObjectId.PendingId"/>, and is left with a hole.
+/// Like <see cref="WriteData"/>, with the data that <paramref name="Source"/> has in the same range, which is not
+/// copied. The source must be the object's <see cref="ObjectId.PendingId"/>, and is left with a hole.
 /// </summary>
 public sealed record MoveData(ObjectId Object, ObjectId Source, ulong Offset, ulong Length) : PerObjectStoreOp(Object);
 
@@ -41,7 +40,9 @@ public sealed record TruncateData(ObjectId Object, ulong Size) : PerObjectStoreO
 /// <summary>Removes the object with its xattrs and omap. Has no effect if it does not exist.</summary>
 public sealed record RemoveObject(ObjectId Object) : PerObjectStoreOp(Object);
 
-/// <summary>Replaces <paramref name="Target"/> with a copy of <c>Object</c>, using copy-on-write if the store supports it.</summary>
+/// <summary>
+/// Replaces <paramref name="Target"/> with a copy of <c>Object</c>, using copy-on-write if the store supports it.
+/// </summary>
 public sealed record CloneObject(ObjectId Object, ObjectId Target) : PerObjectStoreOp(Object);
 
 /// <summary>Sets <see cref="ObjectStat.Since"/> and <see cref="ObjectStat.IsWhiteout"/> of the object's head.</summary>
@@ -62,12 +63,16 @@ public sealed record RemoveOmap(ObjectId Object, string Key) : PerObjectStoreOp(
 
 public sealed record ClearOmap(ObjectId Object) : PerObjectStoreOp(Object);
 
-/// <summary>Sets an entry of the PG's metadata (info, past intervals, missing set). Keys are ASCII and sorted in ordinal order.</summary>
+/// <summary>
+/// Sets an entry of the PG's metadata (info, past intervals, missing set). Keys are ASCII and sorted in ordinal order.
+/// </summary>
 public sealed record SetMeta(string Key, ReadOnlyMemory<byte> Value) : StoreOp;
 
 public sealed record RemoveMeta(string Key) : StoreOp;
 
-/// <summary>Removes metadata keys from <paramref name="From"/> (inclusive) to <paramref name="To"/> (exclusive).</summary>
+/// <summary>
+/// Removes metadata keys from <paramref name="From"/> (inclusive) to <paramref name="To"/> (exclusive).
+/// </summary>
 public sealed record RemoveMetaRange(string From, string To) : StoreOp;
 
 /// <summary>Sets one entry of the PG's log, which is sorted by version. Most entries are appended at the end.</summary>

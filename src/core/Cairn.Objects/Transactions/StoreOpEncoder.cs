@@ -170,8 +170,8 @@ internal struct StoreOpEncoder
 
     private void WriteObjectId(ObjectId id, ByteWriter writer)
     {
-        // Search backwards, since most operations are on the most recent object. A transaction has few objects, so a list is faster than a
-        // dictionary.
+        // Search backwards, since most operations are on the most recent object. A transaction has few objects, so a
+        // list is faster than a dictionary.
         for (int i = _objectIds.Count - 1; i >= 0 && i >= _objectIds.Count - 8; i--)
         {
             if (_objectIds[i].Equals(id))

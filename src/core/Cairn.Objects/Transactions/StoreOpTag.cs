@@ -1,7 +1,8 @@
 namespace Cairn.Objects.Transactions;
 
 /// <summary>
-/// The first byte of an encoded <see cref="StoreOp"/>. The values are part of the wire and disk formats and must never be reused.
+/// The first byte of an encoded <see cref="StoreOp"/>. The values are part of the wire and disk formats and must never
+/// be reused.
 /// </summary>
 internal enum StoreOpTag : byte
 {

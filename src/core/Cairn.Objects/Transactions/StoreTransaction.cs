@@ -2,7 +2,8 @@ namespace Cairn.Objects.Transactions;
 
 /// <summary>Changes to one PG's collection, applied in order and atomically.</summary>
 /// <remarks>
-/// A transaction only borrows its data and values. The store uses large data until it is durable, and copies the rest on submission.
+/// A transaction only borrows its data and values. The store uses large data until it is durable, and copies the rest
+/// on submission.
 /// </remarks>
 public sealed class StoreTransaction
 {

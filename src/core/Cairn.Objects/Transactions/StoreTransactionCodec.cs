@@ -4,13 +4,14 @@ using Cairn.Objects.Binary;
 namespace Cairn.Objects.Transactions;
 
 /// <summary>
-/// Encodes a store transaction as a header with all operations, followed by the data of the writes in order. The data stays in the caller's
-/// buffers, so that it reaches the socket or disk without being copied. Replication and the store's WAL both use this format.
+/// Encodes a store transaction as a header with all operations, followed by the data of the writes in order. The data
+/// stays in the caller's buffers, so that it reaches the socket or disk without being copied. Replication and the
+/// store's WAL both use this format.
 /// </summary>
 /// <remarks>
-/// The header contains the version (1), the number of operations, and the tag and fields of each (<see cref="StoreOpTag"/>). Each object id
-/// is written once: index 0 is followed by a new id, and index n refers to the n-th id. For a write, the header contains only the length of
-/// the data. Numbers are LEB128 varints.
+/// The header contains the version (1), the number of operations, and the tag and fields of each
+/// (<see cref="StoreOpTag"/>). Each object id is written once: index 0 is followed by a new id, and index n refers to
+/// the n-th id. For a write, the header contains only the length of the data. Numbers are LEB128 varints.
 /// </remarks>
 public static class StoreTransactionCodec
 {
@@ -20,9 +21,14 @@ public static class StoreTransactionCodec
     private const int MaxOps = 1 << 20;
 
     /// <summary>
-    /// Writes the header and, if <paramref name="payload"/> is not null, adds the data buffers of the writes to it in order.
+    /// Writes the header and, if <paramref name="payload"/> is not null, adds the data buffers of the writes to it in
+    /// order.
     /// </summary>
-    public static void Encode(StoreTransaction transaction, IBufferWriter<byte> header, ICollection<ReadOnlyMemory<byte>>? payload)
+    public static void Encode(
+        StoreTransaction transaction,
+        IBufferWriter<byte> header,
+        ICollection<ReadOnlyMemory<byte>>? payload
+    )
     {
         var writer = new ByteWriter(header);
         writer.WriteByte(Version);
@@ -40,7 +46,9 @@ public static class StoreTransactionCodec
 
     /// <summary>Decodes the output of <see cref="Encode"/>.</summary>
     /// <param name="payload">The data of all writes, contiguous. The transaction's writes are slices of it.</param>
-    /// <exception cref="MalformedDataException">The header or payload is truncated, too long, or otherwise invalid.</exception>
+    /// <exception cref="MalformedDataException">
+    /// The header or payload is truncated, too long, or otherwise invalid.
+    /// </exception>
     public static StoreTransaction Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
     {
         ReadOnlyMemory<byte> rest = payload;
@@ -48,18 +56,23 @@ public static class StoreTransactionCodec
         {
             if (length > rest.Length)
             {
-                throw new MalformedDataException($"truncated payload: a write needs {length} byte(s), but only {rest.Length} remain");
+                throw new MalformedDataException(
+                    $"truncated payload: a write needs {length} byte(s), but only {rest.Length} remain"
+                );
             }
 
             ReadOnlyMemory<byte> data = rest[..length];
             rest = rest[length..];
             return data;
         });
-        return rest.IsEmpty ? transaction : throw new MalformedDataException($"{rest.Length} unexpected trailing byte(s) in the payload");
+        return rest.IsEmpty
+            ? transaction
+            : throw new MalformedDataException($"{rest.Length} unexpected trailing byte(s) in the payload");
     }
 
     /// <summary>
-    /// Decodes a transaction whose data is stored elsewhere. <paramref name="data"/> returns the next write's data, given its length.
+    /// Decodes a transaction whose data is stored elsewhere. <paramref name="data"/> returns the next write's data,
+    /// given its length.
     /// </summary>
     /// <exception cref="MalformedDataException">The header is truncated, too long, or otherwise invalid.</exception>
     public static StoreTransaction Decode(ReadOnlySpan<byte> header, Func<int, ReadOnlyMemory<byte>> data)
@@ -68,7 +81,9 @@ public static class StoreTransactionCodec
         byte version = reader.ReadByte();
         if (version != Version)
         {
-            throw new MalformedDataException($"unsupported store transaction version {version}; this release supports version {Version}");
+            throw new MalformedDataException(
+                $"unsupported store transaction version {version}; this release supports version {Version}"
+            );
         }
 
         int count = reader.ReadCount(MaxOps);

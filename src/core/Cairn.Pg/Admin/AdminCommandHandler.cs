@@ -6,14 +6,22 @@ using Cairn.Pg.Scrub;
 namespace Cairn.Pg.Admin;
 
 /// <summary>Executes administrative commands on the primary.</summary>
-internal sealed class AdminCommandHandler(PgContext pg, LostObjectHandler lostObjects, RecoveryCoordinator coordinator, Scrubber scrubber)
+internal sealed class AdminCommandHandler(
+    PgContext pg,
+    LostObjectHandler lostObjects,
+    RecoveryCoordinator coordinator,
+    Scrubber scrubber
+)
 {
     public void OnCommand(AdminCommand command)
     {
         bool canWait = command is ScrubCommand && pg.IsPrimary; // A scrub waits until the PG is clean.
         if (!pg.IsActive && !canWait)
         {
-            pg.LogEvent(PgEventLevel.Warning, $"cannot execute {command.GetType().Name}: this OSD is not the active primary");
+            pg.LogEvent(
+                PgEventLevel.Warning,
+                $"cannot execute {command.GetType().Name}: this OSD is not the active primary"
+            );
             return;
         }
 

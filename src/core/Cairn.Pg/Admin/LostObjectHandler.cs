@@ -12,13 +12,21 @@ using Cairn.Pg.Writes;
 
 namespace Cairn.Pg.Admin;
 
-/// <summary>Deletes unfound objects, or reverts them to their newest surviving versions, when an administrator marks them lost.</summary>
+/// <summary>
+/// Deletes unfound objects, or reverts them to their newest surviving versions, when an administrator marks them lost.
+/// </summary>
 /// <remarks>
-/// A revert reads the newest older copy completely, and continues with the next if that fails. It pulls a readable copy to the primary, and
-/// gives it a new version. The object stays unfound until that last step, so an interrupted revert can be repeated.
+/// A revert reads the newest older copy completely, and continues with the next if that fails. It pulls a readable copy
+/// to the primary, and gives it a new version. The object stays unfound until that last step, so an interrupted revert
+/// can be repeated.
 /// </remarks>
 internal sealed class LostObjectHandler(
-    PgContext pg, ObjectLockTable locks, WriteReplicator writeReplicator, MissingLocator missingLocator, RecoveryManager recoveryManager)
+    PgContext pg,
+    ObjectLockTable locks,
+    WriteReplicator writeReplicator,
+    MissingLocator missingLocator,
+    RecoveryManager recoveryManager
+)
 {
     /// <summary>The objects that are waiting to be reverted, each with the version that was marked lost.</summary>
     private readonly SortedDictionary<ObjectId, Eversion> _lostVersions = [];
@@ -50,7 +58,10 @@ internal sealed class LostObjectHandler(
     {
         if (!pg.Backend.HasWholeCopies)
         {
-            pg.LogEvent(PgEventLevel.Warning, "cannot revert objects in an erasure-coded pool; they can only be deleted");
+            pg.LogEvent(
+                PgEventLevel.Warning,
+                "cannot revert objects in an erasure-coded pool; they can only be deleted"
+            );
             return;
         }
 
@@ -65,7 +76,9 @@ internal sealed class LostObjectHandler(
         ContinueRevert();
     }
 
-    /// <summary>Logs the command, and invalidates the PG's counts, because the sizes of the lost versions are unknown.</summary>
+    /// <summary>
+    /// Logs the command, and invalidates the PG's counts, because the sizes of the lost versions are unknown.
+    /// </summary>
     private void RecordLoss(int objectCount, string action)
     {
         if (objectCount > 0)
@@ -119,8 +132,8 @@ internal sealed class LostObjectHandler(
     }
 
     /// <summary>
-    /// Selects the next unfound objects, so that no more are being read than may be recovered at once. Forgets the objects that it passes
-    /// if they no longer need their lost version.
+    /// Selects the next unfound objects, so that no more are being read than may be recovered at once. Forgets the
+    /// objects that it passes if they no longer need their lost version.
     /// </summary>
     private List<MissingItem> SelectReadyObjects()
     {
@@ -161,7 +174,10 @@ internal sealed class LostObjectHandler(
         int remaining = _lostVersions.Keys.Count(pg.Missing.Contains);
         if (remaining > 0)
         {
-            pg.LogEvent(PgEventLevel.Warning, $"canceled the revert of {remaining} unfound object(s), because {reason}");
+            pg.LogEvent(
+                PgEventLevel.Warning,
+                $"canceled the revert of {remaining} unfound object(s), because {reason}"
+            );
         }
 
         ForgetRevert();
@@ -192,7 +208,9 @@ internal sealed class LostObjectHandler(
 
         if (!_isReadable.ContainsKey(best))
         {
-            recoveryManager.StartCheck(best.Object, best.Version, best.Holder, isReadable => OnCopyRead(best, isReadable));
+            recoveryManager.StartCheck(best.Object, best.Version, best.Holder, isReadable =>
+                OnCopyRead(best, isReadable)
+            );
             return;
         }
 
@@ -263,7 +281,14 @@ internal sealed class LostObjectHandler(
 
     private void Delete(MissingItem item)
     {
-        var entry = new LogEntry(LogEntryKind.LostDelete, item.Object, writeReplicator.NextVersion, item.Need, default, pg.Now.UnixMs);
+        var entry = new LogEntry(
+            LogEntryKind.LostDelete,
+            item.Object,
+            writeReplicator.NextVersion,
+            item.Need,
+            default,
+            pg.Now.UnixMs
+        );
         foreach (PeerId osd in pg.Replicas)
         {
             pg.Peers[osd].Missing?.Remove(item.Object);
@@ -275,7 +300,14 @@ internal sealed class LostObjectHandler(
     /// <summary>Gives the primary's copy a new version, because its old version is no longer in the log.</summary>
     private void RevertToLocalCopy(MissingItem item)
     {
-        var entry = new LogEntry(LogEntryKind.LostRevert, item.Object, writeReplicator.NextVersion, item.Need, default, pg.Now.UnixMs);
+        var entry = new LogEntry(
+            LogEntryKind.LostRevert,
+            item.Object,
+            writeReplicator.NextVersion,
+            item.Need,
+            default,
+            pg.Now.UnixMs
+        );
         foreach (PeerId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
@@ -290,13 +322,20 @@ internal sealed class LostObjectHandler(
 
     private void Submit(LogEntry entry, StoreOp change, long objectDelta)
     {
-        // The missing set is stored atomically with the change. Otherwise a crash could leave the object neither present nor missing.
+        // The missing set is stored atomically with the change. Otherwise a crash could leave the object neither
+        // present nor missing.
         recoveryManager.CancelPull(entry.Object);
         pg.Missing.Remove(entry.Object);
         var missingUpdate = new StoreTransaction();
         PgStorage.AddMissingUpdate(missingUpdate, pg.Missing, entry.Object);
 
-        writeReplicator.SubmitInternal(entry, new StoreTransaction().Add(change), objectDelta, byteDelta: 0, missingUpdate);
+        writeReplicator.SubmitInternal(
+            entry,
+            new StoreTransaction().Add(change),
+            objectDelta,
+            byteDelta: 0,
+            missingUpdate
+        );
         pg.Recount = null;
         writeReplicator.DeferCleanUntilCommitted(entry.Version);
         locks.RetryWaiting(entry.Object);

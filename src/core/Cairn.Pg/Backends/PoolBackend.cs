@@ -13,15 +13,18 @@ using Cairn.Pg.Scrub;
 namespace Cairn.Pg.Backends;
 
 /// <summary>
-/// Everything in which the types of pools differ. The rest of a PG deals with log entries, versions and attributes, which are the same on
-/// all of its copies. Where a method has a default, it is that of a copy that holds whole objects and applies each write at once.
+/// Everything in which the types of pools differ. The rest of a PG deals with log entries, versions and attributes,
+/// which are the same on all of its copies. Where a method has a default, it is that of a copy that holds whole objects
+/// and applies each write at once.
 /// </summary>
 internal abstract class PoolBackend
 {
     /// <summary>The number of different shards that hold an object's data between them. It is 1 for replicas.</summary>
     public abstract int DataShards { get; }
 
-    /// <summary>Whether every copy holds whole objects, so that one push serves all and a failed one is the fault of its source.</summary>
+    /// <summary>
+    /// Whether every copy holds whole objects, so that one push serves all and a failed one is the fault of its source.
+    /// </summary>
     public bool HasWholeCopies => DataShards == 1;
 
     /// <summary>The PG's own objects and metadata in the store.</summary>
@@ -39,27 +42,25 @@ internal abstract class PoolBackend
     /// <summary>The objects that too few known copies have.</summary>
     public abstract IEnumerable<MissingItem> Unfound { get; }
 
-    /// <summary>Chooses the authoritative log and the acting set. Returns null if the known copies are not enough.</summary>
+    /// <summary>
+    /// Chooses the authoritative log and the acting set. Returns null if the known copies are not enough.
+    /// </summary>
     public abstract ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies);
 
     /// <summary>Adds what must be stored before the result of a log merge.</summary>
-    public virtual void OnLogMerged(StoreTransaction transaction, LogMergeResult result)
-    {
-    }
+    public virtual void OnLogMerged(StoreTransaction transaction, LogMergeResult result) { }
 
     /// <summary>Hands the state of a child's objects over to it in a split.</summary>
     public virtual void SplitOut(
-        PoolBackend child, Func<ObjectId, bool> belongsToChild, StoreTransaction childTransaction, StoreTransaction parentTransaction)
-    {
-    }
+        PoolBackend child,
+        Func<ObjectId, bool> belongsToChild,
+        StoreTransaction childTransaction,
+        StoreTransaction parentTransaction
+    ) { }
 
-    public virtual void EndInterval()
-    {
-    }
+    public virtual void EndInterval() { }
 
-    public virtual void OnTick()
-    {
-    }
+    public virtual void OnTick() { }
 
     /// <summary>Completes a message that is about to be sent.</summary>
     public virtual PgMessage Address(PeerId to, PgMessage message) => message;
@@ -74,62 +75,77 @@ internal abstract class PoolBackend
     /// <summary>Whether enough copies have an object that the primary has.</summary>
     public virtual bool IsReadable(ObjectId id) => true;
 
-    /// <summary>Like <see cref="IsReadable"/>, but false if any part of it is known to be damaged on too many of them.</summary>
+    /// <summary>
+    /// Like <see cref="IsReadable"/>, but false if any part of it is known to be damaged on too many of them.
+    /// </summary>
     public virtual bool IsRecoverable(ObjectId id) => true;
 
     /// <summary>Whether the object may be written although some copies may be missing it.</summary>
     public abstract bool CanWriteDegraded(ObjectId id);
 
     /// <summary>Called before each execution of an operation.</summary>
-    public virtual void BeginExecution(WaitingOp op, ObjectId id)
-    {
-    }
+    public virtual void BeginExecution(WaitingOp op, ObjectId id) { }
 
     /// <summary>Returns whether the execution that just ended must be repeated, after <see cref="Gather"/>.</summary>
     /// <param name="changes">The changes that it has made.</param>
     public virtual bool NeedsGather(WaitingOp op, OpOutcome outcome, StoreTransaction changes) => false;
 
     /// <summary>Collects what <see cref="NeedsGather"/> has found to be necessary from other copies.</summary>
-    /// <param name="callback">Receives the error, or null. It is not called within this call, or after the interval has ended.</param>
+    /// <param name="callback">
+    /// Receives the error, or null. It is not called within this call, or after the interval has ended.
+    /// </param>
     public virtual void Gather(WaitingOp op, Action<string?> callback) => throw new NotSupportedException();
 
     /// <summary>Reads ranges of a head or clone for a client.</summary>
     /// <param name="callback">As for <see cref="Gather"/>. It also receives the data.</param>
     public abstract void Read(
-        WaitingOp op, ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback);
+        WaitingOp op,
+        ObjectId state,
+        IReadOnlyList<DataExtent> extents,
+        Action<string?, ReadOnlyMemory<byte>[]> callback
+    );
 
-    /// <summary>Translates an operation's changes into those of each shard, or returns null if all copies get the same.</summary>
+    /// <summary>
+    /// Translates an operation's changes into those of each shard, or returns null if all copies get the same.
+    /// </summary>
     public virtual StoreTransaction[]? Encode(WaitingOp op, StoreTransaction changes) => null;
 
     /// <summary>Adds what must precede a write from the primary, before the log is trimmed for it.</summary>
-    public virtual void BeginWrite(StoreTransaction transaction)
-    {
-    }
+    public virtual void BeginWrite(StoreTransaction transaction) { }
 
     /// <summary>Adds a write's changes to the transaction that logs it on this copy.</summary>
-    public virtual void AddWrite(StoreTransaction transaction, LogEntry entry, StoreTransaction changes) => transaction.Append(changes);
+    public virtual void AddWrite(StoreTransaction transaction, LogEntry entry, StoreTransaction changes) =>
+        transaction.Append(changes);
 
     /// <summary>Called on the primary when the writes up to a version are durable on all copies.</summary>
-    /// <returns>False if their effect is not visible in the catalog until the next input. A tick then follows at once.</returns>
+    /// <returns>
+    /// False if their effect is not visible in the catalog until the next input. A tick then follows at once.
+    /// </returns>
     public virtual bool TryCommit(Eversion version) => true;
 
     /// <summary>Finds a peer from which the primary can recover an object, preferring the acting set.</summary>
     /// <param name="mayGuess">Whether to consider peers whose log does not show whether they have it.</param>
     public abstract PeerId? FindSource(ObjectId id, Eversion need, bool mayGuess);
 
-    /// <summary>Builds one chunk of an object from this copy. It needs <see cref="CompletePush"/> on the primary.</summary>
+    /// <summary>
+    /// Builds one chunk of an object from this copy. It needs <see cref="CompletePush"/> on the primary.
+    /// </summary>
     /// <param name="callback">Receives the push, or null and the reason why it cannot be built.</param>
     public abstract void BuildPush(
-        ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback);
+        ObjectId id,
+        Eversion version,
+        Eversion since,
+        ReadAhead? ahead,
+        TransferCursor from,
+        Action<Push?, string> callback
+    );
 
     /// <summary>Turns a chunk that any copy has built into one for this target.</summary>
     /// <inheritdoc cref="BuildPush"/>
     public virtual void CompletePush(Push push, PeerId target, Action<Push?, string> callback) => callback(push, "");
 
     /// <summary>Called when recovery is about to overwrite the local copy of an object.</summary>
-    public virtual void OnPushReceived(ObjectId id)
-    {
-    }
+    public virtual void OnPushReceived(ObjectId id) { }
 
     /// <summary>Returns how many bytes of an object's data this copy holds.</summary>
     public virtual ulong GetStoredBytes(ulong size) => size;
@@ -141,5 +157,8 @@ internal abstract class PoolBackend
     /// <summary>Compares the scrub results of all copies of an object.</summary>
     /// <returns>The inconsistency, or null if there is none.</returns>
     public abstract InconsistentObject? FindInconsistency(
-        ObjectId id, SortedDictionary<PeerId, ScrubEntry> copies, IEnumerable<PeerId> all);
+        ObjectId id,
+        SortedDictionary<PeerId, ScrubEntry> copies,
+        IEnumerable<PeerId> all
+    );
 }

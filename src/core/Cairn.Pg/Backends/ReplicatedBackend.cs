@@ -23,12 +23,13 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
     public override IObjectCatalog Catalog => pg.Environment.Catalog;
 
     /// <remarks>
-    /// Below min_size no clients are served. If that counted, this replica would be preferred over one that returns with writes that it
-    /// missed.
+    /// Below min_size no clients are served. If that counted, this replica would be preferred over one that returns
+    /// with writes that it missed.
     /// </remarks>
     public override bool IsActivationBinding => pg.HasMinSize;
 
-    public override IEnumerable<MissingItem> Unfound => pg.Missing.Items.Where(m => FindSource(m.Object, m.Need, mayGuess: true) is null);
+    public override IEnumerable<MissingItem> Unfound =>
+        pg.Missing.Items.Where(m => FindSource(m.Object, m.Need, mayGuess: true) is null);
 
     public override ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies)
     {
@@ -41,8 +42,8 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
     }
 
     /// <summary>
-    /// Whether an object may be written while some replicas are missing it. At least min_size acting OSDs, and no fewer than two, must have
-    /// a complete copy; otherwise the write waits for recovery.
+    /// Whether an object may be written while some replicas are missing it. At least min_size acting OSDs, and no fewer
+    /// than two, must have a complete copy; otherwise the write waits for recovery.
     /// </summary>
     public override bool CanWriteDegraded(ObjectId id)
     {
@@ -70,9 +71,14 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
 
     [Borrows(Until.RequestEnds)]
     public override void Read(
-        WaitingOp op, ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
+        WaitingOp op,
+        ObjectId state,
+        IReadOnlyList<DataExtent> extents,
+        Action<string?, ReadOnlyMemory<byte>[]> callback
+    )
     {
-        // A read's buffer is borrowed for one input. A write replies later than that, and so does an operation with more reads to wait for.
+        // A read's buffer is borrowed for one input. A write replies later than that, and so does an operation with
+        // more reads to wait for.
         bool repliesLater = op.IsWrite || extents.Count > 1;
         ReadPurpose purpose = repliesLater || InspectsData(op.Op.Steps) ? ReadPurpose.Client : ReadPurpose.ClientReply;
         var data = new ReadOnlyMemory<byte>[extents.Count];
@@ -104,20 +110,32 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
             }
         }
 
-        return (pg.Peers.All.FirstOrDefault(p => p.HasObject(id, need))
-            ?? pg.Peers.All.FirstOrDefault(p => mayGuess && pg.MissingLocator.MightHaveObject(p, id, need)))?.Id;
+        return (
+            pg.Peers.All.FirstOrDefault(p => p.HasObject(id, need))
+            ?? pg.Peers.All.FirstOrDefault(p => mayGuess && pg.MissingLocator.MightHaveObject(p, id, need))
+        )?.Id;
     }
 
     public override void BuildPush(
-        ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback) =>
-        PushBuilder.Build(pg, id, version, since, ahead, from, callback);
+        ObjectId id,
+        Eversion version,
+        Eversion since,
+        ReadAhead? ahead,
+        TransferCursor from,
+        Action<Push?, string> callback
+    ) => PushBuilder.Build(pg, id, version, since, ahead, from, callback);
 
     public override ScrubEntry AddToDigest(ScrubEntry entry, ulong seed, ulong offset, ReadOnlyMemory<byte> data) =>
-        entry with { DataDigest = Crc32C.Append(entry.DataDigest, data.Span) };
+        entry with
+        {
+            DataDigest = Crc32C.Append(entry.DataDigest, data.Span),
+        };
 
     public override InconsistentObject? FindInconsistency(
-        ObjectId id, SortedDictionary<PeerId, ScrubEntry> copies, IEnumerable<PeerId> all) =>
-        ScrubMapComparer.CompareCopies(id, pg.Whoami, copies, all);
+        ObjectId id,
+        SortedDictionary<PeerId, ScrubEntry> copies,
+        IEnumerable<PeerId> all
+    ) => ScrubMapComparer.CompareCopies(id, pg.Whoami, copies, all);
 
     private ReadOnlyMemory<byte> CopyForRequest(WaitingOp op, ReadOnlyMemory<byte> bytes)
     {
@@ -127,7 +145,8 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
     }
 
     /// <summary>
-    /// Whether a step looks at the bytes. Their read must not be deferred, or a bad block would throw inside the PG and stop the OSD.
+    /// Whether a step looks at the bytes. Their read must not be deferred, or a bad block would throw inside the PG and
+    /// stop the OSD.
     /// </summary>
     private static bool InspectsData(IReadOnlyList<ObjectOp> steps)
     {

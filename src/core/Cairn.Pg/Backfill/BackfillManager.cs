@@ -9,8 +9,13 @@ namespace Cairn.Pg.Backfill;
 /// <summary>Manages the backfills of the current interval. A paused backfill resumes where it stopped.</summary>
 /// <param name="canContinue">Returns false while backfill is paused, in which case no new work is started.</param>
 internal sealed class BackfillManager(
-    PgContext pg, ObjectLockTable locks, WriteReplicator writeReplicator, RecoveryManager recoveryManager, RecoveryScheduler scheduler,
-    Func<bool> canContinue)
+    PgContext pg,
+    ObjectLockTable locks,
+    WriteReplicator writeReplicator,
+    RecoveryManager recoveryManager,
+    RecoveryScheduler scheduler,
+    Func<bool> canContinue
+)
 {
     private readonly List<BackfillTask> _tasks = [];
 
@@ -27,8 +32,20 @@ internal sealed class BackfillManager(
 
     public void EndInterval() => _tasks.Clear();
 
-    public void Start() => _tasks.AddRange(IncompleteTargets.Where(o => FindTask(o) is null)
-        .Select(o => new BackfillTask(pg, locks, writeReplicator, recoveryManager, scheduler, this, pg.Peers[o])));
+    public void Start() =>
+        _tasks.AddRange(
+            IncompleteTargets
+                .Where(o => FindTask(o) is null)
+                .Select(o => new BackfillTask(
+                    pg,
+                    locks,
+                    writeReplicator,
+                    recoveryManager,
+                    scheduler,
+                    this,
+                    pg.Peers[o]
+                ))
+        );
 
     public BackfillTask? FindTask(PeerId osd) => _tasks.Find(t => t.Osd == osd);
 
@@ -61,7 +78,9 @@ internal sealed class BackfillManager(
         return false;
     }
 
-    /// <summary>Called when the object has no more uncommitted writes. Resumes work that was waiting to push it.</summary>
+    /// <summary>
+    /// Called when the object has no more uncommitted writes. Resumes work that was waiting to push it.
+    /// </summary>
     public void OnObjectQuiesced(ObjectId id)
     {
         recoveryManager.OnQuiesced(id);

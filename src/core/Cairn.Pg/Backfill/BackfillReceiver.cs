@@ -7,7 +7,8 @@ using Cairn.Pg.Peering;
 namespace Cairn.Pg.Backfill;
 
 /// <summary>
-/// The target's side of backfill. Lists its objects for the primary, removes those that it should not have, and records its progress.
+/// The target's side of backfill. Lists its objects for the primary, removes those that it should not have, and records
+/// its progress.
 /// </summary>
 internal sealed class BackfillReceiver(PgContext pg)
 {
@@ -19,12 +20,18 @@ internal sealed class BackfillReceiver(PgContext pg)
         }
 
         var objects = pg.Catalog.ListObjects(pg.Id, message.After, message.Max);
-        pg.Send(from, new BackfillDigest(
-            message.After, [.. objects.Select(static o => new ObjectVersion(o.Id, o.Stat.Version))], objects.Count < message.Max)
-        {
-            Pg = pg.Id,
-            Epoch = pg.Map.Epoch,
-        });
+        pg.Send(
+            from,
+            new BackfillDigest(
+                message.After,
+                [.. objects.Select(static o => new ObjectVersion(o.Id, o.Stat.Version))],
+                objects.Count < message.Max
+            )
+            {
+                Pg = pg.Id,
+                Epoch = pg.Map.Epoch,
+            }
+        );
     }
 
     public void OnRemove(PeerId from, BackfillRemove message)
@@ -40,8 +47,9 @@ internal sealed class BackfillReceiver(PgContext pg)
             transaction.Add(new RemoveObject(id));
         }
 
-        pg.Durability.Persist(
-            transaction, () => pg.Send(from, new BackfillRemoveReply(message.Sequence) { Pg = pg.Id, Epoch = pg.Map.Epoch }));
+        pg.Durability.Persist(transaction, () =>
+            pg.Send(from, new BackfillRemoveReply(message.Sequence) { Pg = pg.Id, Epoch = pg.Map.Epoch })
+        );
     }
 
     public void OnProgress(PeerId from, BackfillProgress message)
@@ -61,9 +69,9 @@ internal sealed class BackfillReceiver(PgContext pg)
             }
         }
 
-        pg.Save(
-            new StoreTransaction(),
-            () => pg.Send(from, new BackfillProgressReply(message.LastBackfill) { Pg = pg.Id, Epoch = pg.Map.Epoch }));
+        pg.Save(new StoreTransaction(), () =>
+            pg.Send(from, new BackfillProgressReply(message.LastBackfill) { Pg = pg.Id, Epoch = pg.Map.Epoch })
+        );
     }
 
     private bool IsFromPrimary(PeerId from) => pg.State is ReplicaActive && from == pg.Interval.Primary;

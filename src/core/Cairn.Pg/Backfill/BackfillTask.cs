@@ -11,13 +11,14 @@ using Cairn.Pg.Writes;
 namespace Cairn.Pg.Backfill;
 
 /// <summary>
-/// Backfills one target with an ordered scan: compares the target's objects with the local ones, pushes those that differ and removes those
-/// that no longer exist. The target receives writes to objects up to the scan position; for later objects it receives only the log entries.
+/// Backfills one target with an ordered scan: compares the target's objects with the local ones, pushes those that
+/// differ and removes those that no longer exist. The target receives writes to objects up to the scan position; for
+/// later objects it receives only the log entries.
 /// </summary>
 /// <remarks>
-/// Source: Ceph documentation, "Backfill". The local objects are listed again at each step, so no write can occur between the scan and the
-/// push. The target's list cannot change beyond the cursor. The target stores the position up to which backfill is complete
-/// (<c>last_backfill</c>).
+/// Source: Ceph documentation, "Backfill". The local objects are listed again at each step, so no write can occur
+/// between the scan and the push. The target's list cannot change beyond the cursor. The target stores the position up
+/// to which backfill is complete (<c>last_backfill</c>).
 /// </remarks>
 internal sealed class BackfillTask
 {
@@ -48,14 +49,28 @@ internal sealed class BackfillTask
     private ObjectId? _blockedOn;
     private bool _isPushingClones;
 
-    /// <summary>Resumes at the target's stored position. Objects that were scanned beyond it are scanned again.</summary>
+    /// <summary>
+    /// Resumes at the target's stored position. Objects that were scanned beyond it are scanned again.
+    /// </summary>
     public BackfillTask(
-        PgContext pg, ObjectLockTable locks, WriteReplicator writeReplicator, RecoveryManager recoveryManager, RecoveryScheduler scheduler,
+        PgContext pg,
+        ObjectLockTable locks,
+        WriteReplicator writeReplicator,
+        RecoveryManager recoveryManager,
+        RecoveryScheduler scheduler,
         BackfillManager manager,
-        Peer target)
+        Peer target
+    )
     {
-        (_pg, _locks, _writeReplicator, _recoveryManager, _scheduler, _manager, _target) = (pg, locks, writeReplicator, recoveryManager,
-            scheduler, manager, target);
+        (_pg, _locks, _writeReplicator, _recoveryManager, _scheduler, _manager, _target) = (
+            pg,
+            locks,
+            writeReplicator,
+            recoveryManager,
+            scheduler,
+            manager,
+            target
+        );
         _completedUpTo = _reportedUpTo = target.Info.LastBackfill;
         target.SetLastBackfillStarted(_completedUpTo);
         _digestUpTo = _completedUpTo.Last;
@@ -117,9 +132,10 @@ internal sealed class BackfillTask
             }
 
             ObjectVersion? remote = _digestIndex < _digest.Count ? _digest[_digestIndex] : null;
-            ObjectVersion? local = index < localObjects.Count
-                ? new ObjectVersion(localObjects[index].Id, localObjects[index].Stat.Version)
-                : null;
+            ObjectVersion? local =
+                index < localObjects.Count
+                    ? new ObjectVersion(localObjects[index].Id, localObjects[index].Stat.Version)
+                    : null;
             if (FindUncommittedRemoval(remote?.Object, local?.Object) is { } removed)
             {
                 _blockedOn = removed;
@@ -133,7 +149,10 @@ internal sealed class BackfillTask
                 return;
             }
 
-            int comparison = local is null ? 1 : remote is null ? -1 : local.Value.Object.CompareTo(remote.Value.Object);
+            int comparison =
+                local is null ? 1
+                : remote is null ? -1
+                : local.Value.Object.CompareTo(remote.Value.Object);
             if (comparison <= 0 && !TryBackfillObject(local!.Value, comparison == 0 ? remote : null))
             {
                 break;
@@ -152,19 +171,22 @@ internal sealed class BackfillTask
     }
 
     /// <summary>
-    /// Finds an object before the next one that has a removal in flight. Neither side lists such an object, and the target may not have
-    /// received the removal yet. If the target's last_backfill advanced past it and the removal were rolled back, the target would not know
-    /// that the object is missing.
+    /// Finds an object before the next one that has a removal in flight. Neither side lists such an object, and the
+    /// target may not have received the removal yet. If the target's last_backfill advanced past it and the removal
+    /// were rolled back, the target would not know that the object is missing.
     /// </summary>
     private ObjectId? FindUncommittedRemoval(ObjectId? remote, ObjectId? local)
     {
         ObjectId? next = remote is null || (local is not null && local.CompareTo(remote) < 0) ? local : remote;
-        return _locks.FindFirstUncommitted(id => !_target.LastBackfillStarted.Covers(id) && (next is null || id.CompareTo(next) < 0));
+        return _locks.FindFirstUncommitted(id =>
+            !_target.LastBackfillStarted.Covers(id) && (next is null || id.CompareTo(next) < 0)
+        );
     }
 
     /// <summary>
-    /// Whether writes to the object must wait for backfill. That is the case while it is being pushed to or removed from the target, and
-    /// when it is next and is waiting for in-flight writes; otherwise an object that is written continuously would never be pushed.
+    /// Whether writes to the object must wait for backfill. That is the case while it is being pushed to or removed
+    /// from the target, and when it is next and is waiting for in-flight writes; otherwise an object that is written
+    /// continuously would never be pushed.
     /// </summary>
     public bool IsBackfilling(ObjectId id) =>
         (_outstanding.Count > 0 && _outstanding.Contains(id)) || (_blockedOn is not null && _blockedOn.Equals(id));
@@ -258,10 +280,15 @@ internal sealed class BackfillTask
     {
         if (_recoveryManager.IsPushingClones(local.Object))
         {
-            return false; // Its clones are being pushed to another replica. That may take a long time, so do not block writes.
+            // Its clones are being pushed to another replica. That may take a long time, so do not block writes.
+            return false;
         }
 
-        if (!_locks.IsQuiesced(local.Object) || _recoveryManager.IsActive(local.Object) || _pg.Missing.Contains(local.Object))
+        if (
+            !_locks.IsQuiesced(local.Object)
+            || _recoveryManager.IsActive(local.Object)
+            || _pg.Missing.Contains(local.Object)
+        )
         {
             _blockedOn = local.Object;
             return false;
@@ -293,7 +320,8 @@ internal sealed class BackfillTask
             }
             else
             {
-                // The primary first recovers the object from another replica, then pushes it to the target like any missing object.
+                // The primary first recovers the object from another replica, then pushes it to the target like any
+                // missing object.
                 _target.Missing!.Set(new MissingItem(local.Object, local.Version, Eversion.Zero));
                 CompleteObject(local.Object);
                 _scheduler.MarkLocalCopyMissing(local.Object);
@@ -303,7 +331,8 @@ internal sealed class BackfillTask
     }
 
     /// <summary>
-    /// Pushes the object's clones. The cursor has not passed the object yet, so in the meantime the target only logs writes to it.
+    /// Pushes the object's clones. The cursor has not passed the object yet, so in the meantime the target only logs
+    /// writes to it.
     /// </summary>
     private bool TryPushClones(ObjectId id, Eversion since)
     {
@@ -318,18 +347,27 @@ internal sealed class BackfillTask
     }
 
     /// <summary>
-    /// Records the version as if the target's scan had listed it, because the object may be removed locally before backfill returns to it.
+    /// Records the version as if the target's scan had listed it, because the object may be removed locally before
+    /// backfill returns to it.
     /// </summary>
     private void OnClonesPushed(ObjectId id, Eversion pushedVersion)
     {
         _isPushingClones = false;
-        _digest = [new ObjectVersion(id, pushedVersion), .. _digest.Skip(_digestIndex).Where(o => !o.Object.Equals(id))];
+        _digest =
+        [
+            new ObjectVersion(id, pushedVersion),
+            .. _digest.Skip(_digestIndex).Where(o => !o.Object.Equals(id)),
+        ];
         _digestIndex = 0;
-        _scheduler.OnQuiesced(id); // The local copy may have been found to be corrupt, and clients may be waiting for it.
+
+        // The local copy may have been found to be corrupt, and clients may be waiting for it.
+        _scheduler.OnQuiesced(id);
         _manager.Advance(); // Another target may be waiting for the same object.
     }
 
-    /// <returns>False if backfill must wait, because the local removal is not committed yet and may still be rolled back.</returns>
+    /// <returns>
+    /// False if backfill must wait, because the local removal is not committed yet and may still be rolled back.
+    /// </returns>
     private bool TryRemoveOnTarget(ObjectId id)
     {
         if (!_locks.IsQuiesced(id))
@@ -354,7 +392,10 @@ internal sealed class BackfillTask
     {
         _isScanning = true;
         _scanSentAtMs = _pg.NowMs;
-        _pg.Send(_target.Id, new BackfillScan(_digestUpTo, _pg.Options.MaxBackfillScan) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
+        _pg.Send(
+            _target.Id,
+            new BackfillScan(_digestUpTo, _pg.Options.MaxBackfillScan) { Pg = _pg.Id, Epoch = _pg.Map.Epoch }
+        );
     }
 
     private void MarkScanned(BackfillCursor cursor)
@@ -374,8 +415,8 @@ internal sealed class BackfillTask
 
     private void UpdateProgress()
     {
-        // The cursor must not pass an object that the target is still missing; otherwise the target would not know that it is missing after
-        // this interval.
+        // The cursor must not pass an object that the target is still missing; otherwise the target would not know that
+        // it is missing after this interval.
         while (_scanned.TryPeek(out ObjectId? next) && !_outstanding.Contains(next) && !_target.Missing!.Contains(next))
         {
             _completedUpTo = BackfillCursor.FromObject(_scanned.Dequeue());
@@ -388,7 +429,10 @@ internal sealed class BackfillTask
             _completedUpTo = BackfillCursor.Complete;
             SendProgress();
         }
-        else if (_completedSinceReport >= _pg.Options.BackfillCheckpointObjects && _completedUpTo.CompareTo(_reportedUpTo) > 0)
+        else if (
+            _completedSinceReport >= _pg.Options.BackfillCheckpointObjects
+            && _completedUpTo.CompareTo(_reportedUpTo) > 0
+        )
         {
             SendProgress();
         }
@@ -399,6 +443,9 @@ internal sealed class BackfillTask
         _completedSinceReport = 0;
         _reportedUpTo = _completedUpTo;
         _finishSentAtMs = _pg.NowMs;
-        _pg.Send(_target.Id, new BackfillProgress(_completedUpTo, _pg.ObjectCount, _pg.Bytes) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
+        _pg.Send(
+            _target.Id,
+            new BackfillProgress(_completedUpTo, _pg.ObjectCount, _pg.Bytes) { Pg = _pg.Id, Epoch = _pg.Map.Epoch }
+        );
     }
 }

@@ -36,16 +36,33 @@ internal sealed class ClientOpDispatcher
     private readonly List<WaitingOp> _requeued = [];
     private List<WaitingOp> _waitingForActive = [];
 
-    /// <summary>The map whose blocklist, capabilities and namespace writers the waiting operations were last checked against.</summary>
+    /// <summary>
+    /// The map whose blocklist, capabilities and namespace writers the waiting operations were last checked against.
+    /// </summary>
     private OsdMap? _lastCheckedMap;
 
     public ClientOpDispatcher(
-        PgContext pg, ObjectLockTable locks, ReadLease lease, WriteReplicator writeReplicator, RecoveryScheduler recovery,
-        RecoveryCoordinator coordinator)
+        PgContext pg,
+        ObjectLockTable locks,
+        ReadLease lease,
+        WriteReplicator writeReplicator,
+        RecoveryScheduler recovery,
+        RecoveryCoordinator coordinator
+    )
     {
-        (_pg, _locks, _lease, _writeReplicator, _recovery, _coordinator) = (pg, locks, lease, writeReplicator, recovery, coordinator);
+        (_pg, _locks, _lease, _writeReplicator, _recovery, _coordinator) = (
+            pg,
+            locks,
+            lease,
+            writeReplicator,
+            recovery,
+            coordinator
+        );
         _replies = new OpReplySender(pg, writeReplicator);
-        _objectLeases = new LeaseTable(() => new Eversion(pg.Interval.Since, (ulong)pg.NowMs), pg.Environment.LeaseBudget);
+        _objectLeases = new LeaseTable(
+            () => new Eversion(pg.Interval.Since, (ulong)pg.NowMs),
+            pg.Environment.LeaseBudget
+        );
         _watches = new WatchNotifier(pg, _objectLeases, _replies);
         var executor = new OpExecutor(pg.Backend.ClientCatalog, pg.Id, () => pg.Options.Limits, _objectLeases);
         var data = new ObjectDataFetcher(pg, recovery);
@@ -60,19 +77,24 @@ internal sealed class ClientOpDispatcher
 
     public int WaitingCount => _waitingForActive.Count + _locks.WaitingCount;
 
-    private bool CanServe => _pg.IsActive && _pg.HasMinSize && _lease.CanServe && !_pg.Map.Flags.HasFlag(OsdMapFlags.Pause);
+    private bool CanServe =>
+        _pg.IsActive && _pg.HasMinSize && _lease.CanServe && !_pg.Map.Flags.HasFlag(OsdMapFlags.Pause);
 
     public bool MustWait => _pg.IsPrimary && !CanServe;
 
     public void OnClientOp(ClientOp input)
     {
         Invariant.Require(
-            input.Op.MapEpoch <= _pg.Map.Epoch, $"pg {_pg.Id} must not receive an operation from an epoch newer than its map");
-        Admit(new WaitingOp(input.Op, input.ConnectionToken, input.Client)
-        {
-            InDoubtSinceMs = input.Op.AgeMs == 0 ? null : _pg.NowMs - input.Op.AgeMs - _pg.RecentStallMs,
-            NeedsQuiesce = !_pg.Backend.HasWholeCopies,
-        });
+            input.Op.MapEpoch <= _pg.Map.Epoch,
+            $"pg {_pg.Id} must not receive an operation from an epoch newer than its map"
+        );
+        Admit(
+            new WaitingOp(input.Op, input.ConnectionToken, input.Client)
+            {
+                InDoubtSinceMs = input.Op.AgeMs == 0 ? null : _pg.NowMs - input.Op.AgeMs - _pg.RecentStallMs,
+                NeedsQuiesce = !_pg.Backend.HasWholeCopies,
+            }
+        );
     }
 
     public void OnActMap()
@@ -82,7 +104,8 @@ internal sealed class ClientOpDispatcher
     }
 
     /// <summary>
-    /// Requeues all running and waiting operations. They start over in the next interval, if this OSD is still the primary.
+    /// Requeues all running and waiting operations. They start over in the next interval, if this OSD is still the
+    /// primary.
     /// </summary>
     public void EndInterval()
     {
@@ -103,7 +126,10 @@ internal sealed class ClientOpDispatcher
         _objectLeases.EndInterval();
     }
 
-    /// <summary>Requeues a write whose interval ended before it was committed. The next interval's log may or may not contain it.</summary>
+    /// <summary>
+    /// Requeues a write whose interval ended before it was committed. The next interval's log may or may not contain
+    /// it.
+    /// </summary>
     public void Requeue(InFlightWrite write)
     {
         foreach (WaitingOp op in write.Ops)
@@ -144,7 +170,9 @@ internal sealed class ClientOpDispatcher
         }
     }
 
-    /// <summary>Returns the operations that wait for the PG to their clients, except to clients that don't support backoff.</summary>
+    /// <summary>
+    /// Returns the operations that wait for the PG to their clients, except to clients that don't support backoff.
+    /// </summary>
     public void SendBackoffs()
     {
         if (!CanServe)
@@ -175,21 +203,25 @@ internal sealed class ClientOpDispatcher
     }
 
     /// <summary>
-    /// Called when a replica's OSD is full. Writes that are waiting for an object to be recovered there can now be rejected immediately.
+    /// Called when a replica's OSD is full. Writes that are waiting for an object to be recovered there can now be
+    /// rejected immediately.
     /// </summary>
     public void OnReplicaFull() => _locks.RetryAllWaiting();
 
     /// <summary>
-    /// Rejects waiting operations whose client has been blocklisted or fenced or has lost a capability, because they might otherwise wait
-    /// for a long time. Operations that may already have been applied stay queued, so that their outcome is taken from the log when they
-    /// run.
+    /// Rejects waiting operations whose client has been blocklisted or fenced or has lost a capability, because they
+    /// might otherwise wait for a long time. Operations that may already have been applied stay queued, so that their
+    /// outcome is taken from the log when they run.
     /// </summary>
     private void RejectUnauthorized()
     {
         OsdMap map = _pg.Map;
-        if (ReferenceEquals(map.Blocklist, _lastCheckedMap?.Blocklist) && ReferenceEquals(map.Auth, _lastCheckedMap.Auth)
+        if (
+            ReferenceEquals(map.Blocklist, _lastCheckedMap?.Blocklist)
+            && ReferenceEquals(map.Auth, _lastCheckedMap.Auth)
             && ReferenceEquals(map.Revocations, _lastCheckedMap.Revocations)
-            && ReferenceEquals(map.Namespaces, _lastCheckedMap.Namespaces))
+            && ReferenceEquals(map.Namespaces, _lastCheckedMap.Namespaces)
+        )
         {
             return;
         }
@@ -222,18 +254,30 @@ internal sealed class ClientOpDispatcher
     }
 
     /// <remarks>
-    /// If the client's map had a different primary, the client must resend the operation: that primary may have executed it already.
+    /// If the client's map had a different primary, the client must resend the operation: that primary may have
+    /// executed it already.
     /// </remarks>
     private bool IsPrimaryFor(OsdOp op) =>
-        _pg.IsPrimary && op.MapEpoch >= _pg.Tracker.SamePrimarySince && op.MapEpoch >= _pg.History.LastEpochSplit
-        && (op.Object is null
-            || ObjectHash.StableMod(op.Object.Hash, _pg.Pool.PgNum, ObjectHash.GetPgNumMask(_pg.Pool.PgNum)) == _pg.Id.Seed);
+        _pg.IsPrimary
+        && op.MapEpoch >= _pg.Tracker.SamePrimarySince
+        && op.MapEpoch >= _pg.History.LastEpochSplit
+        && (
+            op.Object is null
+            || ObjectHash.StableMod(op.Object.Hash, _pg.Pool.PgNum, ObjectHash.GetPgNumMask(_pg.Pool.PgNum))
+                == _pg.Id.Seed
+        );
 
     private void StartOp(WaitingOp op)
     {
         if (op.Op.PoolIdentity != 0 && op.Op.PoolIdentity != _pg.Map.GetPoolIdentity(_pg.Id.Pool))
         {
-            _replies.Send(op, OpStatus.NoSuchPool, Eversion.Zero, [], $"pool ID {_pg.Id.Pool} refers to another pool in the client's map");
+            _replies.Send(
+                op,
+                OpStatus.NoSuchPool,
+                Eversion.Zero,
+                [],
+                $"pool ID {_pg.Id.Pool} refers to another pool in the client's map"
+            );
         }
         else if (OpValidator.Validate(op.Op, _pg.Options.Limits) is { } fault)
         {
@@ -276,14 +320,17 @@ internal sealed class ClientOpDispatcher
     /// <summary>Whether a running read overlaps the data that the operation would change.</summary>
     private bool ConflictsWithRead(WaitingOp op, ObjectId id, ObjectLockState lockState) =>
         lockState.Readers > 0
-            && lockState.OverlapsRead(
-                OpRange.ExpandForSizeChange(op.Range, _pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) ? stat : null));
+        && lockState.OverlapsRead(
+            OpRange.ExpandForSizeChange(op.Range, _pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) ? stat : null)
+        );
 
     /// <summary>Starts an operation that has reached the front of its object's queue.</summary>
     /// <returns>False if it must keep waiting.</returns>
     public bool TryRun(WaitingOp op, ObjectId id, ObjectLockState lockState)
     {
-        bool mustWait = lockState.Exclusive is not null || (op.NeedsQuiesce && lockState.WritesInFlight > 0)
+        bool mustWait =
+            lockState.Exclusive is not null
+            || (op.NeedsQuiesce && lockState.WritesInFlight > 0)
             || (op.IsWrite ? ConflictsWithRead(op, id, lockState) : lockState.OverlapsWrite(op.Range));
         if (mustWait || _pauseTracker.IsPaused(op) || _locks.TryDeferUntilWriteVisible(id, lockState))
         {

@@ -21,7 +21,8 @@ internal sealed class ClientReadHandler(
     ObjectLockTable locks,
     OpReplySender replies,
     ObjectDataFetcher fetcher,
-    WatchNotifier watches)
+    WatchNotifier watches
+)
 {
     private readonly List<ObjectId> _waitingForLease = [];
     private readonly List<WaitingOp> _listingsWaiting = [];
@@ -55,11 +56,20 @@ internal sealed class ClientReadHandler(
 
         // Find the clone that serves the snapshot. If the object has not changed since the snapshot, that is the head.
         ObjectId requested = op.Op.Object!;
-        ObjectId target = requested.Snapshot == ObjectId.Head
-            ? id
-            : ObjectCloneQuery.FindAtSnapshot(pg.Catalog, pg.Id, id, requested.Snapshot)?.Id ?? requested;
+        ObjectId target =
+            requested.Snapshot == ObjectId.Head
+                ? id
+                : ObjectCloneQuery.FindAtSnapshot(pg.Catalog, pg.Id, id, requested.Snapshot)?.Id ?? requested;
         pg.Backend.BeginExecution(op, id);
-        OpOutcome outcome = executor.Execute(target, op.Op.Steps, Eversion.Zero, 0, _emptyTransaction, fetched, caller: op.Caller);
+        OpOutcome outcome = executor.Execute(
+            target,
+            op.Op.Steps,
+            Eversion.Zero,
+            0,
+            _emptyTransaction,
+            fetched,
+            caller: op.Caller
+        );
         if (pg.Backend.NeedsGather(op, outcome, _emptyTransaction))
         {
             uint failuresBeforeRead = BeginRead(op, lockState);
@@ -68,7 +78,9 @@ internal sealed class ClientReadHandler(
         else if (outcome.NeedsData)
         {
             uint failuresBeforeRead = BeginRead(op, lockState);
-            fetcher.Fetch(op, target, outcome, (error, data) => OnFetched(op, id, lockState, failuresBeforeRead, error, data));
+            fetcher.Fetch(op, target, outcome, (error, data) =>
+                OnFetched(op, id, lockState, failuresBeforeRead, error, data)
+            );
         }
         else if (outcome.Status == OpStatus.Ok && op.Op.Steps[0] is PollWatchOp poll)
         {
@@ -81,15 +93,22 @@ internal sealed class ClientReadHandler(
         else
         {
             counters.RecordRead(outcome.Results);
-            replies.Send(op, outcome.Status, lockState.GetCommittedVersion(outcome.Version), outcome.Results, outcome.Message);
+            replies.Send(
+                op,
+                outcome.Status,
+                lockState.GetCommittedVersion(outcome.Version),
+                outcome.Results,
+                outcome.Message
+            );
         }
 
         return true;
     }
 
     /// <summary>
-    /// Lists one page of the PG's objects. Waits for in-flight writes first, because they might still be rolled back. A client that has
-    /// taken over a namespace relies on the reply to know that no writes of the previous writer are pending.
+    /// Lists one page of the PG's objects. Waits for in-flight writes first, because they might still be rolled back. A
+    /// client that has taken over a namespace relies on the reply to know that no writes of the previous writer are
+    /// pending.
     /// </summary>
     public void ListObjects(WaitingOp op)
     {
@@ -114,10 +133,18 @@ internal sealed class ClientReadHandler(
 
         StepResult[] results =
         [
-            .. op.Op.Steps.Select(step => step is FindObjectsOp find
-                ? ObjectLister.GetExistenceBitmap(pg.Catalog, pg.Id, find, pg.Missing.Contains)
+            .. op.Op.Steps.Select(step =>
+                step is FindObjectsOp find
+                    ? ObjectLister.GetExistenceBitmap(pg.Catalog, pg.Id, find, pg.Missing.Contains)
                 : step is ListIntentsOp intents ? ObjectLister.ListIntents(pg.Catalog, pg.Id, intents)
-                : ObjectLister.List(pg.Catalog, pg.Id, step, pg.Options.Limits, pg.Missing.Items.Select(static m => m.Object))),
+                : ObjectLister.List(
+                    pg.Catalog,
+                    pg.Id,
+                    step,
+                    pg.Options.Limits,
+                    pg.Missing.Items.Select(static m => m.Object)
+                )
+            ),
         ];
         replies.Send(op, OpStatus.Ok, pg.Log.Head, results, "");
     }
@@ -155,7 +182,13 @@ internal sealed class ClientReadHandler(
     }
 
     private void OnFetched(
-        WaitingOp op, ObjectId id, ObjectLockState lockState, uint failuresBeforeRead, string? error, FetchedData? fetched)
+        WaitingOp op,
+        ObjectId id,
+        ObjectLockState lockState,
+        uint failuresBeforeRead,
+        string? error,
+        FetchedData? fetched
+    )
     {
         lockState.EndRead(op.Range);
         _inProgress.Remove(op);
@@ -165,15 +198,19 @@ internal sealed class ClientReadHandler(
         }
         else if (error is not null && ValidateSnapshots(op.Op) is { } snapshotError)
         {
-            replies.Send(op, OpStatus.NoSuchSnapshot, Eversion.Zero, [], snapshotError); // The snapshot and its data were removed.
+            // The snapshot and its data were removed.
+            replies.Send(op, OpStatus.NoSuchSnapshot, Eversion.Zero, [], snapshotError);
         }
         else if (error is not null && lockState.WritesInFlight > 0)
         {
             op.NeedsQuiesce = true;
             ObjectLockTable.RequeueAtFront(op, lockState);
         }
-        else if (error is not null ? fetcher.TryRepair(id, error)
-            : !TryRead(op, id, lockState, fetched is null ? null : fetched with { IsRangeLocked = true }))
+        else if (
+            error is not null
+                ? fetcher.TryRepair(id, error)
+                : !TryRead(op, id, lockState, fetched is null ? null : fetched with { IsRangeLocked = true })
+        )
         {
             ObjectLockTable.RequeueAtFront(op, lockState);
         }

@@ -10,20 +10,30 @@ namespace Cairn.Pg.Clients;
 /// <summary>Encodes the results of a write for the PG log, so that a resend gets them too.</summary>
 internal static class LoggedResultCodec
 {
-    /// <summary>An OSD tracks several hundred thousand requests. Source: Ceph, <c>osd_max_write_op_reply_len</c> of 64.</summary>
+    /// <summary>
+    /// An OSD tracks several hundred thousand requests. Source: Ceph, <c>osd_max_write_op_reply_len</c> of 64.
+    /// </summary>
     private const int MaxBytes = 128;
 
-    private const byte HasStat = 1, HasMore = 2;
+    private const byte HasStat = 1,
+        HasMore = 2;
 
     /// <returns>Null if no step has a result, or if the results are too large.</returns>
     public static ByteString? TryEncode(IReadOnlyList<StepResult> results)
     {
-        if (results is [var only] ? ReferenceEquals(only, StepResult.Done) : results.All(static r => ReferenceEquals(r, StepResult.Done)))
+        if (
+            results is [var only]
+                ? ReferenceEquals(only, StepResult.Done)
+                : results.All(static r => ReferenceEquals(r, StepResult.Done))
+        )
         {
             return null;
         }
 
-        if (results.Sum(static r => r.Data.Length + r.Values.Sum(static v => 1L + v.Key.Length + v.Value.Length)) > MaxBytes)
+        if (
+            results.Sum(static r => r.Data.Length + r.Values.Sum(static v => 1L + v.Key.Length + v.Value.Length))
+            > MaxBytes
+        )
         {
             return null;
         }
@@ -31,7 +41,11 @@ internal static class LoggedResultCodec
         ArrayBufferWriter<byte> bytes = new();
         var writer = new ByteWriter(bytes);
         writer.WriteVarUInt((ulong)results.Count);
-        foreach ((int index, StepResult result) in results.Index().Where(static r => !ReferenceEquals(r.Item, StepResult.Done)))
+        foreach (
+            (int index, StepResult result) in results
+                .Index()
+                .Where(static r => !ReferenceEquals(r.Item, StepResult.Done))
+        )
         {
             writer.WriteVarUInt((ulong)index);
             writer.WriteByte((byte)((result.Stat is null ? 0 : HasStat) | (result.More ? HasMore : 0)));
@@ -60,7 +74,11 @@ internal static class LoggedResultCodec
         StepResult[] results = [.. Enumerable.Repeat(StepResult.Done, reader.ReadCount(ObjectLimits.MaxSteps))];
         while (reader.Remaining > 0)
         {
-            (int index, byte flags, byte[] data) = (reader.ReadCount(results.Length - 1), reader.ReadByte(), reader.ReadBytes().ToArray());
+            (int index, byte flags, byte[] data) = (
+                reader.ReadCount(results.Length - 1),
+                reader.ReadByte(),
+                reader.ReadBytes().ToArray()
+            );
             var values = new KeyValuePair<string, ReadOnlyMemory<byte>>[reader.ReadCount(MaxBytes)];
             for (int i = 0; i < values.Length; i++)
             {
@@ -69,8 +87,13 @@ internal static class LoggedResultCodec
 
             results[index] = new StepResult(OpStatus.Ok)
             {
-                Data = data, Values = values, More = (flags & HasMore) != 0,
-                Stat = (flags & HasStat) == 0 ? null : new(reader.ReadVarUInt(), PgCodec.ReadEversion(ref reader), reader.ReadVarInt()),
+                Data = data,
+                Values = values,
+                More = (flags & HasMore) != 0,
+                Stat =
+                    (flags & HasStat) == 0
+                        ? null
+                        : new(reader.ReadVarUInt(), PgCodec.ReadEversion(ref reader), reader.ReadVarInt()),
             };
         }
 

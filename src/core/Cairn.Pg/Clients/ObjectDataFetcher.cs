@@ -15,7 +15,9 @@ internal sealed class ObjectDataFetcher(PgContext pg, RecoveryScheduler recovery
     {
         ObjectId state = outcome.RequiredObject ?? id;
         ObjectStat? before = outcome.Before;
-        pg.Backend.Read(op, state, outcome.RequiredExtents, (error, extents) => callback(error, new FetchedData(before, extents)));
+        pg.Backend.Read(op, state, outcome.RequiredExtents, (error, extents) =>
+            callback(error, new FetchedData(before, extents))
+        );
     }
 
     /// <summary>Marks the unreadable local copy as missing, so that it is recovered from another replica.</summary>

@@ -5,11 +5,13 @@ using Cairn.Pg.Locking;
 
 namespace Cairn.Pg.Clients;
 
-/// <summary>Holds operations while a snapshot is created of namespaces that have several writers (see <see cref="PauseOp"/>).</summary>
+/// <summary>
+/// Holds operations while a snapshot is created of namespaces that have several writers (see <see cref="PauseOp"/>).
+/// </summary>
 /// <remarks>
-/// An operation waits only for the pauses that were active when it arrived, so overlapping pauses cannot starve it. It waits in its
-/// object's queue, where a resend learns that its original has been executed. Pauses are not persisted: they end with the interval, and the
-/// client finds out from the reply to its <see cref="ResumeOp"/>.
+/// An operation waits only for the pauses that were active when it arrived, so overlapping pauses cannot starve it. It
+/// waits in its object's queue, where a resend learns that its original has been executed. Pauses are not persisted:
+/// they end with the interval, and the client finds out from the reply to its <see cref="ResumeOp"/>.
 /// </remarks>
 internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplySender replies)
 {
@@ -36,8 +38,13 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
 
         if (_active.Count(p => p.Entity == op.Client.Entity) >= MaxPerEntity)
         {
-            replies.Send(op, OpStatus.TooLarge, Eversion.Zero, [],
-                $"{op.Client.Entity} has reached the limit of {MaxPerEntity} concurrent snapshot operations");
+            replies.Send(
+                op,
+                OpStatus.TooLarge,
+                Eversion.Zero,
+                [],
+                $"{op.Client.Entity} has reached the limit of {MaxPerEntity} concurrent snapshot operations"
+            );
             return;
         }
 
@@ -63,8 +70,10 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
     {
         foreach (Pause pause in _active)
         {
-            if (pause.Name.Version <= op.NewestPause
-                && pause.Namespaces.Contains(StripeNamespace.GetParentNamespace(op.Op.Object!.Namespace)))
+            if (
+                pause.Name.Version <= op.NewestPause
+                && pause.Namespaces.Contains(StripeNamespace.GetParentNamespace(op.Op.Object!.Namespace))
+            )
             {
                 return true;
             }
@@ -83,5 +92,11 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
 
     public void Clear() => _active.Clear();
 
-    private sealed record Pause(Eversion Name, RequestId Request, string Entity, HashSet<string> Namespaces, long UntilMs);
+    private sealed record Pause(
+        Eversion Name,
+        RequestId Request,
+        string Entity,
+        HashSet<string> Namespaces,
+        long UntilMs
+    );
 }

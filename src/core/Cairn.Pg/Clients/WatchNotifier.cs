@@ -9,14 +9,18 @@ using Google.Protobuf;
 namespace Cairn.Pg.Clients;
 
 /// <summary>
-/// Passes notifications to watchers, and their replies back. A watcher always has a poll waiting here, so it needs nothing but ordinary
-/// requests, which are resent and redirected like any other. Each watcher's notifications are numbered within the interval. From a gap in
-/// the numbers, or a new interval, it learns that it may have missed some.
+/// Passes notifications to watchers, and their replies back. A watcher always has a poll waiting here, so it needs
+/// nothing but ordinary requests, which are resent and redirected like any other. Each watcher's notifications are
+/// numbered within the interval. From a gap in the numbers, or a new interval, it learns that it may have missed some.
 /// </summary>
-/// <remarks>Source of the semantics: Ceph, watch and notify. Nothing here is persisted: in a new interval, the notifiers resend.</remarks>
+/// <remarks>
+/// Source of the semantics: Ceph, watch and notify. Nothing here is persisted: in a new interval, the notifiers resend.
+/// </remarks>
 internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySender replies)
 {
-    /// <summary>A poll is answered within this fraction of the watch's duration, so that the next one renews it in time.</summary>
+    /// <summary>
+    /// A poll is answered within this fraction of the watch's duration, so that the next one renews it in time.
+    /// </summary>
     private const int PollsPerLease = 3;
 
     private const int MaxPollBytes = 256 << 10;
@@ -31,7 +35,10 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         Watcher watcher = GetWatcher(leases.Find(id, poll.Id)!);
         foreach ((string key, ReadOnlyMemory<byte> payload) in poll.Acknowledgements)
         {
-            if (_notifications.GetValueOrDefault(key) is { } notification && notification.Pending.TryGetValue(watcher, out var pending))
+            if (
+                _notifications.GetValueOrDefault(key) is { } notification
+                && notification.Pending.TryGetValue(watcher, out var pending)
+            )
             {
                 (pending.Reply.Acknowledged, pending.Reply.Payload) = (true, ByteString.CopyFrom(payload.Span));
                 StopWaitingFor(notification, watcher);
@@ -59,21 +66,36 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         }
 
         Lease[] watches = [.. live.Leases.Where(static lease => lease.Kind == LeaseKind.Watch)];
-        long bytes = LeaseBudget.LeaseBytes + notify.Payload.Length + (watches.Length * ObjectLimits.MaxNotifyReplyBytes);
+        long bytes =
+            LeaseBudget.LeaseBytes + notify.Payload.Length + (watches.Length * ObjectLimits.MaxNotifyReplyBytes);
         if (watches.Length > 0 && !pg.Environment.LeaseBudget.HasRoom(op.Client.Entity, bytes))
         {
-            replies.Send(op, OpStatus.TooLarge, default, [], $"{op.Client.Entity} has too many notifications in progress on this OSD");
+            replies.Send(
+                op,
+                OpStatus.TooLarge,
+                default,
+                [],
+                $"{op.Client.Entity} has too many notifications in progress on this OSD"
+            );
             return;
         }
 
-        Notification notification = new(key, notify.Payload.ToArray(), pg.NowMs + (long)notify.TimeoutMs, bytes) { Op = op };
+        Notification notification = new(key, notify.Payload.ToArray(), pg.NowMs + (long)notify.TimeoutMs, bytes)
+        {
+            Op = op,
+        };
         pg.Environment.LeaseBudget.Charge(op.Client.Entity, bytes);
         _notifications.Add(key, notification);
         Park(op, notification.DeadlineMs);
         foreach (Lease watch in watches)
         {
             Watcher watcher = GetWatcher(leases.Track(id, watch));
-            WatcherReply reply = new() { Watch = watch.Id, Entity = watch.Entity, Client = watch.Client };
+            WatcherReply reply = new()
+            {
+                Watch = watch.Id,
+                Entity = watch.Entity,
+                Client = watch.Client,
+            };
             notification.Result.Replies.Add(reply);
             notification.Pending.Add(watcher, (++watcher.Sequence, reply));
             watcher.Queue.Add(watcher.Sequence, notification);
@@ -92,9 +114,11 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         {
             _notifications.Values.Where(n => n.DeadlineMs <= pg.NowMs).ToList().ForEach(Complete);
             _watchers.Values.Where(w => w.PollDeadlineMs <= pg.NowMs).ToList().ForEach(w => AnswerPoll(w, isDue: true));
-            _nextDeadlineMs = _notifications.Values.Select(static n => n.DeadlineMs)
+            _nextDeadlineMs = _notifications
+                .Values.Select(static n => n.DeadlineMs)
                 .Concat(_watchers.Values.Where(static w => w.Poll is not null).Select(static w => w.PollDeadlineMs))
-                .Append(long.MaxValue).Min();
+                .Append(long.MaxValue)
+                .Min();
         }
 
         if (_nextDeadlineMs != long.MaxValue)

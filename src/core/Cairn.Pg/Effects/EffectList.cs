@@ -3,7 +3,9 @@ using Cairn.Pg.Buffers;
 
 namespace Cairn.Pg.Effects;
 
-/// <summary>The effects of one input, in order. The shell reuses one list and clears it after executing the effects.</summary>
+/// <summary>
+/// The effects of one input, in order. The shell reuses one list and clears it after executing the effects.
+/// </summary>
 [Borrows(Until.InputEnds)]
 public sealed class EffectList : IReadOnlyList<PgEffect>
 {

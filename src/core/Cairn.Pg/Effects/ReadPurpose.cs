@@ -6,7 +6,9 @@ public enum ReadPurpose
     /// <summary>A client is waiting for the data.</summary>
     Client,
 
-    /// <summary>Like <see cref="Client"/>, but the PG sends the read's own buffer untouched, so the shell may defer filling it.</summary>
+    /// <summary>
+    /// Like <see cref="Client"/>, but the PG sends the read's own buffer untouched, so the shell may defer filling it.
+    /// </summary>
     ClientReply,
     Recovery,
     Scrub,

@@ -3,13 +3,15 @@ using Cairn.Maps;
 namespace Cairn.Pg.Hosting;
 
 /// <summary>
-/// Tracks the PGs for which this OSD is the primary but has no copy. Usually a replica sends a notify. If the PG never existed on any OSD,
-/// the maps since the pool's creation show that; if all OSDs that had it are down, the maps show which ones to wait for.
+/// Tracks the PGs for which this OSD is the primary but has no copy. Usually a replica sends a notify. If the PG never
+/// existed on any OSD, the maps since the pool's creation show that; if all OSDs that had it are down, the maps show
+/// which ones to wait for.
 /// </summary>
 internal sealed class AbsentPgTracker
 {
     /// <summary>
-    /// How long to wait for a notify for a PG whose pool is older than the oldest retained map. Peers that are up send one immediately.
+    /// How long to wait for a notify for a PG whose pool is older than the oldest retained map. Peers that are up send
+    /// one immediately.
     /// </summary>
     private const long NotifyTimeoutMs = 5000;
 
@@ -28,7 +30,12 @@ internal sealed class AbsentPgTracker
             _all.Remove(gone);
         }
 
-        return [.. absent.Where(pg => _all.TryAdd(pg, new AbsentPg())).Select(pg => new FetchMapHistory(pg, map.Pools[pg.Pool].CreatedIn))];
+        return
+        [
+            .. absent
+                .Where(pg => _all.TryAdd(pg, new AbsentPg()))
+                .Select(pg => new FetchMapHistory(pg, map.Pools[pg.Pool].CreatedIn)),
+        ];
     }
 
     /// <param name="maps">Empty if the maps have been trimmed.</param>
@@ -41,7 +48,9 @@ internal sealed class AbsentPgTracker
         }
     }
 
-    /// <returns>The history to fetch for PGs that no OSD has reported. The OSDs that had them are down or permanently lost.</returns>
+    /// <returns>
+    /// The history to fetch for PGs that no OSD has reported. The OSDs that had them are down or permanently lost.
+    /// </returns>
     public IReadOnlyList<FetchMapHistory> OnTick(long nowMs)
     {
         List<FetchMapHistory> fetches = [];

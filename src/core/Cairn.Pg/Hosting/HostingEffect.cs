@@ -13,8 +13,8 @@ public sealed record RedeliverItem(IPendingItem Item) : HostingEffect;
 public sealed record FetchMap(Epoch Epoch) : HostingEffect;
 
 /// <summary>
-/// Fetches the maps from an epoch onward, for a PG that has this OSD as its primary but does not exist here. The result is passed to
-/// <see cref="PgRegistry{T}.OnMapHistoryFetched"/>.
+/// Fetches the maps from an epoch onward, for a PG that has this OSD as its primary but does not exist here. The result
+/// is passed to <see cref="PgRegistry{T}.OnMapHistoryFetched"/>.
 /// </summary>
 /// <param name="From">The first epoch to fetch. <see cref="Epoch.None"/> means the oldest that exists.</param>
 public sealed record FetchMapHistory(PgId Pg, Epoch From) : HostingEffect;
@@ -23,10 +23,12 @@ public sealed record FetchMapHistory(PgId Pg, Epoch From) : HostingEffect;
 public sealed record ReplyForAbsentPg(OsdId To, PgMessage Message) : HostingEffect;
 
 /// <summary>
-/// Transfers a split child to the shard that it belongs to. Call <see cref="PgRegistry{T}.AdoptSplitChild"/> on that shard, in order with
-/// the effects that follow.
+/// Transfers a split child to the shard that it belongs to. Call <see cref="PgRegistry{T}.AdoptSplitChild"/> on that
+/// shard, in order with the effects that follow.
 /// </summary>
 public sealed record TransferSplitChild(PlacementGroup Child) : HostingEffect;
 
-/// <summary>Schedules a call to <see cref="PgRegistry{T}.RetryWaiting"/> after a short delay, because other shards are behind.</summary>
+/// <summary>
+/// Schedules a call to <see cref="PgRegistry{T}.RetryWaiting"/> after a short delay, because other shards are behind.
+/// </summary>
 public sealed record ScheduleRecheck : HostingEffect;

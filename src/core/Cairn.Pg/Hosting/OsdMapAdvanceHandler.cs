@@ -6,8 +6,8 @@ using Cairn.Pg.Inputs;
 namespace Cairn.Pg.Hosting;
 
 /// <summary>
-/// Advances the PGs of a shard to the current map. The procedure is the same however a PG was created: it receives each epoch that it has
-/// not seen, then the store's fullness, then <c>ActMap</c>.
+/// Advances the PGs of a shard to the current map. The procedure is the same however a PG was created: it receives each
+/// epoch that it has not seen, then the store's fullness, then <c>ActMap</c>.
 /// </summary>
 /// <param name="findMap">Returns the cached map of an epoch, or null if the OSD does not have it.</param>
 internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdMap?> findMap)
@@ -26,8 +26,8 @@ internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdM
     public Epoch StartEpoch { get; set; }
 
     /// <summary>
-    /// Whether PGs may act on the map. Until the OSD has booted, the map may still show its previous process as up, and this process must
-    /// not continue that one's intervals.
+    /// Whether PGs may act on the map. Until the OSD has booted, the map may still show its previous process as up, and
+    /// this process must not continue that one's intervals.
     /// </summary>
     public bool CanAct => Map!.GetOsd(whoami) is not { Up: true } self || self.UpFrom > StartEpoch;
 
@@ -75,7 +75,10 @@ internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdM
         if (pg.DeliveredEpoch < map.Epoch)
         {
             OsdMap? next = findMap(pg.DeliveredEpoch.Next);
-            Invariant.Require(next is not null, $"cannot advance pg {pg.Group.Id}: the OSD maps after {pg.DeliveredEpoch} are not cached");
+            Invariant.Require(
+                next is not null,
+                $"cannot advance pg {pg.Group.Id}: the OSD maps after {pg.DeliveredEpoch} are not cached"
+            );
             pg.DeliveredEpoch = next.Epoch;
             return new MapAdvanced(next);
         }

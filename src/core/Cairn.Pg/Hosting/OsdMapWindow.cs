@@ -4,7 +4,8 @@ using Cairn.Maps;
 namespace Cairn.Pg.Hosting;
 
 /// <summary>
-/// A contiguous range of the newest maps, by epoch. PGs advance through them, and some messages refer to maps that are a few epochs old.
+/// A contiguous range of the newest maps, by epoch. PGs advance through them, and some messages refer to maps that are
+/// a few epochs old.
 /// </summary>
 /// <param name="max">The maximum number of maps to keep. Older ones are evicted as newer ones arrive.</param>
 public sealed class OsdMapWindow(int max)
@@ -16,7 +17,9 @@ public sealed class OsdMapWindow(int max)
 
     public OsdMap? Newest { get; private set; }
 
-    /// <summary>Adds the maps that the OSD starts with: all that its PGs have missed, even if they exceed the limit.</summary>
+    /// <summary>
+    /// Adds the maps that the OSD starts with: all that its PGs have missed, even if they exceed the limit.
+    /// </summary>
     public void Initialize(IReadOnlyList<OsdMap> maps)
     {
         foreach (OsdMap map in maps)

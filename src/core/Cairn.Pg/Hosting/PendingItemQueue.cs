@@ -1,25 +1,28 @@
 namespace Cairn.Pg.Hosting;
 
 /// <summary>
-/// A message or operation that is to be delivered to a PG. The shell implements this interface and stores whatever it needs to resume
-/// delivery.
+/// A message or operation that is to be delivered to a PG. The shell implements this interface and stores whatever it
+/// needs to resume delivery.
 /// </summary>
 public interface IPendingItem
 {
     /// <summary>The number of bytes of data that the item holds in memory.</summary>
     int Bytes { get; }
 
-    /// <summary>Whether the sender resends the item if it gets no reply. If so, the item may be dropped when the queue is full.</summary>
+    /// <summary>
+    /// Whether the sender resends the item if it gets no reply. If so, the item may be dropped when the queue is full.
+    /// </summary>
     bool IsRetransmitted { get; }
 }
 
 /// <summary>
-/// Queues messages and operations that cannot be delivered yet, because they need a map that this OSD does not have or their PG is still
-/// being created.
+/// Queues messages and operations that cannot be delivered yet, because they need a map that this OSD does not have or
+/// their PG is still being created.
 /// </summary>
 internal sealed class PendingItemQueue
 {
-    // Peers resend unacknowledged messages every second. Without this cap an OSD that gets no maps would run out of memory.
+    // Peers resend unacknowledged messages every second. Without this cap an OSD that gets no maps would run out of
+    // memory.
     private const int MaxRetransmitted = 4096;
     private const long MaxRetransmittedBytes = 64 << 20;
 

@@ -10,12 +10,15 @@ namespace Cairn.Pg.Hosting;
 /// <summary>Creates the local instance of a PG, at the point when its first effects can be executed.</summary>
 internal delegate PlacementGroup PgConstructor(PgTime now, EffectList effects);
 
-/// <summary>Determines how a PG is instantiated on this OSD: at which map, and with which history and past intervals.</summary>
+/// <summary>
+/// Determines how a PG is instantiated on this OSD: at which map, and with which history and past intervals.
+/// </summary>
 /// <param name="findMap">Returns the cached map of an epoch, or null if the OSD does not have it.</param>
 internal sealed class PgFactory(PgEnvironment environment, Func<Epoch, OsdMap?> findMap)
 {
     /// <param name="map">The map of the epoch at which the PG was stored, or else the oldest later one.</param>
-    public PgConstructor FromStore(PgId pg, OsdMap map) => (now, effects) => PlacementGroup.Load(pg, map, environment, now, effects);
+    public PgConstructor FromStore(PgId pg, OsdMap map) =>
+        (now, effects) => PlacementGroup.Load(pg, map, environment, now, effects);
 
     /// <param name="map">The map that created the pool.</param>
     public PgConstructor FromNewPool(PgId pg, OsdMap map)
@@ -29,21 +32,29 @@ internal sealed class PgFactory(PgEnvironment environment, Func<Epoch, OsdMap?> 
     public PgConstructor? FromMessage(PgMessage message, OsdMap newest)
     {
         PgId pg = message.Pg;
-        if (!message.CreatesPg || newest.Pools.GetValueOrDefault(pg.Pool) is not { } pool || pg.Seed >= pool.PgNum
-            || findMap(message.Epoch) is not { } map || map.Pools.GetValueOrDefault(pg.Pool) is not { } poolAtEpoch
-            || pg.Seed >= poolAtEpoch.PgNum)
+        if (
+            !message.CreatesPg
+            || newest.Pools.GetValueOrDefault(pg.Pool) is not { } pool
+            || pg.Seed >= pool.PgNum
+            || findMap(message.Epoch) is not { } map
+            || map.Pools.GetValueOrDefault(pg.Pool) is not { } poolAtEpoch
+            || pg.Seed >= poolAtEpoch.PgNum
+        )
         {
             return null;
         }
 
-        // The message is from a past interval: a PG created at that epoch would split into children that already exist here.
+        // The message is from a past interval: a PG created at that epoch would split into children that already exist
+        // here.
         return PgSplit.IsAffected(pg, poolAtEpoch.PgNum, pool.PgNum)
             ? null
             : (now, effects) => PlacementGroup.CreateForMessage(message, map, environment, now, effects);
     }
 
     /// <summary>Creates a PG that no OSD has reported. Its past intervals are rebuilt from the maps.</summary>
-    /// <param name="fetched">The maps from the pool's creation (or the oldest retained map) up to one that this OSD has cached.</param>
+    /// <param name="fetched">
+    /// The maps from the pool's creation (or the oldest retained map) up to one that this OSD has cached.
+    /// </param>
     /// <returns>Null if the maps between the fetched ones and the newest are no longer cached.</returns>
     public PgConstructor? FromMaps(PgId pg, IReadOnlyList<OsdMap> fetched, OsdMap newest)
     {

@@ -19,24 +19,33 @@ public enum RoutingResult
     /// <summary>The item was queued and will be returned with <see cref="RedeliverItem"/>.</summary>
     Queued,
 
-    /// <summary>The item will not be delivered: the PG does not exist here, or the item was rejected or dropped.</summary>
+    /// <summary>
+    /// The item will not be delivered: the PG does not exist here, or the item was rejected or dropped.
+    /// </summary>
     Undeliverable,
 }
 
 /// <summary>
-/// Manages the PGs of one shard. It decides when and at which map a PG is created, and replies on behalf of PGs that do not exist here.
-/// After each input, the shell calls <see cref="ProcessNextPg"/> and <see cref="TryDequeueEffect"/> until <see cref="IsIdle"/> is true.
+/// Manages the PGs of one shard. It decides when and at which map a PG is created, and replies on behalf of PGs that do
+/// not exist here. After each input, the shell calls <see cref="ProcessNextPg"/> and <see cref="TryDequeueEffect"/>
+/// until <see cref="IsIdle"/> is true.
 /// </summary>
 /// <param name="findMap">Returns the cached map of an epoch, or null if the OSD does not have it.</param>
 /// <param name="host">Creates the shell's wrapper for a new PG.</param>
 public sealed class PgRegistry<THost>(
-    PgEnvironment environment, PgShardTracker shards, int shard, Func<Epoch, OsdMap?> findMap, Func<PlacementGroup, THost> host)
+    PgEnvironment environment,
+    PgShardTracker shards,
+    int shard,
+    Func<Epoch, OsdMap?> findMap,
+    Func<PlacementGroup, THost> host
+)
     where THost : HostedPg
 {
     private readonly Dictionary<PgId, THost> _pgs = [];
     private readonly PgFactory _factory = new(environment, findMap);
     private readonly Queue<(PgId Pg, PgConstructor Create)> _toCreate = new();
     private readonly OsdMapAdvanceHandler<THost> _advancer = new(environment.Whoami, findMap);
+
     [Borrows(Until.InputEnds)]
     private readonly Queue<HostingEffect> _effects = new();
     private readonly PendingItemQueue _pending = new();
@@ -63,7 +72,9 @@ public sealed class PgRegistry<THost>(
     /// <param name="pg">Without a shard, it refers to the primary of an erasure-coded PG.</param>
     public THost? Find(PgId pg) => _pgs.GetValueOrDefault(_view?.FindPrimaryShard(pg) ?? pg);
 
-    /// <summary>Loads a stored PG when the OSD starts, at the map that <see cref="StoredPgIndex.GetLoadEpochs"/> chose.</summary>
+    /// <summary>
+    /// Loads a stored PG when the OSD starts, at the map that <see cref="StoredPgIndex.GetLoadEpochs"/> chose.
+    /// </summary>
     public void Load(PgId pg, OsdMap map) => EnqueueCreate(pg, _factory.FromStore(pg, map));
 
     /// <summary>Sets the process's first map, which is the newest at the time it starts.</summary>
@@ -142,8 +153,8 @@ public sealed class PgRegistry<THost>(
     }
 
     /// <summary>
-    /// Retries the waiting items. Called after <see cref="ScheduleRecheck"/>, and after the monitors have sent all their maps, so that
-    /// items that are still waiting request their maps again.
+    /// Retries the waiting items. Called after <see cref="ScheduleRecheck"/>, and after the monitors have sent all
+    /// their maps, so that items that are still waiting request their maps again.
     /// </summary>
     public void RetryWaiting()
     {
@@ -166,7 +177,13 @@ public sealed class PgRegistry<THost>(
 
     /// <summary>Routes a client's operation.</summary>
     /// <param name="refusal">The reply to send if the client is not authorized.</param>
-    public RoutingResult Route(OsdOp op, ClientPermissions client, IPendingItem item, out THost? found, out OsdOpReply? refusal)
+    public RoutingResult Route(
+        OsdOp op,
+        ClientPermissions client,
+        IPendingItem item,
+        out THost? found,
+        out OsdOpReply? refusal
+    )
     {
         (found, refusal) = (null, null);
         if (_map is null || op.RequiredEpoch > _map.Epoch)
@@ -182,7 +199,9 @@ public sealed class PgRegistry<THost>(
             : RoutingResult.Undeliverable;
     }
 
-    /// <summary>Performs the next piece of work for one PG. The shell must execute the effects before doing anything else.</summary>
+    /// <summary>
+    /// Performs the next piece of work for one PG. The shell must execute the effects before doing anything else.
+    /// </summary>
     /// <returns>The PG that the effects belong to, or null if no PG needs anything.</returns>
     public THost? ProcessNextPg(PgTime now, EffectList effects)
     {
@@ -209,12 +228,15 @@ public sealed class PgRegistry<THost>(
     }
 
     /// <summary>
-    /// Like <see cref="ProcessNextPg"/>, for one PG that <see cref="HostedPg.IsBehind"/>. Call it before giving that PG any other input.
+    /// Like <see cref="ProcessNextPg"/>, for one PG that <see cref="HostedPg.IsBehind"/>. Call it before giving that PG
+    /// any other input.
     /// </summary>
     /// <returns>False if the PG is up to date.</returns>
     public bool TryAdvancePg(THost pg, PgTime now, EffectList effects) => _advancer.TryAdvancePg(pg, now, effects);
 
-    /// <summary>Dequeues the registry's next effect. Call it when <see cref="ProcessNextPg"/> has no work for any PG.</summary>
+    /// <summary>
+    /// Dequeues the registry's next effect. Call it when <see cref="ProcessNextPg"/> has no work for any PG.
+    /// </summary>
     public bool TryDequeueEffect([System.Diagnostics.CodeAnalysis.NotNullWhen(true)] out HostingEffect? effect) =>
         _effects.TryDequeue(out effect);
 
@@ -246,15 +268,20 @@ public sealed class PgRegistry<THost>(
     }
 
     /// <summary>
-    /// Creates the PGs of a new pool on every OSD of their acting sets, in the epoch that creates the pool. This is skipped when that epoch
-    /// is replayed after a restart: the PG may have moved away since, and its split children may have stayed.
+    /// Creates the PGs of a new pool on every OSD of their acting sets, in the epoch that creates the pool. This is
+    /// skipped when that epoch is replayed after a restart: the PG may have moved away since, and its split children
+    /// may have stayed.
     /// </summary>
     private void CreateNewPoolPgs()
     {
         foreach ((PgId pg, PgMapping mapping) in _view!.LocalPgs)
         {
-            if (_map!.Pools[pg.Pool].CreatedIn == _map.Epoch && _advancer.CanAct && IsAbsent(pg)
-                && PeerId.FromSet(mapping.Acting, pg.Shard.IsValid).Contains(new PeerId(environment.Whoami, pg.Shard)))
+            if (
+                _map!.Pools[pg.Pool].CreatedIn == _map.Epoch
+                && _advancer.CanAct
+                && IsAbsent(pg)
+                && PeerId.FromSet(mapping.Acting, pg.Shard.IsValid).Contains(new PeerId(environment.Whoami, pg.Shard))
+            )
             {
                 EnqueueCreate(pg, _factory.FromNewPool(pg, _map));
             }
@@ -270,7 +297,12 @@ public sealed class PgRegistry<THost>(
 
         _needsAbsentCheck = false;
         PgId[] absent = _advancer.CanAct
-            ? [.. _view!.LocalPgs.Where(m => LocalPgMapping.IsPrimary(m, environment.Whoami) && IsAbsent(m.Pg)).Select(static m => m.Pg)]
+            ?
+            [
+                .. _view!
+                    .LocalPgs.Where(m => LocalPgMapping.IsPrimary(m, environment.Whoami) && IsAbsent(m.Pg))
+                    .Select(static m => m.Pg),
+            ]
             : [];
         foreach (FetchMapHistory fetch in _absent.Update(_map!, absent))
         {
@@ -303,7 +335,8 @@ public sealed class PgRegistry<THost>(
     {
         if (!AreAllShardsCurrent())
         {
-            // Another shard may be creating this PG by a split. Replying that it does not exist would be wrong, and could lose data.
+            // Another shard may be creating this PG by a split. Replying that it does not exist would be wrong, and
+            // could lose data.
             return Defer(item);
         }
 
@@ -345,7 +378,8 @@ public sealed class PgRegistry<THost>(
         return Defer(item);
     }
 
-    private RoutingResult Defer(IPendingItem item) => _pending.TryAdd(item) ? RoutingResult.Queued : RoutingResult.Undeliverable;
+    private RoutingResult Defer(IPendingItem item) =>
+        _pending.TryAdd(item) ? RoutingResult.Queued : RoutingResult.Undeliverable;
 
     private void Emit(HostingEffect effect)
     {

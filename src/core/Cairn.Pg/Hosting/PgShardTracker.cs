@@ -3,10 +3,12 @@ using Cairn.Maps;
 namespace Cairn.Pg.Hosting;
 
 /// <summary>
-/// Assigns an OSD's PGs to shards and tracks each shard's progress. The children of a split may belong to other shards, and must not be
-/// reported as nonexistent before those shards have adopted them.
+/// Assigns an OSD's PGs to shards and tracks each shard's progress. The children of a split may belong to other shards,
+/// and must not be reported as nonexistent before those shards have adopted them.
 /// </summary>
-/// <remarks>Each counter is written only by its own shard and may be read by any thread, so no lock is needed.</remarks>
+/// <remarks>
+/// Each counter is written only by its own shard and may be read by any thread, so no lock is needed.
+/// </remarks>
 public sealed class PgShardTracker(int count)
 {
     private readonly Progress[] _shards = [.. Enumerable.Range(0, count).Select(static _ => new Progress())];
@@ -17,7 +19,8 @@ public sealed class PgShardTracker(int count)
     public int GetShard(PgId pg) => (int)((uint)unchecked((int)(pg.Seed + ((uint)pg.Pool * 7))) % (uint)_shards.Length);
 
     /// <summary>
-    /// Whether every shard has delivered this epoch to all its PGs, including split children, and no child is in transit between shards.
+    /// Whether every shard has delivered this epoch to all its PGs, including split children, and no child is in
+    /// transit between shards.
     /// </summary>
     public bool HaveAllShardsReached(Epoch epoch)
     {
@@ -29,8 +32,10 @@ public sealed class PgShardTracker(int count)
             }
         }
 
-        // Read Adopted before Transferred. If the totals are equal, there was a moment between the reads when no child was in transit.
-        int adopted = 0, transferred = 0;
+        // Read Adopted before Transferred. If the totals are equal, there was a moment between the reads when no child
+        // was in transit.
+        int adopted = 0,
+            transferred = 0;
         foreach (Progress shard in _shards)
         {
             adopted += shard.Adopted;

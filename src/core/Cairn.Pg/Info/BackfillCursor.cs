@@ -3,8 +3,8 @@ using Cairn.Objects;
 namespace Cairn.Pg.Info;
 
 /// <summary>
-/// The progress of backfill: the replica has every object up to and including this one. <see cref="Complete"/> marks a fully backfilled
-/// replica.
+/// The progress of backfill: the replica has every object up to and including this one. <see cref="Complete"/> marks a
+/// fully backfilled replica.
 /// </summary>
 /// <remarks>Source: Ceph, <c>last_backfill</c>.</remarks>
 public readonly record struct BackfillCursor : IComparable<BackfillCursor>
@@ -33,7 +33,15 @@ public readonly record struct BackfillCursor : IComparable<BackfillCursor>
     public bool Covers(ObjectId id) => _kind == 2 || (_kind == 1 && id.CompareTo(Last) <= 0);
 
     public int CompareTo(BackfillCursor other) =>
-        _kind != other._kind ? _kind.CompareTo(other._kind) : _kind == 1 ? Last!.CompareTo(other.Last) : 0;
+        _kind != other._kind ? _kind.CompareTo(other._kind)
+        : _kind == 1 ? Last!.CompareTo(other.Last)
+        : 0;
 
-    public override string ToString() => _kind switch { 0 => "MIN", 2 => "MAX", _ => Last!.ToString() };
+    public override string ToString() =>
+        _kind switch
+        {
+            0 => "MIN",
+            2 => "MAX",
+            _ => Last!.ToString(),
+        };
 }

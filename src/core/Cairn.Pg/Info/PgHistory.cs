@@ -3,12 +3,15 @@ using Cairn.Maps;
 namespace Cairn.Pg.Info;
 
 /// <summary>
-/// The history of a PG that its replicas share with each other. Two histories are merged by taking the newer value of each field.
+/// The history of a PG that its replicas share with each other. Two histories are merged by taking the newer value of
+/// each field.
 /// </summary>
 /// <remarks>Source: Ceph, <c>pg_history_t</c>.</remarks>
 public sealed record PgHistory
 {
-    /// <summary>The tolerated clock skew between OSDs. A scrub stamp further in the future comes from an incorrect clock.</summary>
+    /// <summary>
+    /// The tolerated clock skew between OSDs. A scrub stamp further in the future comes from an incorrect clock.
+    /// </summary>
     private const long MaxSkewMs = 3_600_000;
 
     /// <summary>The earliest scrub stamp. 0 is reserved for a new PG.</summary>
@@ -29,14 +32,15 @@ public sealed record PgHistory
     public Epoch LastEpochSplit { get; init; }
 
     /// <summary>
-    /// The last epoch in which the object and byte counts became invalid for a reason other than a split. They stay invalid until the PG is
-    /// clean in a later epoch.
+    /// The last epoch in which the object and byte counts became invalid for a reason other than a split. They stay
+    /// invalid until the PG is clean in a later epoch.
     /// </summary>
     public Epoch LastEpochMiscounted { get; init; }
 
     /// <summary>
-    /// Whether the stats must be recounted when the PG next becomes clean. A split only estimates them, and the
-    /// sizes of unfound objects that were marked lost are unknown (this may happen in the same epoch in which the PG was last clean).
+    /// Whether the stats must be recounted when the PG next becomes clean. A split only estimates them, and the sizes
+    /// of unfound objects that were marked lost are unknown (this may happen in the same epoch in which the PG was last
+    /// clean).
     /// </summary>
     public bool MustRecount =>
         LastEpochSplit > LastEpochClean || (LastEpochMiscounted > Epoch.None && LastEpochMiscounted >= LastEpochClean);
@@ -54,21 +58,22 @@ public sealed record PgHistory
 
     public static bool IsInFuture(long unixMs, long nowUnixMs) => unixMs > nowUnixMs + MaxSkewMs;
 
-    public PgHistory MergeWith(PgHistory other, long nowUnixMs) => this with
-    {
-        EpochCreated = GetLaterEpoch(EpochCreated, other.EpochCreated),
-        LastEpochStarted = GetLaterEpoch(LastEpochStarted, other.LastEpochStarted),
-        LastIntervalStarted = GetLaterEpoch(LastIntervalStarted, other.LastIntervalStarted),
-        LastEpochClean = GetLaterEpoch(LastEpochClean, other.LastEpochClean),
-        LastIntervalClean = GetLaterEpoch(LastIntervalClean, other.LastIntervalClean),
-        LastEpochSplit = GetLaterEpoch(LastEpochSplit, other.LastEpochSplit),
-        LastEpochMiscounted = GetLaterEpoch(LastEpochMiscounted, other.LastEpochMiscounted),
-        LastScrubUnixMs = MergeScrubStamps(LastScrubUnixMs, other.LastScrubUnixMs, nowUnixMs),
-        LastDeepScrubUnixMs = MergeScrubStamps(LastDeepScrubUnixMs, other.LastDeepScrubUnixMs, nowUnixMs),
-    };
+    public PgHistory MergeWith(PgHistory other, long nowUnixMs) =>
+        this with
+        {
+            EpochCreated = GetLaterEpoch(EpochCreated, other.EpochCreated),
+            LastEpochStarted = GetLaterEpoch(LastEpochStarted, other.LastEpochStarted),
+            LastIntervalStarted = GetLaterEpoch(LastIntervalStarted, other.LastIntervalStarted),
+            LastEpochClean = GetLaterEpoch(LastEpochClean, other.LastEpochClean),
+            LastIntervalClean = GetLaterEpoch(LastIntervalClean, other.LastIntervalClean),
+            LastEpochSplit = GetLaterEpoch(LastEpochSplit, other.LastEpochSplit),
+            LastEpochMiscounted = GetLaterEpoch(LastEpochMiscounted, other.LastEpochMiscounted),
+            LastScrubUnixMs = MergeScrubStamps(LastScrubUnixMs, other.LastScrubUnixMs, nowUnixMs),
+            LastDeepScrubUnixMs = MergeScrubStamps(LastDeepScrubUnixMs, other.LastDeepScrubUnixMs, nowUnixMs),
+        };
 
-    // If either time is in the future, the later one cannot be determined. The result is then "long ago", which triggers a scrub. One is
-    // needed, because the last scrub's findings are discarded along with its stamp.
+    // If either time is in the future, the later one cannot be determined. The result is then "long ago", which
+    // triggers a scrub. One is needed, because the last scrub's findings are discarded along with its stamp.
     private static long MergeScrubStamps(long own, long other, long nowUnixMs) =>
         IsInFuture(own, nowUnixMs) || IsInFuture(other, nowUnixMs) ? DistantPastMs : Math.Max(own, other);
 

@@ -11,12 +11,16 @@ public sealed record PgStats
 
     public required OsdId ReportedBy { get; init; }
 
-    /// <summary>The epoch of this report. Reports are ordered by epoch, then by sequence number, and the newest wins.</summary>
+    /// <summary>
+    /// The epoch of this report. Reports are ordered by epoch, then by sequence number, and the newest wins.
+    /// </summary>
     public Epoch ReportedEpoch { get; init; }
 
     public ulong ReportedSequence { get; init; }
 
-    /// <summary>The state as Ceph prints it: <c>active+clean</c>, <c>active+undersized+degraded</c>, <c>peering</c>, ...</summary>
+    /// <summary>
+    /// The state as Ceph prints it: <c>active+clean</c>, <c>active+undersized+degraded</c>, <c>peering</c>, ...
+    /// </summary>
     public required string State { get; init; }
 
     public ImmutableArray<OsdId> Up { get; init; } = [];
@@ -71,8 +75,8 @@ public sealed record PgStats
     public ImmutableArray<OsdId> CompleteReplicas { get; init; } = [];
 
     /// <summary>
-    /// The epoch up to which trimming is complete: namespaces whose deletion began by this epoch are purged, and the clones of snapshots
-    /// removed by this epoch are trimmed.
+    /// The epoch up to which trimming is complete: namespaces whose deletion began by this epoch are purged, and the
+    /// clones of snapshots removed by this epoch are trimmed.
     /// </summary>
     public Epoch TrimmedThrough { get; init; }
 
@@ -82,7 +86,9 @@ public sealed record PgStats
     /// <summary>The OSDs that block peering, for <c>pg query</c> and health checks.</summary>
     public ImmutableArray<OsdId> BlockedBy { get; init; } = [];
 
-    /// <summary>The shards that keep an erasure-coded PG from peering, each with the OSD that last had it, if that is known.</summary>
+    /// <summary>
+    /// The shards that keep an erasure-coded PG from peering, each with the OSD that last had it, if that is known.
+    /// </summary>
     public ImmutableArray<PeerId> MissingShards { get; init; } = [];
 
     public long ReadOps { get; init; }

@@ -4,7 +4,13 @@ using Cairn.Maps;
 namespace Cairn.Pg.Intervals;
 
 /// <summary>A range of epochs in which the same OSDs served the PG in the same roles.</summary>
-public sealed record Interval(Epoch Since, ImmutableArray<PeerId> Up, PeerId UpPrimary, ImmutableArray<PeerId> Acting, PeerId Primary)
+public sealed record Interval(
+    Epoch Since,
+    ImmutableArray<PeerId> Up,
+    PeerId UpPrimary,
+    ImmutableArray<PeerId> Acting,
+    PeerId Primary
+)
 {
     /// <summary>The number of acting OSDs, not counting empty positions in <see cref="Acting"/>.</summary>
     public int ActingCount
@@ -21,21 +27,32 @@ public sealed record Interval(Epoch Since, ImmutableArray<PeerId> Up, PeerId UpP
         }
     }
 
-    /// <summary>How many more shards than one the acting set loses if the OSD with the most of them fails. It is normally 0.</summary>
+    /// <summary>
+    /// How many more shards than one the acting set loses if the OSD with the most of them fails. It is normally 0.
+    /// </summary>
     public int ColocatedShards { get; } =
-        Primary.Shard.IsValid ? Acting.Where(static p => p.IsValid).CountBy(static p => p.Osd).Max(static c => c.Value) - 1 : 0;
+        Primary.Shard.IsValid
+            ? Acting.Where(static p => p.IsValid).CountBy(static p => p.Osd).Max(static c => c.Value) - 1
+            : 0;
 
     public ImmutableArray<OsdId> UpOsds => [.. Up.Select(static p => p.Osd)];
 
     public ImmutableArray<OsdId> ActingOsds => [.. Acting.Select(static p => p.Osd)];
 
-    public static Interval From(Epoch since, PgMapping mapping, bool isSharded) => new(
-        since, PeerId.FromSet(mapping.Up, isSharded), PeerId.FromPrimary(mapping.UpPrimary, mapping.Up, isSharded),
-        PeerId.FromSet(mapping.Acting, isSharded), PeerId.FromPrimary(mapping.ActingPrimary, mapping.Acting, isSharded));
+    public static Interval From(Epoch since, PgMapping mapping, bool isSharded) =>
+        new(
+            since,
+            PeerId.FromSet(mapping.Up, isSharded),
+            PeerId.FromPrimary(mapping.UpPrimary, mapping.Up, isSharded),
+            PeerId.FromSet(mapping.Acting, isSharded),
+            PeerId.FromPrimary(mapping.ActingPrimary, mapping.Acting, isSharded)
+        );
 
     public bool HasSameMembers(PgMapping mapping) =>
-        Primary.Osd == mapping.ActingPrimary && UpPrimary.Osd == mapping.UpPrimary
-        && HasOsds(Up, mapping.Up) && HasOsds(Acting, mapping.Acting);
+        Primary.Osd == mapping.ActingPrimary
+        && UpPrimary.Osd == mapping.UpPrimary
+        && HasOsds(Up, mapping.Up)
+        && HasOsds(Acting, mapping.Acting);
 
     public bool IsMember(PeerId osd) => Acting.Contains(osd) || Up.Contains(osd);
 

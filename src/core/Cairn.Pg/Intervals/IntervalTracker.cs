@@ -6,9 +6,9 @@ namespace Cairn.Pg.Intervals;
 
 /// <summary>Follows the map epoch by epoch and detects where an interval ends.</summary>
 /// <remarks>
-/// Source: Ceph, <c>PastIntervals::is_new_interval</c> and <c>check_new_interval</c>. A new interval begins when the up set, the acting
-/// set, a primary, size or min_size changes, when the PG splits, or when a member restarts. Before the split that created it, a child's
-/// history is that of its parent.
+/// Source: Ceph, <c>PastIntervals::is_new_interval</c> and <c>check_new_interval</c>. A new interval begins when the up
+/// set, the acting set, a primary, size or min_size changes, when the PG splits, or when a member restarts. Before the
+/// split that created it, a child's history is that of its parent.
 /// </remarks>
 internal sealed class IntervalTracker
 {
@@ -45,16 +45,17 @@ internal sealed class IntervalTracker
         SamePrimarySince = history.SamePrimarySince;
     }
 
-    public PgHistory UpdateHistory(PgHistory history) => history with
-    {
-        SameIntervalSince = Current.Since,
-        SameUpSince = SameUpSince,
-        SamePrimarySince = SamePrimarySince,
-    };
+    public PgHistory UpdateHistory(PgHistory history) =>
+        history with
+        {
+            SameIntervalSince = Current.Since,
+            SameUpSince = SameUpSince,
+            SamePrimarySince = SamePrimarySince,
+        };
 
     /// <returns>
-    /// The interval that ended with the epoch before <paramref name="next"/>, or null if the interval continues. The pool must be in the
-    /// map.
+    /// The interval that ended with the epoch before <paramref name="next"/>, or null if the interval continues. The
+    /// pool must be in the map.
     /// </returns>
     public PastInterval? Advance(OsdMap next, Epoch lastEpochClean)
     {
@@ -66,9 +67,14 @@ internal sealed class IntervalTracker
         Map = next;
         Pool = pool;
         bool isConsecutive = next.Epoch == last.Epoch.Next; // Otherwise the maps in between did not have the pool.
-        if (isConsecutive && interval.HasSameMembers(mapping) && !HasAnyMemberRestarted(interval, last, next)
-            && pool.Size == lastPool.Size && pool.MinSize == lastPool.MinSize
-            && !PgSplit.IsAffected(_pg, lastPool.PgNum, pool.PgNum))
+        if (
+            isConsecutive
+            && interval.HasSameMembers(mapping)
+            && !HasAnyMemberRestarted(interval, last, next)
+            && pool.Size == lastPool.Size
+            && pool.MinSize == lastPool.MinSize
+            && !PgSplit.IsAffected(_pg, lastPool.PgNum, pool.PgNum)
+        )
         {
             return null;
         }
@@ -76,11 +82,19 @@ internal sealed class IntervalTracker
         Current = Interval.From(next.Epoch, mapping, _pg.Shard.IsValid);
         SameUpSince = interval.Up.AsSpan().SequenceEqual(Current.Up.AsSpan()) ? SameUpSince : next.Epoch;
         SamePrimarySince = interval.Primary == Current.Primary ? SamePrimarySince : next.Epoch;
-        return new PastInterval(interval.Since, last.Epoch, interval.UpOsds, interval.ActingOsds, interval.Primary.Osd,
-            MaybeWentRw(interval, last, lastPool, lastEpochClean));
+        return new PastInterval(
+            interval.Since,
+            last.Epoch,
+            interval.UpOsds,
+            interval.ActingOsds,
+            interval.Primary.Osd,
+            MaybeWentRw(interval, last, lastPool, lastEpochClean)
+        );
     }
 
-    /// <summary>A member that restarted has lost whatever it had not stored, even if no map showed it as down.</summary>
+    /// <summary>
+    /// A member that restarted has lost whatever it had not stored, even if no map showed it as down.
+    /// </summary>
     private static bool HasAnyMemberRestarted(Interval interval, OsdMap last, OsdMap next)
     {
         foreach ((OsdId osd, _) in interval.Acting)
@@ -103,7 +117,8 @@ internal sealed class IntervalTracker
     }
 
     /// <remarks>
-    /// An interval cannot have gone active unless its primary's up_thru was raised during it. Peering can skip such an interval.
+    /// An interval cannot have gone active unless its primary's up_thru was raised during it. Peering can skip such an
+    /// interval.
     /// </remarks>
     private static bool MaybeWentRw(Interval interval, OsdMap last, Pool pool, Epoch lastEpochClean)
     {
@@ -116,5 +131,6 @@ internal sealed class IntervalTracker
             || (lastEpochClean >= interval.Since && lastEpochClean <= last.Epoch);
     }
 
-    private PgMapping GetMapping(OsdMap map, Pool pool) => _mapper(map, PgSplit.GetAncestor(_pg.WithoutShard, pool.PgNum));
+    private PgMapping GetMapping(OsdMap map, Pool pool) =>
+        _mapper(map, PgSplit.GetAncestor(_pg.WithoutShard, pool.PgNum));
 }

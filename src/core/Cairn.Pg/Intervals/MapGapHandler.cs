@@ -5,14 +5,14 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Intervals;
 
 /// <summary>
-/// Handles a PG that was stored before the oldest available map. Only peers that were up during the gap know which OSDs served the PG then.
-/// Until one of them reports, any OSD may have (<see cref="PastInterval.IsUnknown"/>).
+/// Handles a PG that was stored before the oldest available map. Only peers that were up during the gap know which OSDs
+/// served the PG then. Until one of them reports, any OSD may have (<see cref="PastInterval.IsUnknown"/>).
 /// </summary>
 internal static class MapGapHandler
 {
     /// <returns>
-    /// The PG as of the epoch before <paramref name="oldest"/>, and a map for that epoch in which the pool has not split yet, so that a
-    /// split is processed in the usual way.
+    /// The PG as of the epoch before <paramref name="oldest"/>, and a map for that epoch in which the pool has not
+    /// split yet, so that a split is processed in the usual way.
     /// </returns>
     public static (StoredPg Stored, OsdMap Map) SkipGap(StoredPg stored, OsdMap oldest)
     {
@@ -23,21 +23,33 @@ internal static class MapGapHandler
         Pool pool = oldest.Pools.GetValueOrDefault(stored.Info.Pg.Pool) ?? CreatePlaceholderPool(stored);
         pool = pool with { PgNum = stored.PgNum };
         return (
-            stored with { Info = stored.Info with { History = history }, Epoch = last, Past = past },
-            oldest with { Epoch = last, Pools = oldest.Pools.SetItem(pool.Id, pool) });
+            stored with
+            {
+                Info = stored.Info with { History = history },
+                Epoch = last,
+                Past = past,
+            },
+            oldest with
+            {
+                Epoch = last,
+                Pools = oldest.Pools.SetItem(pool.Id, pool),
+            }
+        );
     }
 
     /// <summary>
-    /// Creates a placeholder for a removed pool. It is only needed until the PG receives the oldest map and removes itself.
+    /// Creates a placeholder for a removed pool. It is only needed until the PG receives the oldest map and removes
+    /// itself.
     /// </summary>
-    private static Pool CreatePlaceholderPool(StoredPg stored) => new()
-    {
-        Id = stored.Info.Pg.Pool,
-        Name = "",
-        Size = 1,
-        MinSize = 1,
-        PgNum = stored.Info.Pg.Seed + 1,
-        PgpNum = 1,
-        CrushRule = -1,
-    };
+    private static Pool CreatePlaceholderPool(StoredPg stored) =>
+        new()
+        {
+            Id = stored.Info.Pg.Pool,
+            Name = "",
+            Size = 1,
+            MinSize = 1,
+            PgNum = stored.Info.Pg.Seed + 1,
+            PgpNum = 1,
+            CrushRule = -1,
+        };
 }

@@ -6,8 +6,8 @@ using Cairn.Pg.Info;
 namespace Cairn.Pg.Intervals;
 
 /// <summary>
-/// The intervals since the PG was last known to be clean, oldest first. OSDs that may have accepted writes in them must be queried before
-/// the PG accepts new writes.
+/// The intervals since the PG was last known to be clean, oldest first. OSDs that may have accepted writes in them must
+/// be queried before the PG accepts new writes.
 /// </summary>
 /// <remarks>Source: Ceph, <c>PastIntervals</c>.</remarks>
 public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
@@ -24,8 +24,8 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
     public PastIntervals Add(PastInterval interval) => new(Intervals.Add(interval));
 
     /// <summary>
-    /// Returns whichever of two sets of past intervals reaches back further. A set without a gap is preferred to one with a gap, and a
-    /// clean PG, which needs no past intervals, never adopts a set with a gap.
+    /// Returns whichever of two sets of past intervals reaches back further. A set without a gap is preferred to one
+    /// with a gap, and a clean PG, which needs no past intervals, never adopts a set with a gap.
     /// </summary>
     public PastIntervals MergeWith(PastIntervals other)
     {
@@ -36,12 +36,17 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
 
         bool hasGap = HasGap;
         return hasGap != other.HasGap ? (hasGap ? other : this)
-            : IsEmpty || other.First < First ? other : this;
+            : IsEmpty || other.First < First ? other
+            : this;
     }
 
     /// <summary>Rebuilds the past intervals of a PG that does not exist on this OSD from the maps.</summary>
-    /// <param name="maps">Every map in order, from the pool's creation (or the oldest retained map) to the present.</param>
-    /// <returns>The past intervals and the corresponding history. Pass both to <see cref="PlacementGroup.Create"/>.</returns>
+    /// <param name="maps">
+    /// Every map in order, from the pool's creation (or the oldest retained map) to the present.
+    /// </param>
+    /// <returns>
+    /// The past intervals and the corresponding history. Pass both to <see cref="PlacementGroup.Create"/>.
+    /// </returns>
     public static (PastIntervals Past, PgHistory History) Build(PgId pg, IEnumerable<OsdMap> maps, PgMapper mapper)
     {
         IntervalTracker? tracker = null;
@@ -58,9 +63,10 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
             {
                 tracker = new IntervalTracker(pg, map, mapper);
                 history = history with { EpochCreated = pool.CreatedIn };
-                past = pool.CreatedIn < map.Epoch
-                    ? past.Add(PastInterval.CreateUnknown(pool.CreatedIn, new Epoch(map.Epoch.Value - 1)))
-                    : past;
+                past =
+                    pool.CreatedIn < map.Epoch
+                        ? past.Add(PastInterval.CreateUnknown(pool.CreatedIn, new Epoch(map.Epoch.Value - 1)))
+                        : past;
             }
             else if (tracker.Advance(map, Epoch.None) is { } ended)
             {

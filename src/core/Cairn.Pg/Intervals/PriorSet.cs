@@ -4,14 +4,18 @@ using Cairn.Maps;
 namespace Cairn.Pg.Intervals;
 
 /// <summary>
-/// The OSDs that peering must query: the current up and acting sets, and the members of each past interval that may have accepted writes.
+/// The OSDs that peering must query: the current up and acting sets, and the members of each past interval that may
+/// have accepted writes.
 /// </summary>
 /// <param name="Probe">The OSDs that are up and are queried for their info, sorted.</param>
-/// <param name="BlockedBy">The down OSDs that block peering because no other member of an interval can report its writes, sorted.</param>
+/// <param name="BlockedBy">
+/// The down OSDs that block peering because no other member of an interval can report its writes, sorted.
+/// </param>
 /// <remarks>
-/// Source: Ceph, <c>PeeringState::build_prior</c>. One survivor of an interval is enough, because all its members acknowledged each write.
-/// Unlike in Ceph, a member that was missing an object may have only the log entry of a write. If the PG continued with only such members,
-/// the others would roll back their later changes to the object, and no OSD would have it any more.
+/// Source: Ceph, <c>PeeringState::build_prior</c>. One survivor of an interval is enough, because all its members
+/// acknowledged each write. Unlike in Ceph, a member that was missing an object may have only the log entry of a write.
+/// If the PG continued with only such members, the others would roll back their later changes to the object, and no OSD
+/// would have it any more.
 /// </remarks>
 internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSortedSet<PeerId> BlockedBy)
 {
@@ -28,8 +32,13 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
     /// <param name="withMissing">The OSDs that have replied and have missing objects.</param>
     /// <param name="sharded">The pool if it is erasure-coded.</param>
     public static PriorSet Build(
-        OsdMap map, Interval interval, PastIntervals past, Epoch lastEpochStarted, IReadOnlySet<PeerId>? withMissing = null,
-        Pool? sharded = null)
+        OsdMap map,
+        Interval interval,
+        PastIntervals past,
+        Epoch lastEpochStarted,
+        IReadOnlySet<PeerId>? withMissing = null,
+        Pool? sharded = null
+    )
     {
         var probe = ImmutableSortedSet.CreateBuilder<PeerId>();
         var blockedBy = ImmutableSortedSet.CreateBuilder<PeerId>();
@@ -55,10 +64,16 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
         return new PriorSet(probe.ToImmutable(), blockedBy.ToImmutable());
     }
 
-    /// <summary>Adds every OSD that existed during an unknown interval, because any of them may have accepted the last write.</summary>
+    /// <summary>
+    /// Adds every OSD that existed during an unknown interval, because any of them may have accepted the last write.
+    /// </summary>
     private static void AddAllOsds(
-        OsdMap map, PastInterval unknown, Pool? sharded,
-        ImmutableSortedSet<PeerId>.Builder probe, ImmutableSortedSet<PeerId>.Builder blockedBy)
+        OsdMap map,
+        PastInterval unknown,
+        Pool? sharded,
+        ImmutableSortedSet<PeerId>.Builder probe,
+        ImmutableSortedSet<PeerId>.Builder blockedBy
+    )
     {
         for (int i = 0; i < map.Osds.Length; i++)
         {
@@ -69,7 +84,9 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
 
             if (osd.Up)
             {
-                probe.UnionWith(PeerId.FromSet([.. Enumerable.Repeat(new OsdId(i), sharded?.Size ?? 1)], sharded is not null));
+                probe.UnionWith(
+                    PeerId.FromSet([.. Enumerable.Repeat(new OsdId(i), sharded?.Size ?? 1)], sharded is not null)
+                );
             }
             else if (osd.LostAt <= osd.UpFrom)
             {
@@ -79,8 +96,13 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
     }
 
     private static void AddIntervalMembers(
-        OsdMap map, PastInterval old, IReadOnlySet<PeerId>? withMissing, Pool? sharded,
-        ImmutableSortedSet<PeerId>.Builder probe, ImmutableSortedSet<PeerId>.Builder blockedBy)
+        OsdMap map,
+        PastInterval old,
+        IReadOnlySet<PeerId>? withMissing,
+        Pool? sharded,
+        ImmutableSortedSet<PeerId>.Builder probe,
+        ImmutableSortedSet<PeerId>.Builder blockedBy
+    )
     {
         bool isEnough = false;
         int withMissingCount = 0;
@@ -91,7 +113,9 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
             OsdState? state = map.GetOsd(osd.Osd);
             if (state is null or { Destroyed: true } || state.CreatedIn > old.First)
             {
-                continue; // Its disk has since been replaced, so it knows nothing about that interval and is not worth waiting for.
+                // Its disk has since been replaced, so it knows nothing about that interval and is not worth waiting
+                // for.
+                continue;
             }
 
             heard += state.Up || state.LostAt > old.First ? 1 : 0;
@@ -112,10 +136,13 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
             }
         }
 
-        // Among this many members, at least one has each written object, even though each of them may be missing others.
-        isEnough |= withMissingCount > 0 && withMissingCount > old.Acting.Count(static o => o.IsValid) - MinCompleteCopies;
+        // Among this many members, at least one has each written object, even though each of them may be missing
+        // others.
+        isEnough |=
+            withMissingCount > 0 && withMissingCount > old.Acting.Count(static o => o.IsValid) - MinCompleteCopies;
 
-        // A write that k shards of the interval have can be decoded, and one that any of them lacks was never acknowledged.
+        // A write that k shards of the interval have can be decoded, and one that any of them lacks was never
+        // acknowledged.
         if (sharded is null ? !isEnough : heard < sharded.DataShards)
         {
             blockedBy.UnionWith(down);

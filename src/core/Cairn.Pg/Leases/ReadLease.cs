@@ -6,14 +6,15 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Leases;
 
 /// <summary>
-/// Determines when the primary may serve reads, and when the next primary may start serving. A primary holds a lease while every acting
-/// replica has acknowledged it recently. A replica records how long the lease may last, and a new primary waits for it to expire unless the
-/// holder has reported to it since.
+/// Determines when the primary may serve reads, and when the next primary may start serving. A primary holds a lease
+/// while every acting replica has acknowledged it recently. A replica records how long the lease may last, and a new
+/// primary waits for it to expire unless the holder has reported to it since.
 /// </summary>
 /// <remarks>
-/// Source: Ceph, <c>readable_until</c> and <c>prior_readable_until_ub</c>. Only durations are sent over the network, and each OSD measures
-/// them on its own monotonic clock. To be safe, the holder counts from sending the request, and the others count from receiving it. Unlike
-/// in Ceph, a lease is renewed only while reads arrive, so an idle PG costs nothing and the lease can be short.
+/// Source: Ceph, <c>readable_until</c> and <c>prior_readable_until_ub</c>. Only durations are sent over the network,
+/// and each OSD measures them on its own monotonic clock. To be safe, the holder counts from sending the request, and
+/// the others count from receiving it. Unlike in Ceph, a lease is renewed only while reads arrive, so an idle PG costs
+/// nothing and the lease can be short.
 /// </remarks>
 /// <param name="areReadsWaiting">Returns whether clients are waiting for the lease.</param>
 /// <param name="onReadable">Called when the lease is held and waiting reads can proceed.</param>
@@ -21,8 +22,12 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
 {
     // For each replica, when we sent the last request that it acknowledged, on our clock.
     private readonly SortedDictionary<PeerId, long> _acknowledged = [];
-    private readonly SortedDictionary<PeerId, long> _bounds = []; // For each holder, the upper bound on its lease's expiry, on our clock.
-    private long _lastBoundMs; // The latest of all bounds, including those that no longer apply. After that time, none needs checking.
+
+    // For each holder, the upper bound on its lease's expiry, on our clock.
+    private readonly SortedDictionary<PeerId, long> _bounds = [];
+
+    // The latest of all bounds, including those that no longer apply. After that time, none needs checking.
+    private long _lastBoundMs;
     private long _readableUntilMs;
     private long _requestedAtMs = long.MinValue;
     private bool _isRequested;
@@ -39,7 +44,10 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
 
     private bool IsSoleMember => pg.Interval.ActingCount == 1;
 
-    /// <summary>Assumes that every past primary has just been granted a lease, because the record of leases is lost in a restart.</summary>
+    /// <summary>
+    /// Assumes that every past primary has just been granted a lease, because the record of leases is lost in a
+    /// restart.
+    /// </summary>
     public void AssumePriorLeases()
     {
         foreach (PastInterval interval in pg.PastIntervals.Intervals)
@@ -204,8 +212,8 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     }
 
     /// <summary>
-    /// Returns the bounds that still apply. A holder that has reported in this interval has stopped serving the previous one, so its lease
-    /// is ignored.
+    /// Returns the bounds that still apply. A holder that has reported in this interval has stopped serving the
+    /// previous one, so its lease is ignored.
     /// </summary>
     private IEnumerable<KeyValuePair<PeerId, long>> GetEffectiveBounds() =>
         _bounds.Where(b => !(pg.IsPrimary && pg.Peers.Contains(b.Key)));

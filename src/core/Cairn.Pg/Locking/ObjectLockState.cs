@@ -5,8 +5,9 @@ using Cairn.Pg.Log;
 namespace Cairn.Pg.Locking;
 
 /// <summary>
-/// Tracks the operations on one object and the data ranges that they use. Writes may be pipelined. Reads wait until overlapping writes are
-/// committed, and writes wait for overlapping reads, so that no read sees data that might still be rolled back.
+/// Tracks the operations on one object and the data ranges that they use. Writes may be pipelined. Reads wait until
+/// overlapping writes are committed, and writes wait for overlapping reads, so that no read sees data that might still
+/// be rolled back.
 /// </summary>
 internal sealed class ObjectLockState
 {
@@ -29,23 +30,31 @@ internal sealed class ObjectLockState
     public List<WaitingOp> Waiting { get; } = [];
 
     /// <summary>
-    /// Whether the waiting operations are being retried. If the object is unblocked in the meantime, they are retried again afterwards.
+    /// Whether the waiting operations are being retried. If the object is unblocked in the meantime, they are retried
+    /// again afterwards.
     /// </summary>
     public bool IsDraining { get; set; }
 
     public bool NeedsRedrain { get; set; }
 
     /// <summary>
-    /// The number of times that the local copy was found to be corrupt. A read that spans such an event may have seen partially replaced
-    /// data.
+    /// The number of times that the local copy was found to be corrupt. A read that spans such an event may have seen
+    /// partially replaced data.
     /// </summary>
     public uint LocalCopyFailures { get; set; }
 
-    /// <summary>The input that last wrote the object. The write is visible in the catalog from the next input on.</summary>
+    /// <summary>
+    /// The input that last wrote the object. The write is visible in the catalog from the next input on.
+    /// </summary>
     public ulong LastWriteInput { get; set; }
 
     public bool IsIdle =>
-        _writes.Count == 0 && _readers.Count == 0 && Exclusive is null && InternalWrite is null && Waiting.Count == 0 && !IsDraining;
+        _writes.Count == 0
+        && _readers.Count == 0
+        && Exclusive is null
+        && InternalWrite is null
+        && Waiting.Count == 0
+        && !IsDraining;
 
     /// <summary>Returns the newest version that can no longer be rolled back.</summary>
     /// <param name="newest">The version of the head, including all writes in flight, or that of a clone.</param>
@@ -100,5 +109,6 @@ internal sealed class ObjectLockState
 
     public void BeginRead(DataRange range) => _readers.Add(range);
 
-    public void EndRead(DataRange range) => Invariant.Require(_readers.Remove(range), "EndRead must match an earlier BeginRead");
+    public void EndRead(DataRange range) =>
+        Invariant.Require(_readers.Remove(range), "EndRead must match an earlier BeginRead");
 }

@@ -4,11 +4,12 @@ using Cairn.Pg.Log;
 namespace Cairn.Pg.Locking;
 
 /// <summary>
-/// The lock state of all objects that are in use. Operations on overlapping ranges of an object run in order of arrival; operations on
-/// other ranges or objects do not wait for each other.
+/// The lock state of all objects that are in use. Operations on overlapping ranges of an object run in order of
+/// arrival; operations on other ranges or objects do not wait for each other.
 /// </summary>
 /// <param name="tryRun">
-/// Tries to start an operation that has no earlier one waiting for the same range. Returns false if the operation must keep waiting.
+/// Tries to start an operation that has no earlier one waiting for the same range. Returns false if the operation must
+/// keep waiting.
 /// </param>
 internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, ObjectLockState, bool> tryRun)
 {
@@ -23,19 +24,27 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     public int WaitingCount => _states.Values.Sum(static g => g.Waiting.Count);
 
     /// <summary>
-    /// Whether the object has no uncommitted writes, so that a copy taken now cannot contain changes that are later rolled back.
+    /// Whether the object has no uncommitted writes, so that a copy taken now cannot contain changes that are later
+    /// rolled back.
     /// </summary>
     public bool IsQuiesced(ObjectId id) =>
-        !_states.TryGetValue(id, out ObjectLockState? lockState) || (lockState.WritesInFlight == 0 && lockState.Exclusive is null);
+        !_states.TryGetValue(id, out ObjectLockState? lockState)
+        || (lockState.WritesInFlight == 0 && lockState.Exclusive is null);
 
     public bool IsIdle(ObjectId id) => !_states.ContainsKey(id);
 
-    /// <summary>Whether the object may be modified now, which requires that no write is reading data that it depends on.</summary>
+    /// <summary>
+    /// Whether the object may be modified now, which requires that no write is reading data that it depends on.
+    /// </summary>
     public bool CanStartInternalWrite(ObjectId id) =>
         !_states.TryGetValue(id, out ObjectLockState? lockState)
-        || (lockState.Exclusive is null && (pg.Backend.HasWholeCopies || lockState is { WritesInFlight: 0, Readers: 0 }));
+        || (
+            lockState.Exclusive is null && (pg.Backend.HasWholeCopies || lockState is { WritesInFlight: 0, Readers: 0 })
+        );
 
-    /// <summary>Holds back client operations until <see cref="CanStartInternalWrite"/> is true, and then runs the action.</summary>
+    /// <summary>
+    /// Holds back client operations until <see cref="CanStartInternalWrite"/> is true, and then runs the action.
+    /// </summary>
     public void EnqueueInternalWrite(ObjectId id, Action write) => _states[id].InternalWrite = write;
 
     /// <summary>Returns the first matching object that has an uncommitted write, or null if there is none.</summary>
@@ -65,7 +74,8 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     }
 
     /// <summary>Records an internal write, which no client is waiting for.</summary>
-    public void RecordWrite(LogEntry entry) => RecordWrite(GetOrCreate(entry.Object), DataRange.All, entry.PriorVersion);
+    public void RecordWrite(LogEntry entry) =>
+        RecordWrite(GetOrCreate(entry.Object), DataRange.All, entry.PriorVersion);
 
     /// <param name="range">The range of data that the write may have changed.</param>
     /// <param name="prior">The object's version before the write.</param>
@@ -96,7 +106,9 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     /// <summary>Removes the waiting operations that <paramref name="tryReject"/> rejects.</summary>
     public void RejectWaiting(Func<WaitingOp, bool> tryReject)
     {
-        foreach ((ObjectId id, ObjectLockState lockState) in _states.Where(static g => g.Value.Waiting.Count > 0).ToList())
+        foreach (
+            (ObjectId id, ObjectLockState lockState) in _states.Where(static g => g.Value.Waiting.Count > 0).ToList()
+        )
         {
             lockState.Waiting.RemoveAll(o => tryReject(o));
             Drain(id, lockState);
@@ -113,10 +125,14 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     }
 
     public void RetryAllWaiting() =>
-        Array.ForEach([.. _states.Where(static g => g.Value.Waiting.Count > 0).Select(static g => g.Key)], RetryWaiting);
+        Array.ForEach(
+            [.. _states.Where(static g => g.Value.Waiting.Count > 0).Select(static g => g.Key)],
+            RetryWaiting
+        );
 
     /// <summary>
-    /// Whether the object's newest write is not visible in the catalog yet. If so, the waiting operations are retried on the next tick.
+    /// Whether the object's newest write is not visible in the catalog yet. If so, the waiting operations are retried
+    /// on the next tick.
     /// </summary>
     public bool TryDeferUntilWriteVisible(ObjectId id, ObjectLockState lockState)
     {
@@ -153,7 +169,11 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         while (lockState.NeedsRedrain)
         {
             lockState.NeedsRedrain = false;
-            if (lockState.InternalWrite is { } write && CanStartInternalWrite(id) && !TryDeferUntilWriteVisible(id, lockState))
+            if (
+                lockState.InternalWrite is { } write
+                && CanStartInternalWrite(id)
+                && !TryDeferUntilWriteVisible(id, lockState)
+            )
             {
                 lockState.InternalWrite = null;
                 write();
@@ -171,8 +191,15 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
 
     private void RunWaitingOps(ObjectId id, ObjectLockState lockState)
     {
-        DataRange written = default, read = default; // The ranges of operations that keep waiting. Later ones must not overtake them there.
-        for (int i = 0; i < lockState.Waiting.Count && written != DataRange.All && (i == 0 || lockState.LastWriteInput != pg.InputSerial);)
+        DataRange written = default,
+            read = default; // The ranges of operations that keep waiting. Later ones must not overtake them there.
+        for (
+            int i = 0;
+            i < lockState.Waiting.Count
+                && written != DataRange.All
+                && (i == 0 || lockState.LastWriteInput != pg.InputSerial);
+
+        )
         {
             WaitingOp op = lockState.Waiting[i];
             bool isBehind = i > 0 && (written.Overlaps(op.Range) || (op.IsWrite && read.Overlaps(op.Range)));

@@ -29,14 +29,15 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     public DataRange Range => NeedsQuiesce ? DataRange.All : _range;
 
     /// <summary>
-    /// Whether a local read failed while writes were in flight. No other replica is known to be up to date until they commit, so the
-    /// operation is retried after that, with exclusive access to the object. Operations on shards always run that way.
+    /// Whether a local read failed while writes were in flight. No other replica is known to be up to date until they
+    /// commit, so the operation is retried after that, with exclusive access to the object. Operations on shards always
+    /// run that way.
     /// </summary>
     public bool NeedsQuiesce { get; set; }
 
     /// <summary>
-    /// The time when the request was first sent, on the local monotonic clock, if it may already have been applied although it is not in
-    /// the log; otherwise null.
+    /// The time when the request was first sent, on the local monotonic clock, if it may already have been applied
+    /// although it is not in the log; otherwise null.
     /// </summary>
     public long? InDoubtSinceMs { get; set; }
 
@@ -49,6 +50,8 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     /// <summary>For a listing, the head of the log when it arrived.</summary>
     public Eversion? LogHeadAtArrival { get; set; }
 
-    /// <summary>The request's dup entry, if it was found to be already applied on arrival or at the start of the interval.</summary>
+    /// <summary>
+    /// The request's dup entry, if it was found to be already applied on arrival or at the start of the interval.
+    /// </summary>
     public DupEntry? Duplicate { get; set; }
 }

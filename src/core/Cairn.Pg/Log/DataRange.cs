@@ -16,7 +16,9 @@ public readonly record struct DataRange(ulong From, ulong To)
 
     /// <summary>Returns the smallest range that contains both ranges.</summary>
     public DataRange Union(DataRange other) =>
-        Length == 0 ? other : other.Length == 0 ? this : new DataRange(Math.Min(From, other.From), Math.Max(To, other.To));
+        Length == 0 ? other
+        : other.Length == 0 ? this
+        : new DataRange(Math.Min(From, other.From), Math.Max(To, other.To));
 
     public bool Overlaps(DataRange other) => From < other.To && other.From < To;
 }

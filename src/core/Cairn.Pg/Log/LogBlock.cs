@@ -4,10 +4,12 @@ using System.Runtime.InteropServices;
 
 namespace Cairn.Pg.Log;
 
-/// <summary>A block of <see cref="LogSlotQueue"/>. It also holds the encoded parts of log entries that do not fit in a slot.</summary>
+/// <summary>
+/// A block of <see cref="LogSlotQueue"/>. It also holds the encoded parts of log entries that do not fit in a slot.
+/// </summary>
 /// <remarks>
-/// An OSD interleaves its PGs, so a PG's log is usually no longer in the CPU cache. Adding an entry therefore touches only this object and
-/// the memory that is written. It even avoids the array headers, which hold the lengths.
+/// An OSD interleaves its PGs, so a PG's log is usually no longer in the CPU cache. Adding an entry therefore touches
+/// only this object and the memory that is written. It even avoids the array headers, which hold the lengths.
 /// </remarks>
 internal sealed class LogBlock : IBufferWriter<byte>
 {
@@ -46,7 +48,9 @@ internal sealed class LogBlock : IBufferWriter<byte>
         int needed = OverflowLength + Math.Max(1, sizeHint);
         return _overflow is { } buffer && needed <= _overflowCapacity
             ? MemoryMarshal.CreateSpan(
-                ref Unsafe.Add(ref MemoryMarshal.GetArrayDataReference(buffer), OverflowLength), _overflowCapacity - OverflowLength)
+                ref Unsafe.Add(ref MemoryMarshal.GetArrayDataReference(buffer), OverflowLength),
+                _overflowCapacity - OverflowLength
+            )
             : Grow(needed);
     }
 

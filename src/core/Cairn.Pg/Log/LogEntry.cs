@@ -10,8 +10,8 @@ public enum LogEntryKind : byte
     Delete = 2,
 
     /// <summary>
-    /// An administrator marked <see cref="LogEntry.PriorVersion"/> lost. The object was reverted to its newest surviving content, under a
-    /// new version.
+    /// An administrator marked <see cref="LogEntry.PriorVersion"/> lost. The object was reverted to its newest
+    /// surviving content, under a new version.
     /// </summary>
     LostRevert = 3,
 
@@ -19,22 +19,32 @@ public enum LogEntryKind : byte
     LostDelete = 4,
 
     /// <summary>
-    /// A write that failed, was rejected or changed nothing. It is logged so that a resend gets the same reply; otherwise a request that
-    /// was reported as failed could still be applied by a resend.
+    /// A write that failed, was rejected or changed nothing. It is logged so that a resend gets the same reply;
+    /// otherwise a request that was reported as failed could still be applied by a resend.
     /// </summary>
     Noop = 5,
 }
 
 /// <summary>One change to one object. The log defines a total order on all changes in a PG.</summary>
-/// <param name="Object">The object's head, which also stands for its clones (see <see cref="ObjectId.HeadId"/>).</param>
+/// <param name="Object">
+/// The object's head, which also stands for its clones (see <see cref="ObjectId.HeadId"/>).
+/// </param>
 /// <param name="PriorVersion">The object's previous version, or zero if it did not exist.</param>
 /// <param name="Request">
 /// Identifies the request, so that a resend is recognized. The default value for changes that no client requested.
 /// </param>
-/// <param name="Status">The request's outcome. It is always Ok unless the kind is <see cref="LogEntryKind.Noop"/>.</param>
+/// <param name="Status">
+/// The request's outcome. It is always Ok unless the kind is <see cref="LogEntryKind.Noop"/>.
+/// </param>
 public sealed record LogEntry(
-    LogEntryKind Kind, ObjectId Object, Eversion Version, Eversion PriorVersion, RequestId Request, long ModifiedUnixMs,
-    OpStatus Status = OpStatus.Ok)
+    LogEntryKind Kind,
+    ObjectId Object,
+    Eversion Version,
+    Eversion PriorVersion,
+    RequestId Request,
+    long ModifiedUnixMs,
+    OpStatus Status = OpStatus.Ok
+)
 {
     /// <summary>The parts of the object that changed.</summary>
     public ObjectChanges Changes { get; init; } = ObjectChanges.All;

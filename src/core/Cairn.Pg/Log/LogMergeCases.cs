@@ -1,6 +1,8 @@
 namespace Cairn.Pg.Log;
 
-/// <summary>The cases that can occur when a log is merged. Used for diagnostics, and to verify that tests cover each case.</summary>
+/// <summary>
+/// The cases that can occur when a log is merged. Used for diagnostics, and to verify that tests cover each case.
+/// </summary>
 [Flags]
 internal enum LogMergeCases
 {
@@ -23,10 +25,14 @@ internal enum LogMergeCases
     /// <summary>An object that a divergent change created is removed.</summary>
     UndoneCreation = 1 << 5,
 
-    /// <summary>A divergent change was made to the last agreed version. The object is now missing at that version.</summary>
+    /// <summary>
+    /// A divergent change was made to the last agreed version. The object is now missing at that version.
+    /// </summary>
     UndoneChange = 1 << 6,
 
-    /// <summary>The divergent version had not been recovered locally yet, and the agreed version is still present.</summary>
+    /// <summary>
+    /// The divergent version had not been recovered locally yet, and the agreed version is still present.
+    /// </summary>
     UndoneMissing = 1 << 7,
 
     /// <summary>Neither the divergent version nor the agreed one is present locally.</summary>

@@ -19,10 +19,14 @@ internal sealed class LogMergeResult
 
     public List<LogEntry> Added { get; } = [];
 
-    /// <summary>The added entries whose changes the copy still has, from before an earlier merge removed them.</summary>
+    /// <summary>
+    /// The added entries whose changes the copy still has, from before an earlier merge removed them.
+    /// </summary>
     public SortedSet<Eversion> Restored { get; } = [];
 
-    /// <summary>Objects whose local copy must be removed, because they were deleted or contain a divergent change.</summary>
+    /// <summary>
+    /// Objects whose local copy must be removed, because they were deleted or contain a divergent change.
+    /// </summary>
     public SortedSet<ObjectId> Removed { get; } = [];
 
     /// <summary>Objects whose entry in the missing set may have changed.</summary>

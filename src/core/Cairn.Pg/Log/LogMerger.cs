@@ -6,13 +6,14 @@ using Cairn.Pg.Missing;
 namespace Cairn.Pg.Log;
 
 /// <summary>
-/// Merges the authoritative log into a log and determines the effect on the objects. A primary does this with its own log, a replica with
-/// the log that it is sent, and a primary also with a copy of each replica's log, to compute the replica's missing set.
+/// Merges the authoritative log into a log and determines the effect on the objects. A primary does this with its own
+/// log, a replica with the log that it is sent, and a primary also with a copy of each replica's log, to compute the
+/// replica's missing set.
 /// </summary>
 /// <remarks>
-/// Source: Ceph documentation, "PG log", and <c>PGLog::merge_log</c>. Local entries that are not in the authoritative log are divergent;
-/// they were never acknowledged to a client. Their objects are rolled back to the prior version, which makes them missing until they are
-/// recovered.
+/// Source: Ceph documentation, "PG log", and <c>PGLog::merge_log</c>. Local entries that are not in the authoritative
+/// log are divergent; they were never acknowledged to a client. Their objects are rolled back to the prior version,
+/// which makes them missing until they are recovered.
 /// </remarks>
 internal static class LogMerger
 {
@@ -20,19 +21,32 @@ internal static class LogMerger
     /// The replica's backfill position. Objects beyond it were never stored here, so they cannot be missing.
     /// </param>
     /// <param name="pending">
-    /// The writes that the copy has stored but not applied. Their objects are intact if they are divergent, and not missing if they are
-    /// added.
+    /// The writes that the copy has stored but not applied. Their objects are intact if they are divergent, and not
+    /// missing if they are added.
     /// </param>
     public static LogMergeResult Merge(
-        PgLog log, MissingSet missing, BackfillCursor lastBackfill, LogSegment authoritative, IReadOnlyCollection<Eversion>? pending = null)
+        PgLog log,
+        MissingSet missing,
+        BackfillCursor lastBackfill,
+        LogSegment authoritative,
+        IReadOnlyCollection<Eversion>? pending = null
+    )
     {
         HashSet<Eversion> unapplied = [.. pending ?? []];
         Invariant.Require(
-            authoritative.Tail <= log.Head && log.Tail <= authoritative.Head, "the local and authoritative PG logs must overlap");
-        var result = new LogMergeResult { Extended = log.ExtendTail(authoritative), Dups = log.MergeDups(authoritative.Dups) };
+            authoritative.Tail <= log.Head && log.Tail <= authoritative.Head,
+            "the local and authoritative PG logs must overlap"
+        );
+        var result = new LogMergeResult
+        {
+            Extended = log.ExtendTail(authoritative),
+            Dups = log.MergeDups(authoritative.Dups),
+        };
         Eversion common = FindCommonVersion(log, authoritative);
         result.CommonVersion = common;
-        result.Cases |= (result.Extended.Count > 0 ? LogMergeCases.OlderEntries : 0) | (result.Dups.Count > 0 ? LogMergeCases.Dups : 0);
+        result.Cases |=
+            (result.Extended.Count > 0 ? LogMergeCases.OlderEntries : 0)
+            | (result.Dups.Count > 0 ? LogMergeCases.Dups : 0);
         result.Divergent = log.RewindTo(common);
         LogEntry[] applied = [.. result.Divergent.Where(e => e.ChangesObject && !unapplied.Contains(e.Version))];
         foreach (LogEntry entry in authoritative.Entries)
@@ -45,8 +59,12 @@ internal static class LogMerger
                 {
                     result.Cases |= LogMergeCases.BeyondBackfill;
                 }
-                else if (unapplied.Contains(entry.Version) && !missing.Contains(entry.Object) && !result.Removed.Contains(entry.Object)
-                    && !Array.Exists(applied, e => e.Object.Equals(entry.Object)))
+                else if (
+                    unapplied.Contains(entry.Version)
+                    && !missing.Contains(entry.Object)
+                    && !result.Removed.Contains(entry.Object)
+                    && !Array.Exists(applied, e => e.Object.Equals(entry.Object))
+                )
                 {
                     result.Restored.Add(entry.Version);
                 }
@@ -59,7 +77,9 @@ internal static class LogMerger
 
         log.SetHead(authoritative.Head);
         log.MergeRequestAges(authoritative);
-        foreach (IGrouping<ObjectId, LogEntry> entries in applied.GroupBy(static e => e.Object).OrderBy(static g => g.Key))
+        foreach (
+            IGrouping<ObjectId, LogEntry> entries in applied.GroupBy(static e => e.Object).OrderBy(static g => g.Key)
+        )
         {
             if (lastBackfill.Covers(entries.Key))
             {
@@ -104,8 +124,8 @@ internal static class LogMerger
     }
 
     /// <summary>
-    /// Rolls back an object's local changes that are not in the authoritative log. The local copy cannot be reverted, so it is removed, and
-    /// the prior version is marked missing until it is recovered.
+    /// Rolls back an object's local changes that are not in the authoritative log. The local copy cannot be reverted,
+    /// so it is removed, and the prior version is marked missing until it is recovered.
     /// </summary>
     /// <param name="first">The oldest of the divergent changes.</param>
     private static void RollBackDivergent(ObjectId id, LogEntry first, MissingSet missing, LogMergeResult result)

@@ -5,8 +5,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Pg.Log;
 
 /// <summary>
-/// A tracked request, in 48 bytes. While its entry is in the log, the slot also holds the offset of the entry's remaining fields in its
-/// block.
+/// A tracked request, in 48 bytes. While its entry is in the log, the slot also holds the offset of the entry's
+/// remaining fields in its block.
 /// </summary>
 /// <param name="overflowOffset">For a log entry, the offset of its remaining fields.</param>
 /// <param name="chainDistance">The distance in slots to the previous request in the same hash bucket.</param>

@@ -8,15 +8,16 @@ using Google.Protobuf;
 namespace Cairn.Pg.Log;
 
 /// <summary>
-/// The tracked requests, oldest first: the dups, then the log entries. An OSD tracks several hundred thousand of them, each for seconds or
-/// minutes. As heap objects they would all be promoted to an older generation before they die, and the garbage collector would move and
-/// mark them needlessly. They are therefore structs in reusable blocks, so the collector sees only a few dozen arrays per PG.
+/// The tracked requests, oldest first: the dups, then the log entries. An OSD tracks several hundred thousand of them,
+/// each for seconds or minutes. As heap objects they would all be promoted to an older generation before they die, and
+/// the garbage collector would move and mark them needlessly. They are therefore structs in reusable blocks, so the
+/// collector sees only a few dozen arrays per PG.
 /// </summary>
 /// <remarks>
-/// Lookup by request uses a hash table. Each bucket holds the position of its newest slot, and each slot holds the distance to the next
-/// older one. The table is built on the first lookup, so replicas do not pay for it. Positions only increase, so a chain ends implicitly at
-/// slots that were dropped from the front. A position that wrapped around after 2^32 requests may lead into another bucket's chain, but the
-/// request is not found there either.
+/// Lookup by request uses a hash table. Each bucket holds the position of its newest slot, and each slot holds the
+/// distance to the next older one. The table is built on the first lookup, so replicas do not pay for it. Positions
+/// only increase, so a chain ends implicitly at slots that were dropped from the front. A position that wrapped around
+/// after 2^32 requests may lead into another bucket's chain, but the request is not found there either.
 /// </remarks>
 internal sealed class LogSlotQueue
 {
@@ -97,14 +98,19 @@ internal sealed class LogSlotQueue
         Eversion prior = PgCodec.ReadEversion(ref reader);
         LogEntry entry = new(slot.Kind, id, slot.Version, prior, slot.Request, reader.ReadVarInt(), slot.Status)
         {
-            Changes = ObjectChangesCodec.ReadChanges(ref reader), Results = ReadDup(index).Results,
+            Changes = ObjectChangesCodec.ReadChanges(ref reader),
+            Results = ReadDup(index).Results,
         };
         return ObjectChangesCodec.ReadOmapKeys(entry, ref reader);
     }
 
-    public DupEntry ReadDup(int index) => GetSlot(index).ToDup() is var dup && _results.Count == 0
-        ? dup
-        : dup with { Results = _results.GetValueOrDefault((dup.Version, dup.Request)) };
+    public DupEntry ReadDup(int index) =>
+        GetSlot(index).ToDup() is var dup && _results.Count == 0
+            ? dup
+            : dup with
+            {
+                Results = _results.GetValueOrDefault((dup.Version, dup.Request)),
+            };
 
     /// <param name="encodedId">The object id, as encoded by <see cref="PgCodec"/>.</param>
     public bool IsForObject(int index, ReadOnlySpan<byte> encodedId) => GetOverflowBytes(index).StartsWith(encodedId);
@@ -113,9 +119,10 @@ internal sealed class LogSlotQueue
     {
         if (request != default)
         {
-            uint[] newest = _newest ?? BuildIndex((int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count + 1, MinBuckets)));
+            uint[] newest = _newest
+                ?? BuildIndex((int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count + 1, MinBuckets)));
             uint position = newest[GetBucket(request, newest)];
-            for (uint index = position - _droppedCount; index < (uint)Count;)
+            for (uint index = position - _droppedCount; index < (uint)Count; )
             {
                 ref LogSlot slot = ref GetSlot((int)index);
                 if (slot.Request == request)
@@ -197,7 +204,12 @@ internal sealed class LogSlotQueue
         }
 
         LogBlock block = GetBlockForAppend();
-        block[(_start + Count) % LogBlock.Slots] = new LogSlot(dup, kind, at, LinkIntoBucket(dup.Request, GetPosition(Count)));
+        block[(_start + Count) % LogBlock.Slots] = new LogSlot(
+            dup,
+            kind,
+            at,
+            LinkIntoBucket(dup.Request, GetPosition(Count))
+        );
         Count++;
     }
 
@@ -221,7 +233,12 @@ internal sealed class LogSlotQueue
         for (int i = 0; i < Count; i++)
         {
             ref LogSlot slot = ref GetSlot(i);
-            slot = new LogSlot(slot.ToDup(), slot.Kind, slot.OverflowOffset, LinkIntoBucket(slot.Request, GetPosition(i)));
+            slot = new LogSlot(
+                slot.ToDup(),
+                slot.Kind,
+                slot.OverflowOffset,
+                LinkIntoBucket(slot.Request, GetPosition(i))
+            );
         }
 
         return _newest;

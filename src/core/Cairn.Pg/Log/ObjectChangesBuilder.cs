@@ -31,7 +31,9 @@ internal sealed class ObjectChangesBuilder
         _omapKeys?.AddRange(changes.OmapKeys ?? []);
     }
 
-    /// <param name="maxRanges">If there are more ranges than this, they are merged into one that covers them all.</param>
+    /// <param name="maxRanges">
+    /// If there are more ranges than this, they are merged into one that covers them all.
+    /// </param>
     public ObjectChanges Build(int maxRanges = int.MaxValue)
     {
         _data.Sort(static (a, b) => a.From.CompareTo(b.From));
@@ -48,7 +50,10 @@ internal sealed class ObjectChangesBuilder
             }
         }
 
-        return new ObjectChanges(joined.Count > maxRanges ? [new DataRange(joined[0].From, joined[^1].To)] : joined, HasXattrs, HasOmap)
-            .WithOmapKeys(_omapKeys is [_, ..] ? [.. _omapKeys.Distinct().Order(Utf8Order.Instance)] : null);
+        return new ObjectChanges(
+            joined.Count > maxRanges ? [new DataRange(joined[0].From, joined[^1].To)] : joined,
+            HasXattrs,
+            HasOmap
+        ).WithOmapKeys(_omapKeys is [_, ..] ? [.. _omapKeys.Distinct().Order(Utf8Order.Instance)] : null);
     }
 }

@@ -8,12 +8,13 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Log;
 
 /// <summary>
-/// The most recent changes of a PG, in order, and the requests that made them. A replica whose log overlaps the authoritative log catches
-/// up by log-based recovery. The log also detects resent requests, for some time even after their entries are trimmed.
+/// The most recent changes of a PG, in order, and the requests that made them. A replica whose log overlaps the
+/// authoritative log catches up by log-based recovery. The log also detects resent requests, for some time even after
+/// their entries are trimmed.
 /// </summary>
 /// <remarks>
-/// Versions may have gaps, because after a split each child keeps only its own objects' entries. Entry objects are created on demand, so a
-/// write leaves none on the heap.
+/// Versions may have gaps, because after a split each child keeps only its own objects' entries. Entry objects are
+/// created on demand, so a write leaves none on the heap.
 /// </remarks>
 internal sealed class PgLog
 {
@@ -35,7 +36,9 @@ internal sealed class PgLog
     /// <summary>The number of requests that are still tracked although their entries were trimmed.</summary>
     public int DupCount { get; private set; }
 
-    /// <summary>The current time, set with each input of the PG. Anything added to the log was executed no later than this.</summary>
+    /// <summary>
+    /// The current time, set with each input of the PG. Anything added to the log was executed no later than this.
+    /// </summary>
     public PgTime Now
     {
         get => _ageTracker.Now;
@@ -66,12 +69,15 @@ internal sealed class PgLog
         MergeRequestAges(segment);
     }
 
-    /// <summary>Whether a request that was first sent this long ago must still be in the log if it was ever executed.</summary>
+    /// <summary>
+    /// Whether a request that was first sent this long ago must still be in the log if it was ever executed.
+    /// </summary>
     public bool CanDetectDupsWithin(long ageMs) => _ageTracker.CanDetectDupsWithin(ageMs);
 
-    /// <summary>Adopts the request ages of another replica's log, after that log has been merged into this one.</summary>
+    /// <summary>
+    /// Adopts the request ages of another replica's log, after that log has been merged into this one.
+    /// </summary>
     public void MergeRequestAges(LogSegment authoritative) => _ageTracker.Merge(authoritative);
-
 
     public void Append(LogEntry entry)
     {
@@ -83,11 +89,15 @@ internal sealed class PgLog
     }
 
     /// <summary>
-    /// Advances the head without adding an entry. This is needed when a split has moved the newest entries to another PG.
+    /// Advances the head without adding an entry. This is needed when a split has moved the newest entries to another
+    /// PG.
     /// </summary>
     public void SetHead(Eversion head)
     {
-        Invariant.Require(Count == 0 || head >= GetVersionAt(Count - 1), "the log head must not be older than the last log entry");
+        Invariant.Require(
+            Count == 0 || head >= GetVersionAt(Count - 1),
+            "the log head must not be older than the last log entry"
+        );
         _ageTracker.Record(head.Version);
         Head = head;
     }
@@ -112,7 +122,8 @@ internal sealed class PgLog
     /// <summary>Returns the last index whose version is at most the given one, or -1 if all are newer.</summary>
     public int IndexAtOrBefore(Eversion version)
     {
-        int low = 0, high = Count;
+        int low = 0,
+            high = Count;
         while (low < high)
         {
             int middle = (low + high) / 2;
@@ -153,7 +164,8 @@ internal sealed class PgLog
     }
 
     /// <summary>
-    /// Returns the parts of an object that changed between two versions, or everything if the log does not contain all changes in between.
+    /// Returns the parts of an object that changed between two versions, or everything if the log does not contain all
+    /// changes in between.
     /// </summary>
     public ObjectChanges GetChangesBetween(ObjectId id, Eversion older, Eversion newer)
     {
@@ -163,7 +175,7 @@ internal sealed class PgLog
         }
 
         var union = new ObjectChangesBuilder();
-        for (Eversion at = newer; at != older;)
+        for (Eversion at = newer; at != older; )
         {
             int index = IndexAtOrBefore(at);
             if (at < older || index < 0 || GetVersionAt(index) != at)
@@ -189,8 +201,8 @@ internal sealed class PgLog
     public List<LogEntry> GetEntriesAfter(Eversion version) => GetEntriesFrom(IndexAtOrBefore(version) + 1);
 
     /// <summary>
-    /// Returns the segment that a peer at version <paramref name="since"/> needs. Its tail is the newest local version that is not after
-    /// that one.
+    /// Returns the segment that a peer at version <paramref name="since"/> needs. Its tail is the newest local version
+    /// that is not after that one.
     /// </summary>
     public LogSegment GetSegmentAfter(Eversion since)
     {
@@ -277,10 +289,17 @@ internal sealed class PgLog
         return newestDropped;
     }
 
-    /// <summary>Moves a child's entries into a new log. Both logs keep all dups, because a dup does not identify its object.</summary>
+    /// <summary>
+    /// Moves a child's entries into a new log. Both logs keep all dups, because a dup does not identify its object.
+    /// </summary>
     public PgLog SplitOut(Func<ObjectId, bool> belongsToChild)
     {
-        var child = new PgLog { Tail = Tail, Head = Head, _ageTracker = _ageTracker.Copy() };
+        var child = new PgLog
+        {
+            Tail = Tail,
+            Head = Head,
+            _ageTracker = _ageTracker.Copy(),
+        };
         List<DupEntry> dups = ListDups();
         ILookup<bool, LogEntry> entries = GetEntriesFrom(0).ToLookup(e => belongsToChild(e.Object));
         child.ReplaceContents(dups, [.. entries[true]]);

@@ -3,13 +3,13 @@ using Cairn.Objects;
 namespace Cairn.Pg.Log;
 
 /// <summary>
-/// Tracks upper bounds on when the requests in a PG's log were executed. A resent request that is not in the log was never executed if it
-/// was first sent after all requests that the log no longer tracks.
+/// Tracks upper bounds on when the requests in a PG's log were executed. A resent request that is not in the log was
+/// never executed if it was first sent after all requests that the log no longer tracks.
 /// </summary>
 /// <remarks>
-/// The wall clock is not used, because a failed primary's clock may have been wrong. Each replica records on its own monotonic clock when
-/// it learned of a version, which is after the change was made, and replicas exchange only ages. Any error therefore makes a request look
-/// younger, and a request in doubt is rejected.
+/// The wall clock is not used, because a failed primary's clock may have been wrong. Each replica records on its own
+/// monotonic clock when it learned of a version, which is after the change was made, and replicas exchange only ages.
+/// Any error therefore makes a request look younger, and a request in doubt is rejected.
 /// </remarks>
 internal sealed class RequestAgeTracker
 {
@@ -24,7 +24,9 @@ internal sealed class RequestAgeTracker
 
     private const long NeverMs = long.MinValue / 2;
 
-    /// <summary>Each mark records that all requests up to a version had been executed by a given time. Both fields ascend.</summary>
+    /// <summary>
+    /// Each mark records that all requests up to a version had been executed by a given time. Both fields ascend.
+    /// </summary>
     private readonly List<(ulong UpTo, long AtMs)> _marks = [];
     private long? _lastTrimmedAtMs;
     private long _newestMarkStartMs = NeverMs;
@@ -34,7 +36,9 @@ internal sealed class RequestAgeTracker
     /// <summary>Whether the log has dropped any request.</summary>
     public bool HasUntrackedRequests => _lastTrimmedAtMs is not null;
 
-    /// <summary>Whether every executed request that was first sent this long ago or more recently is still tracked.</summary>
+    /// <summary>
+    /// Whether every executed request that was first sent this long ago or more recently is still tracked.
+    /// </summary>
     public bool CanDetectDupsWithin(long ageMs) =>
         _lastTrimmedAtMs is not { } atMs || ageMs + (ageMs / PgTime.DriftDivisor) < Now.MonotonicMs - atMs;
 
@@ -65,7 +69,9 @@ internal sealed class RequestAgeTracker
         _marks.RemoveRange(0, covers < 0 ? _marks.Count : covers);
     }
 
-    /// <summary>Drops the marks after this version. Those changes were rolled back, and their numbers will be reused.</summary>
+    /// <summary>
+    /// Drops the marks after this version. Those changes were rolled back, and their numbers will be reused.
+    /// </summary>
     public void RewindTo(ulong version)
     {
         int after = _marks.FindIndex(m => m.UpTo > version);
@@ -85,7 +91,9 @@ internal sealed class RequestAgeTracker
             ages.Add(new RequestAge(0, Now.MonotonicMs - atMs));
         }
 
-        ages.AddRange(_marks.Where(static m => m.UpTo > 0).Select(m => new RequestAge(m.UpTo, Now.MonotonicMs - m.AtMs)));
+        ages.AddRange(
+            _marks.Where(static m => m.UpTo > 0).Select(m => new RequestAge(m.UpTo, Now.MonotonicMs - m.AtMs))
+        );
         return ages;
     }
 
@@ -105,7 +113,8 @@ internal sealed class RequestAgeTracker
             }
         }
 
-        // If a later version is known to have been executed by an earlier time, that time also holds for all versions before it.
+        // If a later version is known to have been executed by an earlier time, that time also holds for all versions
+        // before it.
         _marks.Sort(static (a, b) => a.UpTo != b.UpTo ? a.UpTo.CompareTo(b.UpTo) : b.AtMs.CompareTo(a.AtMs));
         long earliest = long.MaxValue;
         for (int i = _marks.Count - 1; i >= 0; i--)

@@ -5,11 +5,14 @@ using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Messages;
 
-/// <summary>Accepts a message if it belongs to the current interval, and passes it to the part of the PG that handles it.</summary>
+/// <summary>
+/// Accepts a message if it belongs to the current interval, and passes it to the part of the PG that handles it.
+/// </summary>
 internal sealed class MessageRouter(PgCore pg)
 {
     /// <summary>
-    /// The maximum number of messages that wait for their interval to begin locally. Peers resend those that are dropped.
+    /// The maximum number of messages that wait for their interval to begin locally. Peers resend those that are
+    /// dropped.
     /// </summary>
     private const int MaxWaiting = 4096;
 
@@ -17,7 +20,10 @@ internal sealed class MessageRouter(PgCore pg)
 
     public void OnMessage(PeerId from, PgMessage message, bool canAct)
     {
-        Invariant.Require(message.Epoch <= pg.Map.Epoch, $"pg {pg.Id} must not receive a message from an epoch newer than its map");
+        Invariant.Require(
+            message.Epoch <= pg.Map.Epoch,
+            $"pg {pg.Id} must not receive a message from an epoch newer than its map"
+        );
         if (!canAct)
         {
             if (_waiting.Count < MaxWaiting)
@@ -25,7 +31,11 @@ internal sealed class MessageRouter(PgCore pg)
                 _waiting.Enqueue((from, Owned.Copy(message)));
             }
         }
-        else if (message.Epoch >= pg.Interval.Since && IsFromCurrentIncarnation(from, message) && !pg.Backend.TryIntercept(from, message))
+        else if (
+            message.Epoch >= pg.Interval.Since
+            && IsFromCurrentIncarnation(from, message)
+            && !pg.Backend.TryIntercept(from, message)
+        )
         {
             Route(from, message);
         }

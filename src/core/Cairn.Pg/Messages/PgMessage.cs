@@ -17,16 +17,20 @@ public abstract record PgMessage
 
     public ShardId FromShard { get; init; }
 
-    /// <summary>From the active primary of an erasure-coded PG, the version up to which every shard has the log. Otherwise null.</summary>
+    /// <summary>
+    /// From the active primary of an erasure-coded PG, the version up to which every shard has the log. Otherwise null.
+    /// </summary>
     public Eversion? CommittedThrough { get; init; }
 
     /// <summary>
-    /// The epoch of the sender's map. A message from before the receiver's interval is dropped; one from a future epoch waits for the map.
+    /// The epoch of the sender's map. A message from before the receiver's interval is dropped; one from a future epoch
+    /// waits for the map.
     /// </summary>
     public required Epoch Epoch { get; init; }
 
     /// <summary>
-    /// Whether an OSD that does not have the PG must create it to handle the message (see <see cref="PlacementGroup.CreateForMessage"/>).
+    /// Whether an OSD that does not have the PG must create it to handle the message (see
+    /// <see cref="PlacementGroup.CreateForMessage"/>).
     /// </summary>
     public virtual bool CreatesPg => false;
 }
@@ -43,23 +47,30 @@ public enum QueryKind : byte
     /// <summary>Requests a <see cref="PgNotify"/>.</summary>
     Info = 1,
 
-    /// <summary>Requests a <see cref="PgLogReply"/> with the log after <see cref="PgQuery.Since"/> and the missing set.</summary>
+    /// <summary>
+    /// Requests a <see cref="PgLogReply"/> with the log after <see cref="PgQuery.Since"/> and the missing set.
+    /// </summary>
     Log = 2,
 }
 
 /// <summary>A query from the primary to a peer during peering.</summary>
 public sealed record PgQuery(QueryKind Kind, Eversion Since) : PgMessage;
 
-/// <param name="RemainingMs">An upper bound on the remaining lease time, counted from when the message was sent.</param>
+/// <param name="RemainingMs">
+/// An upper bound on the remaining lease time, counted from when the message was sent.
+/// </param>
 public readonly record struct LeaseBound(OsdId Holder, long RemainingMs);
 
 /// <summary>Reports a replica's info to the primary.</summary>
 /// <param name="Leases">Primaries of past intervals that might still serve reads, as far as the sender knows.</param>
-public sealed record PgNotify(PgInfo Info, PastIntervals PastIntervals, IReadOnlyList<LeaseBound> Leases) : VersionedPgMessage
+public sealed record PgNotify(PgInfo Info, PastIntervals PastIntervals, IReadOnlyList<LeaseBound> Leases)
+    : VersionedPgMessage
 {
     public override bool CreatesPg => !Info.IsEmpty;
 
-    /// <summary>The commit point of the latest interval for which the sender knows it. Only erasure-coded PGs have one.</summary>
+    /// <summary>
+    /// The commit point of the latest interval for which the sender knows it. Only erasure-coded PGs have one.
+    /// </summary>
     public CommitPoint? LastCommitPoint { get; init; }
 }
 
@@ -73,19 +84,26 @@ public sealed record PgLogReply(PgInfo Info, LogSegment Log, IReadOnlyList<Missi
 /// <summary>Instructs a replica to adopt the authoritative log and go active.</summary>
 /// <param name="Info">The primary's info.</param>
 /// <param name="Log">
-/// The entries that the replica needs. The segment's <see cref="LogSegment.Tail"/> is the newest version that the two logs have in common.
+/// The entries that the replica needs. The segment's <see cref="LogSegment.Tail"/> is the newest version that the two
+/// logs have in common.
 /// </param>
 /// <param name="StartsBackfill">
-/// Whether the replica cannot catch up by log-based recovery. If so, it discards its log and is backfilled from the start.
+/// Whether the replica cannot catch up by log-based recovery. If so, it discards its log and is backfilled from the
+/// start.
 /// </param>
 /// <param name="Leases">As in <see cref="PgNotify"/>.</param>
 /// <param name="Started">
-/// Identifies this activation. It equals the <see cref="PgInfo.LastEpochStarted"/> of <paramref name="Info"/>, unless the acting set is
-/// smaller than min_size.
+/// Identifies this activation. It equals the <see cref="PgInfo.LastEpochStarted"/> of <paramref name="Info"/>, unless
+/// the acting set is smaller than min_size.
 /// </param>
 public sealed record PgActivate(
-    PgInfo Info, PastIntervals PastIntervals, LogSegment Log, bool StartsBackfill, IReadOnlyList<LeaseBound> Leases,
-    Epoch Started) : VersionedPgMessage
+    PgInfo Info,
+    PastIntervals PastIntervals,
+    LogSegment Log,
+    bool StartsBackfill,
+    IReadOnlyList<LeaseBound> Leases,
+    Epoch Started
+) : VersionedPgMessage
 {
     public override bool CreatesPg => true;
 }
@@ -103,18 +121,27 @@ public sealed record PgRemove : PgMessage;
 /// <summary>A write for a replica.</summary>
 /// <param name="Previous">The log's head before this write. A gap reveals a lost message.</param>
 /// <param name="Transaction">
-/// The changes to the object, including its version but not the log and info. Empty if <paramref name="LogOnly"/> is set.
+/// The changes to the object, including its version but not the log and info. Empty if <paramref name="LogOnly"/> is
+/// set.
 /// </param>
 /// <param name="LogOnly">
-/// Whether to log the write without applying it, because backfill has not reached the object or it is missing on this replica.
+/// Whether to log the write without applying it, because backfill has not reached the object or it is missing on this
+/// replica.
 /// </param>
 /// <param name="TrimTo">The log may be trimmed up to and including this version.</param>
-public sealed record RepOp(LogEntry Entry, Eversion Previous, StoreTransaction Transaction, bool LogOnly, Eversion TrimTo,
-    long ObjectCount, long Bytes) : PgMessage
+public sealed record RepOp(
+    LogEntry Entry,
+    Eversion Previous,
+    StoreTransaction Transaction,
+    bool LogOnly,
+    Eversion TrimTo,
+    long ObjectCount,
+    long Bytes
+) : PgMessage
 {
     /// <summary>
-    /// If not null, the object is missing on the replica, and this change is added to what it needs. The value is the version that the
-    /// replica has, or zero if it has no usable version.
+    /// If not null, the object is missing on the replica, and this change is added to what it needs. The value is the
+    /// version that the replica has, or zero if it has no usable version.
     /// </summary>
     public Eversion? Have { get; init; }
 }

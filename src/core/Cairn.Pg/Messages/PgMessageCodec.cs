@@ -7,10 +7,12 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Messages;
 
 /// <summary>
-/// Encodes messages between the replicas of a PG as a header followed by object data. The data stays in the sender's buffers, in order, so
-/// that it passes from socket to disk without being copied.
+/// Encodes messages between the replicas of a PG as a header followed by object data. The data stays in the sender's
+/// buffers, in order, so that it passes from socket to disk without being copied.
 /// </summary>
-/// <remarks>The header contains the version, tag, PG and epoch, then the fields in order. Numbers are LEB128 varints.</remarks>
+/// <remarks>
+/// The header contains the version, tag, PG and epoch, then the fields in order. Numbers are LEB128 varints.
+/// </remarks>
 public static class PgMessageCodec
 {
     private const byte Version = 2;
@@ -40,22 +42,27 @@ public static class PgMessageCodec
     }
 
     /// <param name="payload">The contiguous data after the header. The message's data are slices of it.</param>
-    /// <exception cref="MalformedDataException">The header or payload is truncated, too long, or otherwise invalid.</exception>
+    /// <exception cref="MalformedDataException">
+    /// The header or payload is truncated, too long, or otherwise invalid.
+    /// </exception>
     public static PgMessage Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
     {
         var reader = new ByteReader(header);
         byte version = reader.ReadByte();
         if (version != Version)
         {
-            throw new MalformedDataException($"unsupported PG message version {version}; this release supports version {Version}");
+            throw new MalformedDataException(
+                $"unsupported PG message version {version}; this release supports version {Version}"
+            );
         }
 
         byte tag = reader.ReadByte();
         Maps.PgId pg = PgCodec.ReadPgId(ref reader);
         ShardMessageCodec.Header? shardHeader = pg.Shard.IsValid ? ShardMessageCodec.ReadHeader(ref reader) : null;
         Maps.Epoch epoch = PgCodec.ReadEpoch(ref reader);
-        PgMessage message = (shardHeader is null ? null : ShardMessageCodec.TryDecode((PgMessageTag)tag, pg, epoch, ref reader, payload))
-            ?? PgMessageDecoder.Decode((PgMessageTag)tag, pg, epoch, ref reader, header, payload);
+        PgMessage message = (
+            shardHeader is null ? null : ShardMessageCodec.TryDecode((PgMessageTag)tag, pg, epoch, ref reader, payload)
+        ) ?? PgMessageDecoder.Decode((PgMessageTag)tag, pg, epoch, ref reader, header, payload);
         if (message is VersionedPgMessage versioned)
         {
             message = versioned with { ProtocolVersion = ReadProtocolVersion(ref reader) };
@@ -75,7 +82,8 @@ public static class PgMessageCodec
         if (version < PgProtocol.Oldest)
         {
             throw new MalformedDataException(
-                $"the peer uses PG protocol version {version}, but this release requires at least {PgProtocol.Oldest}; upgrade the peer");
+                $"the peer uses PG protocol version {version}, but this release requires at least {PgProtocol.Oldest}; upgrade the peer"
+            );
         }
 
         return version;

@@ -12,44 +12,51 @@ namespace Cairn.Pg.Messages;
 
 internal static class PgMessageEncoder
 {
-    public static PgMessageTag GetTag(PgMessage message) => message switch
-    {
-        PgQuery => PgMessageTag.Query,
-        PgNotify => PgMessageTag.Notify,
-        PgLogReply => PgMessageTag.LogReply,
-        PgActivate => PgMessageTag.Activate,
-        PgActivateAck => PgMessageTag.ActivateAck,
-        PgHistoryUpdate => PgMessageTag.HistoryUpdate,
-        PgRemove => PgMessageTag.Remove,
-        RepOp => PgMessageTag.RepOp,
-        RepOpReply => PgMessageTag.RepOpReply,
-        LeaseRequest => PgMessageTag.LeaseRequest,
-        LeaseAck => PgMessageTag.LeaseAck,
-        Pull => PgMessageTag.Pull,
-        PullRefused => PgMessageTag.PullRefused,
-        Push push => push.CloneInfo is not null ? PgMessageTag.PushState
-            : push.Since == Eversion.Zero ? PgMessageTag.Push : PgMessageTag.PushChanges,
-        PushReply => PgMessageTag.PushReply,
-        BackfillScan => PgMessageTag.BackfillScan,
-        BackfillDigest => PgMessageTag.BackfillDigest,
-        BackfillRemove => PgMessageTag.BackfillRemove,
-        BackfillRemoveReply => PgMessageTag.BackfillRemoveReply,
-        BackfillProgress => PgMessageTag.BackfillProgress,
-        BackfillProgressReply => PgMessageTag.BackfillProgressReply,
-        ReserveRequest => PgMessageTag.ReserveRequest,
-        ReserveGrant => PgMessageTag.ReserveGrant,
-        ReserveReject => PgMessageTag.ReserveReject,
-        ReserveRelease => PgMessageTag.ReserveRelease,
-        ScrubRequest => PgMessageTag.ScrubRequest,
-        ScrubMap => PgMessageTag.ScrubMap,
-        ScrubReport => PgMessageTag.ScrubReport,
-        ShardRead => PgMessageTag.ShardRead,
-        ShardReadReply => PgMessageTag.ShardReadReply,
-        CommitPoll => PgMessageTag.CommitPoll,
-        _ => throw new ArgumentException($"cannot encode PG message {message.GetType().Name}", nameof(message)),
-    };
+    public static PgMessageTag GetTag(PgMessage message) =>
+        message switch
+        {
+            PgQuery => PgMessageTag.Query,
+            PgNotify => PgMessageTag.Notify,
+            PgLogReply => PgMessageTag.LogReply,
+            PgActivate => PgMessageTag.Activate,
+            PgActivateAck => PgMessageTag.ActivateAck,
+            PgHistoryUpdate => PgMessageTag.HistoryUpdate,
+            PgRemove => PgMessageTag.Remove,
+            RepOp => PgMessageTag.RepOp,
+            RepOpReply => PgMessageTag.RepOpReply,
+            LeaseRequest => PgMessageTag.LeaseRequest,
+            LeaseAck => PgMessageTag.LeaseAck,
+            Pull => PgMessageTag.Pull,
+            PullRefused => PgMessageTag.PullRefused,
+            Push push => push.CloneInfo is not null ? PgMessageTag.PushState
+            : push.Since == Eversion.Zero ? PgMessageTag.Push
+            : PgMessageTag.PushChanges,
+            PushReply => PgMessageTag.PushReply,
+            BackfillScan => PgMessageTag.BackfillScan,
+            BackfillDigest => PgMessageTag.BackfillDigest,
+            BackfillRemove => PgMessageTag.BackfillRemove,
+            BackfillRemoveReply => PgMessageTag.BackfillRemoveReply,
+            BackfillProgress => PgMessageTag.BackfillProgress,
+            BackfillProgressReply => PgMessageTag.BackfillProgressReply,
+            ReserveRequest => PgMessageTag.ReserveRequest,
+            ReserveGrant => PgMessageTag.ReserveGrant,
+            ReserveReject => PgMessageTag.ReserveReject,
+            ReserveRelease => PgMessageTag.ReserveRelease,
+            ScrubRequest => PgMessageTag.ScrubRequest,
+            ScrubMap => PgMessageTag.ScrubMap,
+            ScrubReport => PgMessageTag.ScrubReport,
+            ShardRead => PgMessageTag.ShardRead,
+            ShardReadReply => PgMessageTag.ShardReadReply,
+            CommitPoll => PgMessageTag.CommitPoll,
+            _ => throw new ArgumentException($"cannot encode PG message {message.GetType().Name}", nameof(message)),
+        };
 
-    public static void Encode(PgMessage message, ByteWriter writer, IBufferWriter<byte> header, ICollection<ReadOnlyMemory<byte>> payload)
+    public static void Encode(
+        PgMessage message,
+        ByteWriter writer,
+        IBufferWriter<byte> header,
+        ICollection<ReadOnlyMemory<byte>> payload
+    )
     {
         switch (message)
         {
@@ -304,8 +311,14 @@ internal static class PgMessageEncoder
     private static void Write(ByteWriter writer, TransferCursor cursor)
     {
         writer.WriteVarUInt(cursor.DataOffset);
-        writer.WriteByte((byte)((cursor.DataDone ? 1 : 0) | (cursor.OmapAfter is null ? 0 : 2) | (cursor.Snapshot == 0 ? 0 : 4)
-            | (cursor.OmapKeysDone == 0 ? 0 : 8)));
+        writer.WriteByte(
+            (byte)(
+                (cursor.DataDone ? 1 : 0)
+                | (cursor.OmapAfter is null ? 0 : 2)
+                | (cursor.Snapshot == 0 ? 0 : 4)
+                | (cursor.OmapKeysDone == 0 ? 0 : 8)
+            )
+        );
         if (cursor.OmapAfter is { } after)
         {
             writer.WriteOmapKey(after);

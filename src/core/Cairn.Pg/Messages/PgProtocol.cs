@@ -1,8 +1,9 @@
 namespace Cairn.Pg.Messages;
 
 /// <summary>
-/// The versions of the protocol between replicas. Each replica announces its newest version in its peering messages, and two replicas use
-/// the lower of their versions, so that neither is sent a message that it would misinterpret. A release adds at most one version.
+/// The versions of the protocol between replicas. Each replica announces its newest version in its peering messages,
+/// and two replicas use the lower of their versions, so that neither is sent a message that it would misinterpret. A
+/// release adds at most one version.
 /// </summary>
 public static class PgProtocol
 {

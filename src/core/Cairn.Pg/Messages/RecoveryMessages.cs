@@ -9,7 +9,9 @@ public sealed record TransferCursor(ulong DataOffset, bool DataDone, string? Oma
 {
     public static TransferCursor Start { get; } = new(0, false, null);
 
-    /// <summary>The snapshot id of the clone or head that is being transferred. At the start it is 0, which means the oldest.</summary>
+    /// <summary>
+    /// The snapshot id of the clone or head that is being transferred. At the start it is 0, which means the oldest.
+    /// </summary>
     public ulong Snapshot { get; init; }
 
     /// <summary>If only the changed omap keys are sent, how many of them have been.</summary>
@@ -17,15 +19,24 @@ public sealed record TransferCursor(ulong DataOffset, bool DataDone, string? Oma
 }
 
 /// <summary>
-/// The snapshot fields of a push. An object's clones are sent oldest first and the head last, each as a delta against the previous one. The
-/// receiver creates each clone before the next arrives, so its clones share as much data as the sender's.
+/// The snapshot fields of a push. An object's clones are sent oldest first and the head last, each as a delta against
+/// the previous one. The receiver creates each clone before the next arrives, so its clones share as much data as the
+/// sender's.
 /// </summary>
 /// <param name="Snapshot">The clone that this chunk belongs to, or <see cref="ObjectId.Head"/>.</param>
 /// <param name="Version">The version of that clone or head.</param>
 /// <param name="Since">See <see cref="ObjectStat.Since"/>.</param>
 /// <param name="IsWhiteout">See <see cref="ObjectStat.IsWhiteout"/>.</param>
-/// <param name="Clones">All clones of the object, sent with the last chunk only. The receiver removes any others that it has.</param>
-public sealed record PushedClone(ulong Snapshot, Eversion Version, ulong Since, bool IsWhiteout, IReadOnlyList<ulong> Clones);
+/// <param name="Clones">
+/// All clones of the object, sent with the last chunk only. The receiver removes any others that it has.
+/// </param>
+public sealed record PushedClone(
+    ulong Snapshot,
+    Eversion Version,
+    ulong Since,
+    bool IsWhiteout,
+    IReadOnlyList<ulong> Clones
+);
 
 /// <summary>The primary's request to a peer for the next chunk of an object that is missing on the primary.</summary>
 /// <param name="IsUrgent">
@@ -40,7 +51,9 @@ public sealed record Pull(ObjectId Object, Eversion Version, TransferCursor From
 /// <summary>The peer does not have the requested version, or cannot read it.</summary>
 public sealed record PullRefused(ObjectId Object, Eversion Version, string Reason) : PgMessage;
 
-/// <summary>A chunk of an object. It is sent to a replica that is missing the object, or in reply to a <see cref="Pull"/>.</summary>
+/// <summary>
+/// A chunk of an object. It is sent to a replica that is missing the object, or in reply to a <see cref="Pull"/>.
+/// </summary>
 /// <param name="From">Where this chunk starts. The first chunk replaces whatever the receiver has.</param>
 /// <param name="Next">Where the next chunk starts, or null if this is the last one and the object is complete.</param>
 /// <param name="ModifiedUnixMs">The modification time of the clone or head that is being sent.</param>
@@ -56,15 +69,18 @@ public sealed record Push(
     TransferCursor? Next,
     IReadOnlyList<DataPart> Data,
     IReadOnlyList<KeyValuePair<string, byte[]>>? Xattrs,
-    IReadOnlyList<KeyValuePair<string, byte[]>>? Omap) : PgMessage
+    IReadOnlyList<KeyValuePair<string, byte[]>>? Omap
+) : PgMessage
 {
     /// <summary>
-    /// If not zero, the push contains only the changes since this version. The receiver must have exactly that version, and applies the
-    /// push atomically.
+    /// If not zero, the push contains only the changes since this version. The receiver must have exactly that version,
+    /// and applies the push atomically.
     /// </summary>
     public Eversion Since { get; init; }
 
-    /// <summary>If not null, the receiver keeps its omap, sets the entries in <see cref="Omap"/>, and removes these keys.</summary>
+    /// <summary>
+    /// If not null, the receiver keeps its omap, sets the entries in <see cref="Omap"/>, and removes these keys.
+    /// </summary>
     public IReadOnlyList<string>? RemovedOmapKeys { get; init; }
 
     /// <summary>Null if snapshots do not affect the object.</summary>
@@ -74,8 +90,8 @@ public sealed record Push(
     public IReadOnlyList<DataRange> Extents { get; init; } = [];
 
     /// <summary>
-    /// If not zero, the push contains an earlier version of the object, so that its clones are in place before the head is sent. The object
-    /// is now at this version or a newer one, which the receiver is still missing.
+    /// If not zero, the push contains an earlier version of the object, so that its clones are in place before the head
+    /// is sent. The object is now at this version or a newer one, which the receiver is still missing.
     /// </summary>
     public Eversion Newest { get; init; }
 

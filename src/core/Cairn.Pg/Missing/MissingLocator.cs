@@ -9,8 +9,8 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Missing;
 
 /// <summary>
-/// Tracks which peers have the objects that are missing on the primary. An object whose newest version no known peer has is unfound, and
-/// stays so until a peer that has it appears or an administrator marks it lost.
+/// Tracks which peers have the objects that are missing on the primary. An object whose newest version no known peer
+/// has is unfound, and stays so until a peer that has it appears or an administrator marks it lost.
 /// </summary>
 /// <remarks>Source: Ceph, <c>MissingLoc</c>.</remarks>
 internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
@@ -21,7 +21,9 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     /// <summary>Whether a peer outside the acting set has yet to report which objects it is missing.</summary>
     public bool IsWaitingForPeers => pg.Peers.All.Any(NeedsMissingQuery);
 
-    /// <summary>Finds a peer that has or might have the object, preferring the acting set. Returns null if there is none.</summary>
+    /// <summary>
+    /// Finds a peer that has or might have the object, preferring the acting set. Returns null if there is none.
+    /// </summary>
     public PeerId? FindSource(ObjectId id, Eversion need) => pg.Backend.FindSource(id, need, mayGuess: true);
 
     /// <summary>Queries the peers outside the acting set for their missing sets, if any objects are unfound.</summary>
@@ -41,8 +43,12 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     /// <returns>Whether the reply provided the peer's missing set.</returns>
     public bool TryAddSource(PeerId from, PgLogReply message)
     {
-        if (!pg.Peers.TryGet(from, out Peer? peer) || peer.Missing is not null || !pg.CanRecoverFromLog(peer)
-            || message.Info.LastUpdate < pg.Log.Tail)
+        if (
+            !pg.Peers.TryGet(from, out Peer? peer)
+            || peer.Missing is not null
+            || !pg.CanRecoverFromLog(peer)
+            || message.Info.LastUpdate < pg.Log.Tail
+        )
         {
             return false;
         }
@@ -70,7 +76,8 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     }
 
     /// <summary>
-    /// Whether another OSD may have the object. That includes peers outside the acting set that have not been queried yet.
+    /// Whether another OSD may have the object. That includes peers outside the acting set that have not been queried
+    /// yet.
     /// </summary>
     public bool MightExistOnPeer(ObjectId id, Eversion version) =>
         pg.Backend.FindSource(id, version, mayGuess: false) is not null || IsWaitingForPeers;
@@ -86,13 +93,17 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     }
 
     /// <summary>
-    /// Whether a peer might have the object although its log does not show it. A peer that is too far behind for our log, or is about to be
-    /// backfilled again, still has its old objects, possibly the only copy of a version written by a primary that then failed. Versions are
-    /// unique, so a copy with the right version is the right one.
+    /// Whether a peer might have the object although its log does not show it. A peer that is too far behind for our
+    /// log, or is about to be backfilled again, still has its old objects, possibly the only copy of a version written
+    /// by a primary that then failed. Versions are unique, so a copy with the right version is the right one.
     /// </summary>
     public bool MightHaveObject(Peer peer, ObjectId id, Eversion need) =>
         !peer.IsKnownAbsent(id, need)
-        && (peer.Missing is null ? !peer.Info.IsEmpty && !pg.CanRecoverFromLog(peer) : !peer.Info.LastBackfill.Covers(id));
+        && (
+            peer.Missing is null
+                ? !peer.Info.IsEmpty && !pg.CanRecoverFromLog(peer)
+                : !peer.Info.LastBackfill.Covers(id)
+        );
 
     private bool NeedsMissingQuery(Peer peer) => peer.Missing is null && pg.CanRecoverFromLog(peer);
 }

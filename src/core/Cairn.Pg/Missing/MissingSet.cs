@@ -11,9 +11,7 @@ internal sealed class MissingSet
     // Each version belongs to one object, so versions order the objects. The oldest change is recovered first.
     private readonly SortedDictionary<Eversion, ObjectId> _byNeed = [];
 
-    public MissingSet()
-    {
-    }
+    public MissingSet() { }
 
     public MissingSet(IEnumerable<MissingItem> items)
     {
@@ -40,8 +38,8 @@ internal sealed class MissingSet
     public bool TryGet(ObjectId id, out MissingItem item) => _items.TryGetValue(id, out item);
 
     /// <summary>
-    /// Whether the stored copy, which has this version, is complete. If the object is missing, its copy is complete only if it has the
-    /// version in <see cref="MissingItem.Have"/>.
+    /// Whether the stored copy, which has this version, is complete. If the object is missing, its copy is complete
+    /// only if it has the version in <see cref="MissingItem.Have"/>.
     /// </summary>
     public bool IsCopyComplete(ObjectId id, Eversion version)
     {
@@ -71,10 +69,17 @@ internal sealed class MissingSet
         return true;
     }
 
-    /// <summary>Records that the object changed on another OSD, so that this replica now needs the entry's version.</summary>
+    /// <summary>
+    /// Records that the object changed on another OSD, so that this replica now needs the entry's version.
+    /// </summary>
     public void AddNextEvent(LogEntry entry) =>
-        Set(new MissingItem(
-            entry.Object, entry.Version, _items.TryGetValue(entry.Object, out MissingItem item) ? item.Have : entry.PriorVersion));
+        Set(
+            new MissingItem(
+                entry.Object,
+                entry.Version,
+                _items.TryGetValue(entry.Object, out MissingItem item) ? item.Have : entry.PriorVersion
+            )
+        );
 
     public void ReviseHave(ObjectId id, Eversion have)
     {

@@ -21,13 +21,14 @@ internal static class ComparisonEvaluator
         };
     }
 
-    public static string GetSymbol(Comparison comparison) => comparison switch
-    {
-        Comparison.Equal => "==",
-        Comparison.NotEqual => "!=",
-        Comparison.Greater => ">",
-        Comparison.GreaterOrEqual => ">=",
-        Comparison.Less => "<",
-        _ => "<=",
-    };
+    public static string GetSymbol(Comparison comparison) =>
+        comparison switch
+        {
+            Comparison.Equal => "==",
+            Comparison.NotEqual => "!=",
+            Comparison.Greater => ">",
+            Comparison.GreaterOrEqual => ">=",
+            Comparison.Less => "<",
+            _ => "<=",
+        };
 }

@@ -3,8 +3,8 @@ using Cairn.Pg.Buffers;
 namespace Cairn.Pg.Ops;
 
 /// <summary>
-/// The changes that an operation has made so far on top of the stored data. A later read step gets the stored bytes of its range with these
-/// changes applied in order.
+/// The changes that an operation has made so far on top of the stored data. A later read step gets the stored bytes of
+/// its range with these changes applied in order.
 /// </summary>
 [Borrows(Until.InputEnds)]
 internal sealed class DataOverlay

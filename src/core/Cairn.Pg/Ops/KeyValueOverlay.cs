@@ -3,7 +3,9 @@ using Cairn.Pg.Buffers;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>The xattrs or omap entries that an operation has set or removed so far, layered over those in the store.</summary>
+/// <summary>
+/// The xattrs or omap entries that an operation has set or removed so far, layered over those in the store.
+/// </summary>
 [Borrows(Until.InputEnds)]
 internal sealed class KeyValueOverlay
 {
@@ -39,7 +41,10 @@ internal sealed class KeyValueOverlay
     /// <summary>Returns the first entries of a range: the stored entries with the changes applied.</summary>
     /// <param name="stored">Reads up to a number of the range's entries from the store.</param>
     public List<KeyValuePair<string, ReadOnlyMemory<byte>>> GetRange(
-        OmapRange range, int max, Func<int, IReadOnlyList<KeyValuePair<string, byte[]>>> stored)
+        OmapRange range,
+        int max,
+        Func<int, IReadOnlyList<KeyValuePair<string, byte[]>>> stored
+    )
     {
         // Each removed entry may hide one stored entry, so read that many more.
         int hidden = _changes?.Count ?? 0;
@@ -60,8 +65,11 @@ internal sealed class KeyValueOverlay
             }
         }
 
-        return (range.IsReverse ? merged.Reverse() : merged).Where(static e => e.Value is not null).Take(max)
-            .Select(static e => KeyValuePair.Create(e.Key, e.Value!.Value)).ToList();
+        return (range.IsReverse ? merged.Reverse() : merged)
+            .Where(static e => e.Value is not null)
+            .Take(max)
+            .Select(static e => KeyValuePair.Create(e.Key, e.Value!.Value))
+            .ToList();
     }
 
     private SortedDictionary<string, ReadOnlyMemory<byte>?> Changes => _changes ??= new(Utf8Order.Instance);

@@ -6,18 +6,23 @@ using Google.Protobuf;
 namespace Cairn.Pg.Ops;
 
 /// <summary>
-/// Executes the steps for locks and watches. A lock is granted by the write that removes the expired holders, and a guarded write checks
-/// the same list, so two conflicting holders can never both write, whatever the clocks do.
+/// Executes the steps for locks and watches. A lock is granted by the write that removes the expired holders, and a
+/// guarded write checks the same list, so two conflicting holders can never both write, whatever the clocks do.
 /// </summary>
-/// <remarks>Source of the semantics: Ceph, <c>cls_lock</c>. The steps that change the <see cref="LeaseTable"/> are standalone.</remarks>
+/// <remarks>
+/// Source of the semantics: Ceph, <c>cls_lock</c>. The steps that change the <see cref="LeaseTable"/> are standalone.
+/// </remarks>
 internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
 {
     private static readonly OpError LostError = new(
-        OpStatus.LeaseLost, "the lease has expired, or was released or broken, or the object was removed");
+        OpStatus.LeaseLost,
+        "the lease has expired, or was released or broken, or the object was removed"
+    );
 
     private ObjectId Id => context.Object.Id;
 
-    private Lease[] Stored => table.Decode(context.Object.Exists ? context.Object.GetXattr(ObjectLimits.LeaseXattr) : null);
+    private Lease[] Stored =>
+        table.Decode(context.Object.Exists ? context.Object.GetXattr(ObjectLimits.LeaseXattr) : null);
 
     private Lease[] Live => Array.FindAll(Stored, lease => table.IsLive(Id, lease));
 
@@ -37,10 +42,13 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
                 fault = Renew(FindOwn(s.Id) is { Kind: not LeaseKind.Watch } held ? held : null);
                 return true;
             case PollWatchOp s:
-                fault = Renew(FindOwn(s.Id) is { Kind: LeaseKind.Watch } watch && table.IsLive(Id, watch) ? watch : null);
+                fault = Renew(
+                    FindOwn(s.Id) is { Kind: LeaseKind.Watch } watch && table.IsLive(Id, watch) ? watch : null
+                );
                 return true;
             case AssertLockOp s:
-                fault = FindOwn(s.Id) is { Kind: not LeaseKind.Watch } guard && table.IsLive(Id, guard) ? null : LostError;
+                fault =
+                    FindOwn(s.Id) is { Kind: not LeaseKind.Watch } guard && table.IsLive(Id, guard) ? null : LostError;
                 return true;
             case ListLeasesOp or NotifyOp:
                 result = new StepResult(OpStatus.Ok) { Data = new LeaseList { Leases = { Live } }.ToByteArray() };
@@ -50,16 +58,18 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
                 result = new StepResult(OpStatus.Ok) { Stat = new ObjectStat(0, table.Now, 0) };
                 return true;
             case AssertBeforeOp { Deadline: var deadline }:
-                fault = table.Now.Epoch == deadline.Epoch && table.Now.Version < deadline.Version
-                    ? null
-                    : new(OpStatus.CompareFailed, "the deadline has passed, or the PG's interval has changed");
+                fault =
+                    table.Now.Epoch == deadline.Epoch && table.Now.Version < deadline.Version
+                        ? null
+                        : new(OpStatus.CompareFailed, "the deadline has passed, or the PG's interval has changed");
                 return true;
             default:
                 return false;
         }
     }
 
-    private Lease? FindOwn(ulong id) => Array.Find(Stored, lease => lease.Id == id && lease.Entity == context.Caller.Entity);
+    private Lease? FindOwn(ulong id) =>
+        Array.Find(Stored, lease => lease.Id == id && lease.Entity == context.Caller.Entity);
 
     private OpError? Renew(Lease? lease)
     {
@@ -80,9 +90,16 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
         {
             lease = new Lease
             {
-                Id = request.Id, Kind = request.Kind, DurationMs = request.DurationMs, Name = request.Name, Tag = request.Tag,
-                Description = request.Description, Entity = context.Caller.Entity, Client = context.Caller.Client,
-                VersionEpoch = context.Version.Epoch.Value, Version = context.Version.Version,
+                Id = request.Id,
+                Kind = request.Kind,
+                DurationMs = request.DurationMs,
+                Name = request.Name,
+                Tag = request.Tag,
+                Description = request.Description,
+                Entity = context.Caller.Entity,
+                Client = context.Caller.Client,
+                VersionEpoch = context.Version.Epoch.Value,
+                Version = context.Version.Version,
             };
             LeaseList next = new() { Leases = { live, lease } };
             if (CheckNewLease(lease, next) is { } fault)
@@ -109,10 +126,14 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
             ? new(OpStatus.Locked, $"lock '{lease.Name}' is held by {holder.Entity} ({holder.Id:x16})")
         : next.Leases.Count > ObjectLimits.MaxLeases || next.CalculateSize() > ObjectLimits.MaxLeaseBytes
             ? new(OpStatus.TooLarge, $"the object has {next.Leases.Count - 1} locks and watches, and no room for more")
-        : !table.HasRoomFor(lease) ? new(OpStatus.TooLarge, $"{lease.Entity} has too many locks and watches on this OSD")
+        : !table.HasRoomFor(lease)
+            ? new(OpStatus.TooLarge, $"{lease.Entity} has too many locks and watches on this OSD")
         : null;
 
-    private static bool Conflicts(Lease a, Lease b) => a.Kind != LeaseKind.Watch && b.Kind != LeaseKind.Watch && a.Name == b.Name
+    private static bool Conflicts(Lease a, Lease b) =>
+        a.Kind != LeaseKind.Watch
+        && b.Kind != LeaseKind.Watch
+        && a.Name == b.Name
         && (a.Kind == LeaseKind.Exclusive || b.Kind == LeaseKind.Exclusive || a.Tag != b.Tag);
 
     private OpError? Release(ReleaseLeaseOp step)
@@ -122,7 +143,9 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
             return LostError;
         }
 
-        context.Object.SetLeases(new LeaseList { Leases = { Stored.Where(lease => lease.Id != released.Id) } }.ToByteArray());
+        context.Object.SetLeases(
+            new LeaseList { Leases = { Stored.Where(lease => lease.Id != released.Id) } }.ToByteArray()
+        );
         table.End(Id, released.Id);
         return null;
     }

@@ -5,9 +5,10 @@ using Cairn.Objects;
 namespace Cairn.Pg.Ops;
 
 /// <summary>
-/// Tracks when the locks and watches of a PG expire. Their holders are stored with the objects, but their expiry is only in the primary's
-/// memory, on its monotonic clock. A lease that has not been renewed in this interval counts from the moment at which the PG began to
-/// serve. By then the read lease of the previous primary had expired, so every renewal that it granted is older.
+/// Tracks when the locks and watches of a PG expire. Their holders are stored with the objects, but their expiry is
+/// only in the primary's memory, on its monotonic clock. A lease that has not been renewed in this interval counts from
+/// the moment at which the PG began to serve. By then the read lease of the previous primary had expired, so every
+/// renewal that it granted is older.
 /// </summary>
 /// <param name="clock">Returns the first epoch of the interval, and the primary's time in milliseconds.</param>
 internal sealed class LeaseTable(Func<Eversion> clock, LeaseBudget budget)
@@ -25,7 +26,8 @@ internal sealed class LeaseTable(Func<Eversion> clock, LeaseBudget budget)
     private long NowMs => (long)Now.Version;
 
     /// <summary>Decodes an object's leases. The last result is kept, because all its watchers ask in turn.</summary>
-    public Lease[] Decode(ReadOnlyMemory<byte>? xattr) => xattr is not { } bytes ? []
+    public Lease[] Decode(ReadOnlyMemory<byte>? xattr) =>
+        xattr is not { } bytes ? []
         : bytes.Span.SequenceEqual(_decoded.Bytes) ? _decoded.Leases
         : (_decoded = (bytes.ToArray(), [.. LeaseList.Parser.ParseFrom(bytes.Span).Leases])).Leases;
 
@@ -37,7 +39,9 @@ internal sealed class LeaseTable(Func<Eversion> clock, LeaseBudget budget)
     public bool HasRoomFor(Lease lease) =>
         lease.DurationMs == 0 || budget.HasRoom(lease.Entity, LeaseBudget.LeaseBytes);
 
-    /// <summary>Returns the state of a lease that expires, and creates it if this primary has not seen the lease yet.</summary>
+    /// <summary>
+    /// Returns the state of a lease that expires, and creates it if this primary has not seen the lease yet.
+    /// </summary>
     public LeaseState Track(ObjectId id, Lease lease)
     {
         if (Find(id, lease.Id) is not { } state)
@@ -60,7 +64,10 @@ internal sealed class LeaseTable(Func<Eversion> clock, LeaseBudget budget)
 
     public void End(ObjectId id, ulong lease)
     {
-        if (_objects.TryGetValue(id, out Dictionary<ulong, LeaseState>? states) && states.Remove(lease, out LeaseState? state))
+        if (
+            _objects.TryGetValue(id, out Dictionary<ulong, LeaseState>? states)
+            && states.Remove(lease, out LeaseState? state)
+        )
         {
             _ = states.Count == 0 && _objects.Remove(id);
             budget.Charge(state.Lease.Entity, -LeaseBudget.LeaseBytes);
@@ -88,9 +95,11 @@ internal sealed class LeaseTable(Func<Eversion> clock, LeaseBudget budget)
         (_servingSinceMs, _decoded) = (null, ([], []));
     }
 
-    private void EndWhere(Func<LeaseState, bool> match) => _objects
-        .SelectMany(o => o.Value.Values.Where(match).Select(state => (Object: o.Key, state.Lease.Id))).ToList()
-        .ForEach(lease => End(lease.Object, lease.Id));
+    private void EndWhere(Func<LeaseState, bool> match) =>
+        _objects
+            .SelectMany(o => o.Value.Values.Where(match).Select(state => (Object: o.Key, state.Lease.Id)))
+            .ToList()
+            .ForEach(lease => End(lease.Object, lease.Id));
 
     private long GetInitialExpiry(Lease lease) => (_servingSinceMs ??= NowMs) + GetPaddedDuration(lease);
 

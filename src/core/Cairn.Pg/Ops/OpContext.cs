@@ -4,7 +4,9 @@ using Cairn.Pg.Buffers;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>The state of one execution of an operation: its object, time and data, and the data that it still needs.</summary>
+/// <summary>
+/// The state of one execution of an operation: its object, time and data, and the data that it still needs.
+/// </summary>
 [Borrows(Until.InputEnds)]
 internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
 {
@@ -30,17 +32,20 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
 
     public long NowUnixMs { get; private set; }
 
-    /// <summary>The object's stat: the stored one until a step changes the object, and this operation's after that.</summary>
-    public ObjectStat Stat => target.Mutations.Count == 0 && target.Before is { } before
-        ? before
-        : new(target.Size, Version, NowUnixMs);
+    /// <summary>
+    /// The object's stat: the stored one until a step changes the object, and this operation's after that.
+    /// </summary>
+    public ObjectStat Stat =>
+        target.Mutations.Count == 0 && target.Before is { } before ? before : new(target.Size, Version, NowUnixMs);
 
     public IReadOnlyList<DataExtent> RequiredExtents => _requiredExtents;
 
     /// <inheritdoc cref="OpOutcome.RequiredObject"/>
     public ObjectId? RequiredObject { get; private set; }
 
-    /// <summary>Whether a comparison is waiting for data, so that it is not known yet whether the later steps apply.</summary>
+    /// <summary>
+    /// Whether a comparison is waiting for data, so that it is not known yet whether the later steps apply.
+    /// </summary>
     public bool NeedsData { get; set; }
 
     public void Start(ObjectId id, Eversion version, long nowUnixMs, FetchedData? fetched, ulong newestSnapshot = 0)
@@ -68,7 +73,8 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
             ? new(
                 OpStatus.TooLarge,
                 $"the reply would exceed the limit of {Limits.MaxReplyBytes} bytes of data or {Limits.MaxReplyNamesBytes} bytes of "
-                + "names and keys")
+                    + "names and keys"
+            )
             : null;
     }
 
@@ -109,18 +115,24 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
 
             storedBytes = _fetched.Extents[_consumedExtents++];
             Common.Invariant.Require(
-                (ulong)storedBytes.Length == stored.Length, "short read: the store returned fewer bytes than the object size");
+                (ulong)storedBytes.Length == stored.Length,
+                "short read: the store returned fewer bytes than the object size"
+            );
         }
 
         bytes = target.Data.ApplyChanges(offset, (int)length, storedBytes);
         return true;
     }
 
-    /// <summary>Values that are read but not returned count as well, so that they cannot make a small request expensive.</summary>
+    /// <summary>
+    /// Values that are read but not returned count as well, so that they cannot make a small request expensive.
+    /// </summary>
     public OpError? ReserveDiscardedValues(List<KeyValuePair<string, ReadOnlyMemory<byte>>> entries) =>
         ReserveReplyBytes(entries.Sum(static e => (long)e.Value.Length));
 
-    /// <summary>Reads the first entries of a range, in batches, so that it loads little more than the limit for a page.</summary>
+    /// <summary>
+    /// Reads the first entries of a range, in batches, so that it loads little more than the limit for a page.
+    /// </summary>
     /// <returns>Whether the range has more.</returns>
     public bool ReadOmapPage(OmapRange range, int max, out List<KeyValuePair<string, ReadOnlyMemory<byte>>> page)
     {

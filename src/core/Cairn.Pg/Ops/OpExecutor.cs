@@ -6,14 +6,14 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Pg.Ops;
 
 /// <summary>
-/// Executes the steps of an operation on one object atomically and in order, each step seeing the effects of the earlier ones. The first
-/// step that fails determines the operation's result, and nothing is changed.
+/// Executes the steps of an operation on one object atomically and in order, each step seeing the effects of the
+/// earlier ones. The first step that fails determines the operation's result, and nothing is changed.
 /// </summary>
 /// <remarks>
-/// The core does not read data itself, so an operation that needs data is executed twice. The first run changes nothing and reports which
-/// extents it <see cref="OpOutcome.RequiredExtents"/>. The second run receives their data and determines the result. The caller should keep
-/// the object unchanged in between; if it did change, the executor requests the data again rather than mix two versions. Each PG has one
-/// executor, which reuses its working memory.
+/// The core does not read data itself, so an operation that needs data is executed twice. The first run changes nothing
+/// and reports which extents it <see cref="OpOutcome.RequiredExtents"/>. The second run receives their data and
+/// determines the result. The caller should keep the object unchanged in between; if it did change, the executor
+/// requests the data again rather than mix two versions. Each PG has one executor, which reuses its working memory.
 /// </remarks>
 public sealed class OpExecutor
 {
@@ -41,7 +41,8 @@ public sealed class OpExecutor
     /// </param>
     /// <param name="fetched">The data that a previous execution requested.</param>
     /// <param name="newestSnapshot">
-    /// The newest live snapshot of the object's namespace, or 0 if there is none. The object is cloned if necessary to preserve it.
+    /// The newest live snapshot of the object's namespace, or 0 if there is none. The object is cloned if necessary to
+    /// preserve it.
     /// </param>
     public OpOutcome Execute(
         ObjectId id,
@@ -51,13 +52,15 @@ public sealed class OpExecutor
         StoreTransaction transaction,
         FetchedData? fetched = null,
         ulong newestSnapshot = 0,
-        (string Entity, ulong Client) caller = default)
+        (string Entity, ulong Client) caller = default
+    )
     {
         (_context.Caller, _context.Steps, _context.RemovedKeyBytes) = (caller, steps, 0);
         _context.Start(id, version, nowUnixMs, fetched, newestSnapshot);
-        StepResult[] results = steps.Count == 1 && (steps[0].Traits & (StepTraits.Writes | StepTraits.ReturnsResult)) == StepTraits.Writes
-            ? SingleOkResult
-            : new StepResult[steps.Count];
+        StepResult[] results =
+            steps.Count == 1 && (steps[0].Traits & (StepTraits.Writes | StepTraits.ReturnsResult)) == StepTraits.Writes
+                ? SingleOkResult
+                : new StepResult[steps.Count];
         for (int i = 0; i < steps.Count; i++)
         {
             StepResult result = StepResult.Done;
@@ -82,14 +85,22 @@ public sealed class OpExecutor
 
         if (_context.RequiredExtents.Count > 0)
         {
-            return new OpOutcome { RequiredExtents = [.. _context.RequiredExtents], RequiredObject = _context.RequiredObject,
-                Before = _object.Before, After = _object.Before };
+            return new OpOutcome
+            {
+                RequiredExtents = [.. _context.RequiredExtents],
+                RequiredObject = _context.RequiredObject,
+                Before = _object.Before,
+                After = _object.Before,
+            };
         }
 
         return _object.HasSetXattrs && _object.XattrBytes is var bytes && bytes > _context.Limits.MaxAttributeBytes
-            ? CreateFailure(new(
-                OpStatus.TooLarge,
-                $"the object's xattrs would total {bytes} bytes, which exceeds the limit of {_context.Limits.MaxAttributeBytes}"))
+            ? CreateFailure(
+                new(
+                    OpStatus.TooLarge,
+                    $"the object's xattrs would total {bytes} bytes, which exceeds the limit of {_context.Limits.MaxAttributeBytes}"
+                )
+            )
             : CreateSuccess(results, transaction);
     }
 
@@ -101,18 +112,20 @@ public sealed class OpExecutor
             return fault;
         }
 
-        return step.IsWrite ? WriteStepExecutor.Apply(step, _context, ref result) : ReadStepExecutor.Run(step, _context, out result);
+        return step.IsWrite
+            ? WriteStepExecutor.Apply(step, _context, ref result)
+            : ReadStepExecutor.Run(step, _context, out result);
     }
 
     private OpOutcome CreateFailure(OpError fault) =>
         new()
-    {
-        Status = fault.Status,
-        Message = fault.Message,
-        Prior = _object.Stored?.Version ?? Eversion.Zero,
-        Before = _object.Before,
-        After = _object.Before,
-    };
+        {
+            Status = fault.Status,
+            Message = fault.Message,
+            Prior = _object.Stored?.Version ?? Eversion.Zero,
+            Before = _object.Before,
+            After = _object.Before,
+        };
 
     private OpOutcome CreateSuccess(StepResult[] results, StoreTransaction transaction)
     {
@@ -131,7 +144,10 @@ public sealed class OpExecutor
             IsFullyRemoved = mutated && !_object.Exists && !_object.HasClones,
             WasRemoved = _object.WasRemoved,
             Before = _object.Before,
-            After = _object.KeepsUserVersion ? _object.Before : _object.Exists ? _context.Stat : null,
+            After =
+                _object.KeepsUserVersion ? _object.Before
+                : _object.Exists ? _context.Stat
+                : null,
         };
     }
 }

@@ -3,11 +3,14 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>The result of executing an operation: either a final result, or a request for the data that it needs first.</summary>
+/// <summary>
+/// The result of executing an operation: either a final result, or a request for the data that it needs first.
+/// </summary>
 public sealed record OpOutcome
 {
     /// <summary>Creates the outcome of an operation that was rejected without being executed.</summary>
-    public static OpOutcome CreateRejected(OpStatus status, string message) => new() { Status = status, Message = message };
+    public static OpOutcome CreateRejected(OpStatus status, string message) =>
+        new() { Status = status, Message = message };
 
     public OpStatus Status { get; init; }
 
@@ -18,8 +21,8 @@ public sealed record OpOutcome
     public IReadOnlyList<StepResult> Results { get; init; } = [];
 
     /// <summary>
-    /// The extents to read from the store. If not empty, nothing has been done yet, and the operation must be executed again with their
-    /// data, in this order.
+    /// The extents to read from the store. If not empty, nothing has been done yet, and the operation must be executed
+    /// again with their data, in this order.
     /// </summary>
     public IReadOnlyList<DataExtent> RequiredExtents { get; init; } = [];
 
@@ -29,12 +32,14 @@ public sealed record OpOutcome
     public ObjectId? RequiredObject { get; init; }
 
     /// <summary>
-    /// Whether mutations were added to the transaction. A write that changes nothing, such as truncating a nonexistent object, needs no log
-    /// entry.
+    /// Whether mutations were added to the transaction. A write that changes nothing, such as truncating a nonexistent
+    /// object, needs no log entry.
     /// </summary>
     public bool Mutated { get; init; }
 
-    /// <summary>The stored version before the operation, or zero if the store had neither a head nor a whiteout.</summary>
+    /// <summary>
+    /// The stored version before the operation, or zero if the store had neither a head nor a whiteout.
+    /// </summary>
     public Eversion Prior { get; init; }
 
     /// <summary>Whether the object was removed and has no clones left.</summary>

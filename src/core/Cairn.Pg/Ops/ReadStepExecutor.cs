@@ -46,10 +46,14 @@ internal static class ReadStepExecutor
                 return null;
             case AssertVersionOp s:
                 // The reply to a resent request reports the stored version instead of the user version.
-                return context.Stat.Version == s.Version
+                return
+                    context.Stat.Version == s.Version
                     || (context.Object.Mutations.Count == 0 && context.Object.Stored?.Version == s.Version)
                     ? null
-                    : new(OpStatus.VersionMismatch, $"version mismatch: expected {s.Version}, but the object is at {context.Stat.Version}");
+                    : new(
+                        OpStatus.VersionMismatch,
+                        $"version mismatch: expected {s.Version}, but the object is at {context.Stat.Version}"
+                    );
             case CompareXattrOp s:
                 return Compare($"xattr '{s.Name}'", context.Object.GetXattr(s.Name), s.Comparison, s.Value);
             case OmapCompareOp s:
@@ -64,7 +68,9 @@ internal static class ReadStepExecutor
     private static OpError? Read(ReadOp step, OpContext context, ref StepResult result)
     {
         ulong length = Math.Min(
-            step.Length == 0 ? ulong.MaxValue : step.Length, context.Object.Size - Math.Min(context.Object.Size, step.Offset));
+            step.Length == 0 ? ulong.MaxValue : step.Length,
+            context.Object.Size - Math.Min(context.Object.Size, step.Offset)
+        );
         if (context.ReserveReplyBytes((long)length) is { } fault)
         {
             return fault; // Fail before reading from disk.
@@ -90,7 +96,10 @@ internal static class ReadStepExecutor
         long count = step.ChunkBytes > 0 ? (data.Length + (long)chunk - 1) / chunk : 1;
         if (count > ChecksumOp.MaxChunks)
         {
-            return new(OpStatus.TooLarge, $"the range has {count} chunks, which exceeds the limit of {ChecksumOp.MaxChunks}");
+            return new(
+                OpStatus.TooLarge,
+                $"the range has {count} chunks, which exceeds the limit of {ChecksumOp.MaxChunks}"
+            );
         }
 
         ArrayBufferWriter<byte> sums = new();
@@ -104,9 +113,11 @@ internal static class ReadStepExecutor
             }
             else
             {
-                writer.WriteUInt32(step.Algorithm == ChecksumKind.Crc32C
-                    ? Crc32C.Append((uint)step.Seed, part)
-                    : XxHash32.HashToUInt32(part, (int)step.Seed));
+                writer.WriteUInt32(
+                    step.Algorithm == ChecksumKind.Crc32C
+                        ? Crc32C.Append((uint)step.Seed, part)
+                        : XxHash32.HashToUInt32(part, (int)step.Seed)
+                );
             }
         }
 
@@ -118,7 +129,10 @@ internal static class ReadStepExecutor
     {
         if (context.Object.Mutations.Count > 0)
         {
-            return new(OpStatus.NotSupported, "cannot list allocated extents after modifying the object in the same operation");
+            return new(
+                OpStatus.NotSupported,
+                "cannot list allocated extents after modifying the object in the same operation"
+            );
         }
 
         byte[] ranges = StoredRange.Encode(context.Object.ListAllocatedRanges(step.Offset, step.Length));
@@ -130,7 +144,10 @@ internal static class ReadStepExecutor
     {
         if (context.Object.Mutations.Count > 0)
         {
-            return new(OpStatus.NotSupported, "cannot list changed extents after modifying the object in the same operation");
+            return new(
+                OpStatus.NotSupported,
+                "cannot list changed extents after modifying the object in the same operation"
+            );
         }
 
         ulong end = step.Length > ulong.MaxValue - step.Offset ? ulong.MaxValue : step.Offset + step.Length;
@@ -178,26 +195,44 @@ internal static class ReadStepExecutor
     {
         OmapRange range = OmapRange.FromPrefix(step.Prefix, step.IsReverse).After(step.After);
         bool more = context.ReadOmapPage(range, step.Max, out List<KeyValuePair<string, ReadOnlyMemory<byte>>> values);
-        return !step.KeysOnly ? SetKeyValueResult(values, more, context, ref result)
-            : context.ReserveDiscardedValues(values) ?? SetKeyValueResult(
-                values.ConvertAll(static e => KeyValuePair.Create(e.Key, ReadOnlyMemory<byte>.Empty)), more, context, ref result);
+        return !step.KeysOnly
+            ? SetKeyValueResult(values, more, context, ref result)
+            : context.ReserveDiscardedValues(values)
+                ?? SetKeyValueResult(
+                    values.ConvertAll(static e => KeyValuePair.Create(e.Key, ReadOnlyMemory<byte>.Empty)),
+                    more,
+                    context,
+                    ref result
+                );
     }
 
     private static OpError? SetKeyValueResult(
-        IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> values, bool more, OpContext context, ref StepResult result)
+        IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> values,
+        bool more,
+        OpContext context,
+        ref StepResult result
+    )
     {
         result = new StepResult(OpStatus.Ok) { Values = values, More = more };
         return context.ReserveReplyBytes(
-            values.Sum(static v => (long)v.Value.Length), values.Sum(static v => StepValidator.GetAttributeBytes(v.Key, 0)));
+            values.Sum(static v => (long)v.Value.Length),
+            values.Sum(static v => StepValidator.GetAttributeBytes(v.Key, 0))
+        );
     }
 
-    private static OpError? Compare(string what, ReadOnlyMemory<byte>? stored, Comparison comparison, ReadOnlyMemory<byte> given) =>
+    private static OpError? Compare(
+        string what,
+        ReadOnlyMemory<byte>? stored,
+        Comparison comparison,
+        ReadOnlyMemory<byte> given
+    ) =>
         ComparisonEvaluator.Evaluate(stored.GetValueOrDefault().Span, comparison, given.Span)
             ? null
             : new(
                 OpStatus.CompareFailed,
                 $"comparison failed: {what} ({(stored is null ? "absent" : $"{stored.Value.Length} bytes")}) is not "
-                + $"{ComparisonEvaluator.GetSymbol(comparison)} the given value");
+                    + $"{ComparisonEvaluator.GetSymbol(comparison)} the given value"
+            );
 
     private static OpError? CompareExtent(CompareExtentOp step, OpContext context)
     {

@@ -7,12 +7,13 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Pg.Ops;
 
 /// <summary>
-/// The version that clients see: that of the object's last write. Snapshot trimming, locks and watches must advance the stored version,
-/// because recovery compares it. They record the user version in a hidden xattr, which recovery, scrub and cloning treat like any other.
+/// The version that clients see: that of the object's last write. Snapshot trimming, locks and watches must advance the
+/// stored version, because recovery compares it. They record the user version in a hidden xattr, which recovery, scrub
+/// and cloning treat like any other.
 /// </summary>
 /// <remarks>
-/// The xattr holds the stored version that it applies to, and then the user version, so a later write need not remove it. Source: Ceph,
-/// <c>object_info_t::user_version</c>.
+/// The xattr holds the stored version that it applies to, and then the user version, so a later write need not remove
+/// it. Source: Ceph, <c>object_info_t::user_version</c>.
 /// </remarks>
 internal static class UserVersion
 {
@@ -31,7 +32,9 @@ internal static class UserVersion
         return Read(ref reader) == stat.Version ? Read(ref reader) : stat.Version;
     }
 
-    /// <summary>Creates the change that keeps the object's user version when its stored version becomes <paramref name="next"/>.</summary>
+    /// <summary>
+    /// Creates the change that keeps the object's user version when its stored version becomes <paramref name="next"/>.
+    /// </summary>
     public static SetXattr Preserve(IObjectCatalog catalog, PgId pg, ObjectId id, in ObjectStat stat, Eversion next)
     {
         var value = new ArrayBufferWriter<byte>();

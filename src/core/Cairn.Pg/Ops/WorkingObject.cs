@@ -6,7 +6,9 @@ using Cairn.Pg.Buffers;
 
 namespace Cairn.Pg.Ops;
 
-/// <summary>The object after the steps executed so far. The operation's own changes are layered over the catalog's state.</summary>
+/// <summary>
+/// The object after the steps executed so far. The operation's own changes are layered over the catalog's state.
+/// </summary>
 [Borrows(Until.InputEnds)]
 internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 {
@@ -22,10 +24,15 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     /// <summary>The stat in the store. For a removed object that still has clones, this is a whiteout.</summary>
     public ObjectStat? Stored { get; private set; }
 
-    /// <summary>The object before the operation as clients see it, with its <see cref="UserVersion"/>; null if it does not exist.</summary>
+    /// <summary>
+    /// The object before the operation as clients see it, with its <see cref="UserVersion"/>; null if it does not
+    /// exist.
+    /// </summary>
     public ObjectStat? Before { get; private set; }
 
-    /// <summary>Whether a snapshot was created since the last change, so that the object must be cloned before it is modified.</summary>
+    /// <summary>
+    /// Whether a snapshot was created since the last change, so that the object must be cloned before it is modified.
+    /// </summary>
     public bool NeedsClone => Before is { } before && _newestSnapshot > before.Since;
 
     /// <summary>Whether the object has or is about to get clones, so that removing it leaves a whiteout.</summary>
@@ -45,7 +52,9 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     /// <inheritdoc cref="OpOutcome.WasRemoved"/>
     public bool WasRemoved { get; private set; }
 
-    /// <summary>Whether only the locks and watches of an existing object change, which clients do not see as a new version.</summary>
+    /// <summary>
+    /// Whether only the locks and watches of an existing object change, which clients do not see as a new version.
+    /// </summary>
     public bool KeepsUserVersion { get; private set; }
 
     public long XattrBytes => GetXattrs().Sum(static x => StepValidator.GetAttributeBytes(x.Key, x.Value.Length));
@@ -56,7 +65,12 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         Id = id;
         _newestSnapshot = newestSnapshot;
         Stored = catalog.TryStat(pg, id, out ObjectStat stat) ? stat : null;
-        Before = Stored is { IsWhiteout: false } ? stat with { Version = UserVersion.Get(catalog, pg, id, stat) } : null;
+        Before = Stored is { IsWhiteout: false }
+            ? stat with
+            {
+                Version = UserVersion.Get(catalog, pg, id, stat),
+            }
+            : null;
         Exists = Before is not null;
         Size = Before?.Size ?? 0;
         _data.Reset(Size);
@@ -127,12 +141,17 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         _mutations.Add(new SetXattr(Id, name, value));
     }
 
-    /// <param name="leases">The value of <see cref="ObjectLimits.LeaseXattr"/>, which is removed if this is empty.</param>
+    /// <param name="leases">
+    /// The value of <see cref="ObjectLimits.LeaseXattr"/>, which is removed if this is empty.
+    /// </param>
     public void SetLeases(byte[] leases)
     {
         (KeepsUserVersion, Exists) = (Exists, true);
         _mutations.Add(
-            leases.Length > 0 ? new SetXattr(Id, ObjectLimits.LeaseXattr, leases) : new RemoveXattr(Id, ObjectLimits.LeaseXattr));
+            leases.Length > 0
+                ? new SetXattr(Id, ObjectLimits.LeaseXattr, leases)
+                : new RemoveXattr(Id, ObjectLimits.LeaseXattr)
+        );
     }
 
     /// <summary>Removes the xattrs that clients can see.</summary>
@@ -170,8 +189,8 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     }
 
     /// <summary>
-    /// Adds the mutations to a transaction. Any clone is created first in the same transaction, so that a crash cannot apply the write
-    /// without the clone.
+    /// Adds the mutations to a transaction. Any clone is created first in the same transaction, so that a crash cannot
+    /// apply the write without the clone.
     /// </summary>
     public void AppendToTransaction(StoreTransaction transaction, Eversion version, long nowUnixMs)
     {
@@ -198,24 +217,34 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         transaction.Add(new SetVersion(Id, version, KeepsUserVersion ? Stored!.Value.ModifiedUnixMs : nowUnixMs));
         ulong before = Stored?.Since ?? 0;
         ulong since = NeedsClone || (Before is null && Exists) ? Math.Max(before, _newestSnapshot) : before;
-        ulong stored = _mutations is [RemoveObject, ..] ? 0 : before; // Removing and recreating an object resets this value in the store.
+
+        // Removing and recreating an object resets this value in the store.
+        ulong stored = _mutations is [RemoveObject, ..] ? 0 : before;
         if (since != stored || Exists == (Stored?.IsWhiteout ?? false))
         {
             transaction.Add(new SetSnapshotInfo(Id, since, !Exists));
         }
     }
 
-    /// <summary>Finds the clone or head that serves a snapshot, or returns null if the object did not exist in it.</summary>
-    public (ObjectId Id, ObjectStat Stat)? FindClone(ulong snapshot) => ObjectCloneQuery.FindAtSnapshot(catalog, pg, Id.HeadId, snapshot);
+    /// <summary>
+    /// Finds the clone or head that serves a snapshot, or returns null if the object did not exist in it.
+    /// </summary>
+    public (ObjectId Id, ObjectStat Stat)? FindClone(ulong snapshot) =>
+        ObjectCloneQuery.FindAtSnapshot(catalog, pg, Id.HeadId, snapshot);
 
     /// <summary>Lists the ranges that may have changed since a snapshot.</summary>
     public IReadOnlyList<StoredRange> ListChangedRanges(ulong since) =>
         Before is { } before ? ObjectCloneQuery.ListChangesSince(catalog, pg, (Id, before), since) : [];
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredXattrs(ObjectId clone) =>
-        [.. catalog.GetXattrs(pg, clone).Where(static x => x.Key is not (UserVersion.Xattr or ObjectLimits.LeaseXattr))];
+        [
+            .. catalog
+                .GetXattrs(pg, clone)
+                .Where(static x => x.Key is not (UserVersion.Xattr or ObjectLimits.LeaseXattr)),
+        ];
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredOmap(ObjectId clone, int max) => catalog.GetOmapRange(pg, clone, null, max);
+    public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredOmap(ObjectId clone, int max) =>
+        catalog.GetOmapRange(pg, clone, null, max);
 
     /// <summary>Lists the ranges within a given range where a clone has data.</summary>
     public IReadOnlyList<StoredRange> ListCloneAllocatedRanges(ObjectId clone, StoredRange within) =>
@@ -240,5 +269,6 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         _omap.GetRange(range, max, count => catalog.ListOmap(pg, Id, range, count));
 
     // The type is spelled out because a plain null would convert, as an array, to an empty memory.
-    private static ReadOnlyMemory<byte>? ToMemory(byte[]? bytes) => bytes is null ? default(ReadOnlyMemory<byte>?) : bytes;
+    private static ReadOnlyMemory<byte>? ToMemory(byte[]? bytes) =>
+        bytes is null ? default(ReadOnlyMemory<byte>?) : bytes;
 }

@@ -6,11 +6,14 @@ namespace Cairn.Pg.Ops;
 
 /// <summary>Executes the steps that modify an object, with one method for each.</summary>
 /// <remarks>
-/// Source of the semantics: Ceph, librados <c>ObjectWriteOperation</c> and the behavior of <c>do_osd_ops</c> that it documents.
+/// Source of the semantics: Ceph, librados <c>ObjectWriteOperation</c> and the behavior of <c>do_osd_ops</c> that it
+/// documents.
 /// </remarks>
 internal static class WriteStepExecutor
 {
-    /// <summary>The cost of encoding a write grows with the square of its ranges. An object of 4 MiB never has this many.</summary>
+    /// <summary>
+    /// The cost of encoding a write grows with the square of its ranges. An object of 4 MiB never has this many.
+    /// </summary>
     private const int MaxRestoreRanges = 4096;
 
     /// <returns>Null if the step succeeded.</returns>
@@ -76,7 +79,8 @@ internal static class WriteStepExecutor
             return new(
                 OpStatus.TooLarge,
                 $"{data.Length} bytes at offset {offset} extend beyond the maximum object size of {context.Limits.MaxObjectBytes} bytes "
-                + "(osd_max_object_size)");
+                    + "(osd_max_object_size)"
+            );
         }
 
         if (!data.IsEmpty)
@@ -169,16 +173,28 @@ internal static class WriteStepExecutor
             return StripedObjectGuard.StripedError; // Its other stripe units may have been changed or removed since.
         }
 
-        (IReadOnlyList<StoredRange> changed, List<StoredRange> stored) = FindRangesToRestore(context.Object, step.Snapshot, then);
-        IReadOnlyList<KeyValuePair<string, byte[]>> omap = context.Object.GetStoredOmap(then.Id, context.Limits.MaxOmapEntries + 1);
-        if (changed.Sum(static r => (long)r.Length) > context.Limits.MaxOperationBytes || omap.Count > context.Limits.MaxOmapEntries
+        (IReadOnlyList<StoredRange> changed, List<StoredRange> stored) = FindRangesToRestore(
+            context.Object,
+            step.Snapshot,
+            then
+        );
+        IReadOnlyList<KeyValuePair<string, byte[]>> omap = context.Object.GetStoredOmap(
+            then.Id,
+            context.Limits.MaxOmapEntries + 1
+        );
+        if (
+            changed.Sum(static r => (long)r.Length) > context.Limits.MaxOperationBytes
+            || omap.Count > context.Limits.MaxOmapEntries
             || changed.Count + stored.Count > MaxRestoreRanges
-            || omap.Sum(static e => StepValidator.GetAttributeBytes(e.Key, e.Value.Length)) > context.Limits.MaxAttributeBytes)
+            || omap.Sum(static e => StepValidator.GetAttributeBytes(e.Key, e.Value.Length))
+                > context.Limits.MaxAttributeBytes
+        )
         {
             return new(
                 OpStatus.TooLarge,
                 "the object has changed too much since the snapshot to be restored in one operation; "
-                + "read it from the snapshot and write it back instead");
+                    + "read it from the snapshot and write it back instead"
+            );
         }
 
         IReadOnlyList<ReadOnlyMemory<byte>>? data = stored.Count > 0 ? context.ReadClone(then.Id, stored) : [];
@@ -215,19 +231,32 @@ internal static class WriteStepExecutor
 
     /// <summary>Finds the ranges that have changed since a snapshot, and the clone's data in them.</summary>
     private static (IReadOnlyList<StoredRange> Changed, List<StoredRange> Stored) FindRangesToRestore(
-        WorkingObject head, ulong snapshot, (ObjectId Id, ObjectStat Stat) clone)
+        WorkingObject head,
+        ulong snapshot,
+        (ObjectId Id, ObjectStat Stat) clone
+    )
     {
         ulong size = clone.Stat.Size;
-        IEnumerable<StoredRange> overwritten = head.ListChangedRanges(snapshot).Where(r => r.Offset < size)
+        IEnumerable<StoredRange> overwritten = head.ListChangedRanges(snapshot)
+            .Where(r => r.Offset < size)
             .Select(r => new StoredRange(r.Offset, Math.Min(r.End, size) - r.Offset));
-        IReadOnlyList<StoredRange> changed =
-            StoredRange.Merge(head.Size < size ? overwritten.Append(new(head.Size, size - head.Size)) : overwritten);
-        IReadOnlyList<StoredRange> allocated = changed.Count == 0 ? []
-            : head.ListCloneAllocatedRanges(clone.Id, new StoredRange(changed[0].Offset, changed[^1].End - changed[0].Offset));
+        IReadOnlyList<StoredRange> changed = StoredRange.Merge(
+            head.Size < size ? overwritten.Append(new(head.Size, size - head.Size)) : overwritten
+        );
+        IReadOnlyList<StoredRange> allocated =
+            changed.Count == 0
+                ? []
+                : head.ListCloneAllocatedRanges(
+                    clone.Id,
+                    new StoredRange(changed[0].Offset, changed[^1].End - changed[0].Offset)
+                );
         List<StoredRange> stored = [];
-        for (int c = 0, a = 0; c < changed.Count && a < allocated.Count;)
+        for (int c = 0, a = 0; c < changed.Count && a < allocated.Count; )
         {
-            (ulong from, ulong to) = (Math.Max(changed[c].Offset, allocated[a].Offset), Math.Min(changed[c].End, allocated[a].End));
+            (ulong from, ulong to) = (
+                Math.Max(changed[c].Offset, allocated[a].Offset),
+                Math.Min(changed[c].End, allocated[a].End)
+            );
             if (from < to)
             {
                 stored.Add(new StoredRange(from, to - from));
@@ -281,11 +310,14 @@ internal static class WriteStepExecutor
         bool more = context.ReadOmapPage(new OmapRange(step.From, step.To), int.MaxValue, out var entries);
         context.RemovedKeyBytes += entries.Sum(static e => StepValidator.GetAttributeBytes(e.Key, 0));
         OpLimits limits = context.Limits;
-        return more || context.RemovedKeyBytes + context.Steps.Sum(StepValidator.GetAttributeBytes) > limits.MaxAttributeBytes
+        return
+            more
+            || context.RemovedKeyBytes + context.Steps.Sum(StepValidator.GetAttributeBytes) > limits.MaxAttributeBytes
             ? new(
                 OpStatus.TooLarge,
                 $"the range has more than {limits.MaxOmapEntries} keys, {limits.MaxAttributeBytes} bytes of keys or "
-                + $"{limits.MaxOmapRangeBytes} bytes in total")
+                    + $"{limits.MaxOmapRangeBytes} bytes in total"
+            )
             : context.ReserveDiscardedValues(entries)
                 ?? OmapRemoveKeys(new OmapRemoveKeysOp([.. entries.Select(static e => e.Key)]), context);
     }

@@ -9,7 +9,8 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Peering;
 
 /// <summary>
-/// Instructs every replica to adopt the log and go active, and advances once the log is durable on all of them and on the primary.
+/// Instructs every replica to adopt the log and go active, and advances once the log is durable on all of them and on
+/// the primary.
 /// </summary>
 internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeeringState(pg, prior)
 {
@@ -53,7 +54,8 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
 
     public override void OnNotify(PeerId from, PgNotify message)
     {
-        // It is too late to choose another authoritative log, and unnecessary: every OSD that may have newer writes has replied.
+        // It is too late to choose another authoritative log, and unnecessary: every OSD that may have newer writes has
+        // replied.
         if (!Pg.Replicas.Contains(from))
         {
             Pg.ProcessNotify(from, message);
@@ -62,7 +64,9 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
 
     protected override bool IsInfoStale(PeerId osd) => Pg.Replicas.Contains(osd) && !Pg.Peers.Contains(osd);
 
-    /// <summary>The activation may already have changed the replicas, so they must be queried and activated again.</summary>
+    /// <summary>
+    /// The activation may already have changed the replicas, so they must be queried and activated again.
+    /// </summary>
     protected override void RestartPeering()
     {
         foreach (PeerId osd in Pg.Replicas)
@@ -84,15 +88,25 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
     private void Activate(Peer peer)
     {
         peer.BeginActivation();
-        LogSegment log = peer.RestartsBackfill ? Pg.Log.GetSegmentAfter(Pg.Log.Tail)
+        LogSegment log =
+            peer.RestartsBackfill ? Pg.Log.GetSegmentAfter(Pg.Log.Tail)
             : peer.Common == Pg.Log.Head ? new LogSegment(Pg.Log.Head, Pg.Log.Head, [], [])
             : Pg.Log.GetSegmentAfter(peer.Common);
         Pg.Send(
-            peer.Id, new PgActivate(Pg.BuildInfo(), Pg.PastIntervals, log, peer.RestartsBackfill, Pg.Lease.GetUnexpiredBounds(), _started)
-        {
-            Pg = Pg.Id,
-            Epoch = Pg.Map.Epoch,
-        });
+            peer.Id,
+            new PgActivate(
+                Pg.BuildInfo(),
+                Pg.PastIntervals,
+                log,
+                peer.RestartsBackfill,
+                Pg.Lease.GetUnexpiredBounds(),
+                _started
+            )
+            {
+                Pg = Pg.Id,
+                Epoch = Pg.Map.Epoch,
+            }
+        );
     }
 
     private IEnumerable<PeerId> GetPendingPeers() => Pg.Replicas.Where(o => Pg.Peers[o].State != PeerState.Active);

@@ -33,5 +33,6 @@ internal sealed class Active(PgCore pg) : PeeringState(pg)
         Pg.RecoveryCoordinator.OnStrayNotify(from);
     }
 
-    public override void OnLogReply(PeerId from, PgLogReply message) => Pg.RecoveryCoordinator.OnLogReply(from, message);
+    public override void OnLogReply(PeerId from, PgLogReply message) =>
+        Pg.RecoveryCoordinator.OnLogReply(from, message);
 }

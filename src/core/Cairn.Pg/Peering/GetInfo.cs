@@ -5,7 +5,8 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Peering;
 
 /// <summary>
-/// Collects the info of every OSD that may have accepted writes in a past interval, and of every member of the current one.
+/// Collects the info of every OSD that may have accepted writes in a past interval, and of every member of the current
+/// one.
 /// </summary>
 internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPriorSet())
 {
@@ -32,7 +33,8 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPrior
     {
         Pg.ProcessNotify(from, message);
 
-        // The message may reveal a later activation, which makes older intervals irrelevant, or a longer history, which adds intervals.
+        // The message may reveal a later activation, which makes older intervals irrelevant, or a longer history, which
+        // adds intervals.
         PriorSet prior = Pg.BuildPriorSet();
         if (prior.IsBlocked)
         {

@@ -18,7 +18,8 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
 
     public override void Enter()
     {
-        Pg.Peers.ResetMissingSets(); // They were computed against the log that was authoritative before peering restarted.
+        // They were computed against the log that was authoritative before peering restarted.
+        Pg.Peers.ResetMissingSets();
         _choice = Pg.ChooseActing();
         if (_choice is null)
         {
@@ -79,12 +80,17 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
 
     protected override void SendPendingRequests()
     {
-        // Request the log back to the replica that is furthest behind but can still catch up, so that our log can bring it up to date.
+        // Request the log back to the replica that is furthest behind but can still catch up, so that our log can bring
+        // it up to date.
         PgInfo best = Pg.Peers[_choice!.Authority].Info;
         Eversion since = _needsFullLog ? Pg.Log.Tail : Pg.Log.Head;
         foreach (PeerId osd in _choice.Acting.Concat(_choice.Backfill))
         {
-            if (Pg.Peers.TryGet(osd, out Peer? peer) && peer.Info.IsContiguousWith(best.LogTail) && peer.Info.LastUpdate < since)
+            if (
+                Pg.Peers.TryGet(osd, out Peer? peer)
+                && peer.Info.IsContiguousWith(best.LogTail)
+                && peer.Info.LastUpdate < since
+            )
             {
                 since = peer.Info.LastUpdate;
             }

@@ -7,7 +7,9 @@ using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>Determines the missing set of each acting replica and each partly backfilled one, relative to the authoritative log.</summary>
+/// <summary>
+/// Determines the missing set of each acting replica and each partly backfilled one, relative to the authoritative log.
+/// </summary>
 internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeeringState(pg, prior)
 {
     public override void Enter()
@@ -21,8 +23,11 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
                 continue; // The authoritative OSD already sent its missing set with its log.
             }
 
-            // An empty shard that adopted the log would look current to the next peering, and displace its complete predecessor.
-            if (!Pg.CanRecoverFromLog(peer) || (osd.Shard.IsValid && peer.Info.IsEmpty && choice.Backfill.Contains(osd)))
+            // An empty shard that adopted the log would look current to the next peering, and displace its complete
+            // predecessor.
+            if (
+                !Pg.CanRecoverFromLog(peer) || (osd.Shard.IsValid && peer.Info.IsEmpty && choice.Backfill.Contains(osd))
+            )
             {
                 peer.RestartBackfill();
             }
@@ -63,7 +68,8 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
         }
     }
 
-    private IEnumerable<PeerId> GetPendingPeers() => Pg.Replicas.Where(o => Pg.Peers[o].State == PeerState.InfoReceived);
+    private IEnumerable<PeerId> GetPendingPeers() =>
+        Pg.Replicas.Where(o => Pg.Peers[o].State == PeerState.InfoReceived);
 
     private void AdvanceIfAllMissingKnown()
     {

@@ -4,11 +4,16 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>No replica that has replied is complete and recent enough. The PG waits for another one to appear.</summary>
+/// <summary>
+/// No replica that has replied is complete and recent enough. The PG waits for another one to appear.
+/// </summary>
 internal sealed class Incomplete(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg, prior)
 {
     public override void Enter() =>
-        Pg.LogEvent(Effects.PgEventLevel.Warning, "is incomplete: no responding OSD has a complete, up-to-date replica");
+        Pg.LogEvent(
+            Effects.PgEventLevel.Warning,
+            "is incomplete: no responding OSD has a complete, up-to-date replica"
+        );
 
     public override void OnNotify(PeerId from, PgNotify message)
     {

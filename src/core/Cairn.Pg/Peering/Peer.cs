@@ -31,14 +31,17 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
     /// <summary>The info that the peer sent, updated with the changes that the primary has made on it since.</summary>
     public PgInfo Info { get; private set; } = info;
 
-    /// <summary>The epoch in which the peer sent its info. If the OSD restarts after that, the info is discarded.</summary>
+    /// <summary>
+    /// The epoch in which the peer sent its info. If the OSD restarts after that, the info is discarded.
+    /// </summary>
     public Epoch InfoEpoch { get; } = infoEpoch;
 
     /// <summary>The protocol version negotiated with the peer (see <see cref="Messages.PgProtocol"/>).</summary>
     public uint ProtocolVersion { get; set; } = Messages.PgProtocol.Oldest;
 
     /// <summary>
-    /// The peer's missing set relative to the authoritative log. Null while its state is <see cref="PeerState.InfoReceived"/>.
+    /// The peer's missing set relative to the authoritative log. Null while its state is
+    /// <see cref="PeerState.InfoReceived"/>.
     /// </summary>
     public MissingSet? Missing { get; private set; }
 
@@ -46,18 +49,20 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
     public Eversion Common { get; private set; }
 
     /// <summary>
-    /// Whether our log does not reach back to the peer's last update, so that it is backfilled from the start. This is decided along with
-    /// its missing set.
+    /// Whether our log does not reach back to the peer's last update, so that it is backfilled from the start. This is
+    /// decided along with its missing set.
     /// </summary>
     public bool RestartsBackfill { get; private set; }
 
     /// <summary>
-    /// The version up to which every write of this interval is durable on the peer. It never decreases, because those writes were
-    /// acknowledged to clients.
+    /// The version up to which every write of this interval is durable on the peer. It never decreases, because those
+    /// writes were acknowledged to clients.
     /// </summary>
     public Eversion Committed { get; private set; }
 
-    /// <summary>How far backfill has scanned and sent. It is at or ahead of <see cref="PgInfo.LastBackfill"/>.</summary>
+    /// <summary>
+    /// How far backfill has scanned and sent. It is at or ahead of <see cref="PgInfo.LastBackfill"/>.
+    /// </summary>
     public BackfillCursor LastBackfillStarted { get; private set; } = info.LastBackfill;
 
     /// <summary>Records the peer's missing set, which it has reported or which must be empty.</summary>
@@ -79,14 +84,20 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
     /// <summary>Discards the missing set, because a different log may be authoritative now.</summary>
     public void ResetMissing()
     {
-        Invariant.Require(State != PeerState.Active, $"{Id} must be queried again before its missing set is recomputed");
+        Invariant.Require(
+            State != PeerState.Active,
+            $"{Id} must be queried again before its missing set is recomputed"
+        );
         (State, Missing, RestartsBackfill) = (PeerState.InfoReceived, null, false);
     }
 
     /// <summary>Called when the peer is instructed to adopt our log.</summary>
     public void BeginActivation()
     {
-        Invariant.Require(State == PeerState.MissingKnown, $"the missing set of {Id} must be known before it is activated");
+        Invariant.Require(
+            State == PeerState.MissingKnown,
+            $"the missing set of {Id} must be known before it is activated"
+        );
         LastBackfillStarted = RestartsBackfill ? BackfillCursor.Start : Info.LastBackfill;
     }
 
@@ -94,7 +105,10 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
     /// <param name="head">The head of the log that it adopted.</param>
     public void MarkActive(Eversion head)
     {
-        Invariant.Require(State != PeerState.InfoReceived, $"{Id} must be sent the authoritative log before it becomes active");
+        Invariant.Require(
+            State != PeerState.InfoReceived,
+            $"{Id} must be sent the authoritative log before it becomes active"
+        );
         State = PeerState.Active;
         Committed = head;
     }
@@ -105,19 +119,26 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
         Invariant.Require(State == PeerState.Active, $"{Id} must be active before the PG serves I/O");
         Info = Info with
         {
-            LastUpdate = head, LastEpochStarted = started, LastIntervalStarted = interval, LastBackfill = LastBackfillStarted,
+            LastUpdate = head,
+            LastEpochStarted = started,
+            LastIntervalStarted = interval,
+            LastBackfill = LastBackfillStarted,
         };
     }
 
     /// <summary>Records that the writes up to this version are durable on the peer.</summary>
     public void SetLastCommitted(Eversion version)
     {
-        Invariant.Require(State == PeerState.Active && version > Committed, $"{Id} must be active and must commit writes in order");
+        Invariant.Require(
+            State == PeerState.Active && version > Committed,
+            $"{Id} must be active and must commit writes in order"
+        );
         Committed = version;
     }
 
     /// <summary>Records that the peer has our log and all objects up to the head.</summary>
-    public void MarkUpToDate(Eversion head, Eversion tail) => Info = Info with { LastUpdate = head, LastComplete = head, LogTail = tail };
+    public void MarkUpToDate(Eversion head, Eversion tail) =>
+        Info = Info with { LastUpdate = head, LastComplete = head, LogTail = tail };
 
     /// <summary>Advances the position that backfill has scanned to.</summary>
     public void SetLastBackfillStarted(BackfillCursor cursor) => LastBackfillStarted = cursor;
@@ -127,13 +148,19 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
     {
         Invariant.Require(
             cursor.CompareTo(LastBackfillStarted) <= 0,
-            $"last_backfill of {Id} must not be beyond the last object sent to that OSD");
+            $"last_backfill of {Id} must not be beyond the last object sent to that OSD"
+        );
         Info = Info with { LastBackfill = cursor };
     }
 
-    /// <summary>Whether the peer has a complete copy of the object at that version, or at a newer one from the log.</summary>
+    /// <summary>
+    /// Whether the peer has a complete copy of the object at that version, or at a newer one from the log.
+    /// </summary>
     public bool HasObject(ObjectId id, Eversion need) =>
-        Missing is not null && !Missing.Contains(id) && (Info.LastUpdate >= need || Committed >= need) && Info.LastBackfill.Covers(id);
+        Missing is not null
+        && !Missing.Contains(id)
+        && (Info.LastUpdate >= need || Committed >= need)
+        && Info.LastBackfill.Covers(id);
 
     /// <summary>Records that this version was requested from the peer, which does not have it.</summary>
     public void RecordAbsent(ObjectId id, Eversion version) => _absent.Add((id, version));

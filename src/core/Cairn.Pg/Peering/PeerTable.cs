@@ -13,7 +13,8 @@ internal sealed class PeerTable
 
     public IEnumerable<Peer> All => _peers;
 
-    public Peer this[PeerId osd] => TryGet(osd, out Peer? peer) ? peer : throw new InvariantException($"{osd} has not sent its PG info");
+    public Peer this[PeerId osd] =>
+        TryGet(osd, out Peer? peer) ? peer : throw new InvariantException($"{osd} has not sent its PG info");
 
     public bool TryGet(PeerId osd, [NotNullWhen(true)] out Peer? found)
     {
@@ -46,7 +47,10 @@ internal sealed class PeerTable
         }
     }
 
-    /// <summary>Removes the peers that went down or restarted since they reported, because they may have lost what they reported.</summary>
+    /// <summary>
+    /// Removes the peers that went down or restarted since they reported, because they may have lost what they
+    /// reported.
+    /// </summary>
     public void RemoveStale(OsdMap map) =>
         _peers = [.. _peers.Where(p => map.GetOsd(p.Id.Osd) is { Up: true } state && state.UpFrom <= p.InfoEpoch)];
 

@@ -4,53 +4,37 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Peering;
 
 /// <summary>
-/// A state of a PG between the start of an interval and serving I/O. Each state overrides only the events that it handles.
+/// A state of a PG between the start of an interval and serving I/O. Each state overrides only the events that it
+/// handles.
 /// </summary>
-/// <remarks>Source: Ceph documentation, "Peering". A new interval starts again from <see cref="GetInfo"/> or <see cref="Stray"/>.</remarks>
+/// <remarks>
+/// Source: Ceph documentation, "Peering". A new interval starts again from <see cref="GetInfo"/> or
+/// <see cref="Stray"/>.
+/// </remarks>
 internal abstract class PeeringState(PgCore pg)
 {
     protected PgCore Pg { get; } = pg;
 
     public virtual IEnumerable<PeerId> BlockedBy => [];
 
-    public virtual void Enter()
-    {
-    }
+    public virtual void Enter() { }
 
     /// <summary>Called when the map has advanced but the interval continues.</summary>
-    public virtual void OnActMap()
-    {
-    }
+    public virtual void OnActMap() { }
 
-    public virtual void OnTick()
-    {
-    }
+    public virtual void OnTick() { }
 
-    public virtual void OnNotify(PeerId from, PgNotify message)
-    {
-    }
+    public virtual void OnNotify(PeerId from, PgNotify message) { }
 
-    public virtual void OnQuery(PeerId from, PgQuery message)
-    {
-    }
+    public virtual void OnQuery(PeerId from, PgQuery message) { }
 
-    public virtual void OnLogReply(PeerId from, PgLogReply message)
-    {
-    }
+    public virtual void OnLogReply(PeerId from, PgLogReply message) { }
 
-    public virtual void OnActivate(PeerId from, PgActivate message)
-    {
-    }
+    public virtual void OnActivate(PeerId from, PgActivate message) { }
 
-    public virtual void OnActivateAck(PeerId from, PgActivateAck message)
-    {
-    }
+    public virtual void OnActivateAck(PeerId from, PgActivateAck message) { }
 
-    public virtual void OnHistoryUpdate(PeerId from, PgHistoryUpdate message)
-    {
-    }
+    public virtual void OnHistoryUpdate(PeerId from, PgHistoryUpdate message) { }
 
-    public virtual void OnRemove(PeerId from, PgRemove message)
-    {
-    }
+    public virtual void OnRemove(PeerId from, PgRemove message) { }
 }

@@ -5,8 +5,8 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Peering;
 
 /// <summary>
-/// The base class of the primary's states before it is active. They collect infos, and restart peering when the OSDs that they depend on
-/// change.
+/// The base class of the primary's states before it is active. They collect infos, and restart peering when the OSDs
+/// that they depend on change.
 /// </summary>
 internal abstract class PrimaryPeeringState(PgCore pg, PriorSet prior) : PeeringState(pg)
 {
@@ -51,20 +51,18 @@ internal abstract class PrimaryPeeringState(PgCore pg, PriorSet prior) : Peering
     /// <summary>Restarts peering within the same interval.</summary>
     protected virtual void RestartPeering() => Pg.TransitionTo(new GetInfo(Pg));
 
-    /// <summary>Sends the requests that this state is waiting on. They are resent after a while, since they may be lost.</summary>
+    /// <summary>
+    /// Sends the requests that this state is waiting on. They are resent after a while, since they may be lost.
+    /// </summary>
     protected void SendRequests()
     {
         _resendAtMs = Pg.NowMs + Pg.Options.ResendMs;
         SendPendingRequests();
     }
 
-    protected virtual void SendPendingRequests()
-    {
-    }
+    protected virtual void SendPendingRequests() { }
 
-    protected virtual void OnPriorSetUnchanged()
-    {
-    }
+    protected virtual void OnPriorSetUnchanged() { }
 
     /// <summary>Whether a member has restarted since it replied.</summary>
     protected virtual bool IsInfoStale(PeerId osd) => !Pg.Peers.Contains(osd);

@@ -9,13 +9,9 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
 {
     private bool _isDurable;
 
-    public override void Enter()
-    {
-    }
+    public override void Enter() { }
 
-    public override void OnActMap()
-    {
-    }
+    public override void OnActMap() { }
 
     public override void OnTick()
     {
@@ -33,7 +29,8 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
 
         if (message.Started != started)
         {
-            // The primary restarted peering within the interval. Nothing was written since, so its log is still the same as ours.
+            // The primary restarted peering within the interval. Nothing was written since, so its log is still the
+            // same as ours.
             base.OnActivate(from, message);
         }
         else if (_isDurable)

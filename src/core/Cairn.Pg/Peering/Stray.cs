@@ -7,7 +7,9 @@ using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Peering;
 
-/// <summary>The state of a non-primary until the primary activates it. It notifies the primary and replies to its queries.</summary>
+/// <summary>
+/// The state of a non-primary until the primary activates it. It notifies the primary and replies to its queries.
+/// </summary>
 internal class Stray(PgCore pg) : PeeringState(pg)
 {
     // Notifies are repeated rarely. A repeat only matters if a message was lost, or if the PG was not clean yet.
@@ -40,10 +42,15 @@ internal class Stray(PgCore pg) : PeeringState(pg)
             return;
         }
 
-        Pg.Send(from, new PgLogReply(Pg.BuildInfo(), Pg.Log.GetSegmentAfter(message.Since), [.. Pg.Missing.Items])
-        {
-            Pg = Pg.Id, Epoch = Pg.Map.Epoch, Pending = Pg.Backend.PendingVersions,
-        });
+        Pg.Send(
+            from,
+            new PgLogReply(Pg.BuildInfo(), Pg.Log.GetSegmentAfter(message.Since), [.. Pg.Missing.Items])
+            {
+                Pg = Pg.Id,
+                Epoch = Pg.Map.Epoch,
+                Pending = Pg.Backend.PendingVersions,
+            }
+        );
     }
 
     public override void OnActivate(PeerId from, PgActivate message)
@@ -86,8 +93,14 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         _notifyAtMs = Pg.NowMs + (ResendsPerNotify * Pg.Options.ResendMs);
         if (Pg.Interval.Primary.IsValid && Pg.Interval.Primary != Pg.Whoami)
         {
-            Pg.Send(Pg.Interval.Primary,
-                new PgNotify(Pg.BuildInfo(), Pg.PastIntervals, Pg.Lease.GetUnexpiredBounds()) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
+            Pg.Send(
+                Pg.Interval.Primary,
+                new PgNotify(Pg.BuildInfo(), Pg.PastIntervals, Pg.Lease.GetUnexpiredBounds())
+                {
+                    Pg = Pg.Id,
+                    Epoch = Pg.Map.Epoch,
+                }
+            );
         }
     }
 }

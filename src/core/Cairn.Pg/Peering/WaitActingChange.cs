@@ -5,9 +5,11 @@ using Cairn.Pg.Intervals;
 namespace Cairn.Pg.Peering;
 
 /// <summary>
-/// The primary has requested a different acting set (<c>pg_temp</c>) from the monitor. The map that grants it starts a new interval.
+/// The primary has requested a different acting set (<c>pg_temp</c>) from the monitor. The map that grants it starts a
+/// new interval.
 /// </summary>
-internal sealed class WaitActingChange(PgCore pg, PriorSet prior, ImmutableArray<PeerId> wanted) : PrimaryPeeringState(pg, prior)
+internal sealed class WaitActingChange(PgCore pg, PriorSet prior, ImmutableArray<PeerId> wanted)
+    : PrimaryPeeringState(pg, prior)
 {
     public override void Enter() => SendRequests();
 

@@ -7,14 +7,17 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Recovery;
 
 /// <summary>
-/// Builds a push of an object's changes since the version that the receiver has. It is applied atomically, so it must fit in one message.
+/// Builds a push of an object's changes since the version that the receiver has. It is applied atomically, so it must
+/// fit in one message.
 /// </summary>
 internal static class DeltaPushBuilder
 {
     /// <summary>Each part is a separate write in the receiver's store.</summary>
     public const int MaxParts = 2048;
 
-    /// <summary>Parts that are closer than this are read together, because an extra read costs more than some extra bytes.</summary>
+    /// <summary>
+    /// Parts that are closer than this are read together, because an extra read costs more than some extra bytes.
+    /// </summary>
     private const ulong MaxGap = 128 << 10;
 
     /// <summary>Reads what changed since a version, without blocking writes to the object.</summary>
@@ -23,73 +26,121 @@ internal static class DeltaPushBuilder
     public static bool TryReadAhead(PgContext pg, ObjectId id, Eversion since, Action<ReadAhead?> callback)
     {
         bool exists = pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat);
-        if (!exists || since == Eversion.Zero || ClonePushBuilder.HasClonesSince(pg, id, stat, since)
-            || FindChangedRanges(pg, id, stat, since, readTo: DataRange.Unbounded) is not { } parts)
+        if (
+            !exists
+            || since == Eversion.Zero
+            || ClonePushBuilder.HasClonesSince(pg, id, stat, since)
+            || FindChangedRanges(pg, id, stat, since, readTo: DataRange.Unbounded) is not { } parts
+        )
         {
             return false;
         }
 
-        ReadRanges(pg, id, parts, (data, _) => callback(data is null ? null : new ReadAhead(stat.Version, stat.Size, Owned.Copy(data))));
+        ReadRanges(pg, id, parts, (data, _) =>
+            callback(data is null ? null : new ReadAhead(stat.Version, stat.Size, Owned.Copy(data)))
+        );
         return true;
     }
 
-    /// <param name="ahead">The data that was read ahead. Only later changes are read now, and the receiver applies them on top.</param>
+    /// <param name="ahead">
+    /// The data that was read ahead. Only later changes are read now, and the receiver applies them on top.
+    /// </param>
     /// <param name="callback">Receives the push, or null and the reason why the data cannot be read.</param>
     /// <returns>False if the changes are unknown or too large.</returns>
     public static bool TryBuild(
-        PgContext pg, ObjectId id, ObjectStat stat, Eversion since, ReadAhead? ahead, Action<Push?, string> callback)
+        PgContext pg,
+        ObjectId id,
+        ObjectStat stat,
+        Eversion since,
+        ReadAhead? ahead,
+        Action<Push?, string> callback
+    )
     {
-        ObjectChanges changes =
-            ClonePushBuilder.HasClonesSince(pg, id, stat, since) ? ObjectChanges.All : pg.Log.GetChangesBetween(id, since, stat.Version);
-        if (changes.IsAll || FindChangedRanges(pg, id, stat, ahead?.Version ?? since, ahead?.Size ?? DataRange.Unbounded) is not { } parts)
+        ObjectChanges changes = ClonePushBuilder.HasClonesSince(pg, id, stat, since)
+            ? ObjectChanges.All
+            : pg.Log.GetChangesBetween(id, since, stat.Version);
+        if (
+            changes.IsAll
+            || FindChangedRanges(pg, id, stat, ahead?.Version ?? since, ahead?.Size ?? DataRange.Unbounded)
+                is not { } parts
+        )
         {
             return false;
         }
 
         var xattrs = changes.HasXattrs ? pg.Catalog.GetXattrs(pg.Id, id) : null;
-        OmapBatch? omap = changes.HasOmap ? OmapBatch.Read(pg, id, changes.OmapKeys, xattrs, TransferCursor.Start) : null;
+        OmapBatch? omap = changes.HasOmap
+            ? OmapBatch.Read(pg, id, changes.OmapKeys, xattrs, TransferCursor.Start)
+            : null;
         if (omap?.Next is not null)
         {
             return false;
         }
 
-        ReadRanges(pg, id, parts,
-            (data, error) => callback(data is null ? null : CreatePush([.. ahead?.Data.Value ?? [], .. data]), error));
+        ReadRanges(pg, id, parts, (data, error) =>
+            callback(data is null ? null : CreatePush([.. ahead?.Data.Value ?? [], .. data]), error)
+        );
         return true;
 
         Push CreatePush(IReadOnlyList<DataPart> data) =>
-            new(id, stat.Version, stat.ModifiedUnixMs, stat.Size, TransferCursor.Start, null, data, xattrs, omap?.Entries)
+            new(
+                id,
+                stat.Version,
+                stat.ModifiedUnixMs,
+                stat.Size,
+                TransferCursor.Start,
+                null,
+                data,
+                xattrs,
+                omap?.Entries
+            )
             {
                 Pg = pg.Id,
                 Epoch = pg.Map.Epoch,
                 Since = since,
                 RemovedOmapKeys = omap?.RemovedKeys,
-                CloneInfo = stat.HasSnapshotHistory ? ClonePushBuilder.GetCloneInfo(pg, (id, stat), ObjectId.Head, isLast: true) : null,
+                CloneInfo = stat.HasSnapshotHistory
+                    ? ClonePushBuilder.GetCloneInfo(pg, (id, stat), ObjectId.Head, isLast: true)
+                    : null,
                 Extents = PushExtentMapper.FindDataExtents(pg, id, data),
             };
     }
 
     /// <param name="readTo">
-    /// The object's size when the earlier changes were read. If it has grown since, everything past that point may differ from the
-    /// receiver's data, even where nothing was written.
+    /// The object's size when the earlier changes were read. If it has grown since, everything past that point may
+    /// differ from the receiver's data, even where nothing was written.
     /// </param>
     /// <returns>The ranges that changed since a version, or null if they are unknown or too large.</returns>
-    private static DataRange[]? FindChangedRanges(PgContext pg, ObjectId id, ObjectStat stat, Eversion since, ulong readTo)
+    private static DataRange[]? FindChangedRanges(
+        PgContext pg,
+        ObjectId id,
+        ObjectStat stat,
+        Eversion since,
+        ulong readTo
+    )
     {
         ObjectChanges changes = pg.Log.GetChangesBetween(id, since, stat.Version);
         var union = new ObjectChangesBuilder();
         union.Add(changes);
         union.Add(new DataRange(readTo, DataRange.Unbounded));
         DataRange[] parts =
-            [.. union.Build().Data.Where(r => r.From < stat.Size).Select(r => r with { To = Math.Min(r.To, stat.Size) })];
-        bool isTooMuch = parts.Length > MaxParts || parts.Sum(static p => (long)p.Length) > pg.Options.RecoveryChunkBytes;
+        [
+            .. union.Build().Data.Where(r => r.From < stat.Size).Select(r => r with { To = Math.Min(r.To, stat.Size) }),
+        ];
+        bool isTooMuch =
+            parts.Length > MaxParts || parts.Sum(static p => (long)p.Length) > pg.Options.RecoveryChunkBytes;
         return changes.IsAll || isTooMuch ? null : parts;
     }
 
     /// <param name="id">The object's head or one of its clones.</param>
     /// <param name="callback">Receives the data, which is borrowed until the input ends.</param>
     [Borrows(Until.InputEnds)]
-    public static void ReadRanges(PgContext pg, ObjectId id, DataRange[] parts, Action<IReadOnlyList<DataPart>?, string> callback)
+    public static void ReadRanges(
+        PgContext pg,
+        ObjectId id,
+        DataRange[] parts,
+        Action<IReadOnlyList<DataPart>?, string> callback
+    )
     {
         List<(DataRange Span, int First, int End)> reads = CoalesceReads(parts, (ulong)pg.Options.RecoveryChunkBytes);
         var data = new DataPart[parts.Length];
@@ -132,8 +183,12 @@ internal static class DeltaPushBuilder
         var reads = new List<(DataRange Span, int First, int End)>();
         for (int i = 0; i < parts.Length; i++)
         {
-            if (reads.Count > 0 && reads[^1] is var last && parts[i].From - last.Span.To <= MaxGap
-                && parts[i].To - last.Span.From <= maxBytes)
+            if (
+                reads.Count > 0
+                && reads[^1] is var last
+                && parts[i].From - last.Span.To <= MaxGap
+                && parts[i].To - last.Span.From <= maxBytes
+            )
             {
                 reads[^1] = (last.Span with { To = parts[i].To }, last.First, i + 1);
             }

@@ -6,17 +6,18 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Recovery;
 
 /// <summary>
-/// Distinguishes data from holes in a push. If zeroes were stored where the sender has holes, the replica would use more space than the
-/// others and report more changes between snapshots. Zeroes that the sender has stored stay allocated, because they may be there to reserve
-/// space.
+/// Distinguishes data from holes in a push. If zeroes were stored where the sender has holes, the replica would use
+/// more space than the others and report more changes between snapshots. Zeroes that the sender has stored stay
+/// allocated, because they may be there to reserve space.
 /// </summary>
 internal static class PushExtentMapper
 {
     /// <summary>Finds the ranges within these parts where a head or clone has data rather than holes.</summary>
     public static IReadOnlyList<DataRange> FindDataExtents(PgContext pg, ObjectId state, IReadOnlyList<DataPart> parts)
     {
-        IEnumerable<StoredRange> all = parts.SelectMany(
-            p => pg.Catalog.ListAllocatedRanges(pg.Id, state, p.Offset, (ulong)p.Bytes.Length));
+        IEnumerable<StoredRange> all = parts.SelectMany(p =>
+            pg.Catalog.ListAllocatedRanges(pg.Id, state, p.Offset, (ulong)p.Bytes.Length)
+        );
         return [.. StoredRange.Merge(all).Select(static r => new DataRange(r.Offset, r.End))];
     }
 
@@ -24,7 +25,8 @@ internal static class PushExtentMapper
     public static void AddWrites(StoreTransaction transaction, Push push, DataPart part, bool isOverwrite)
     {
         IReadOnlyList<DataRange> extents = push.Extents;
-        ulong at = part.Offset, end = at + (ulong)part.Bytes.Length;
+        ulong at = part.Offset,
+            end = at + (ulong)part.Bytes.Length;
         for (int i = FindFirstEndingAfter(extents, at); i < extents.Count && extents[i].From < end; i++)
         {
             (ulong from, ulong to) = (Math.Max(at, extents[i].From), Math.Min(end, extents[i].To));
@@ -35,8 +37,8 @@ internal static class PushExtentMapper
 
         AddGap(at, end);
 
-        // Outside the extents, non-zero bytes are still written. They may have been read before the range was zeroed, and in that case a
-        // later part of the push zeroes them.
+        // Outside the extents, non-zero bytes are still written. They may have been read before the range was zeroed,
+        // and in that case a later part of the push zeroes them.
         void AddGap(ulong from, ulong to)
         {
             ReadOnlyMemory<byte> bytes = Slice(from, to);
@@ -50,13 +52,15 @@ internal static class PushExtentMapper
             }
         }
 
-        ReadOnlyMemory<byte> Slice(ulong from, ulong to) => part.Bytes[(int)(from - part.Offset)..(int)(to - part.Offset)];
+        ReadOnlyMemory<byte> Slice(ulong from, ulong to) =>
+            part.Bytes[(int)(from - part.Offset)..(int)(to - part.Offset)];
     }
 
     /// <summary>Returns the index of the first range that ends after an offset.</summary>
     private static int FindFirstEndingAfter(IReadOnlyList<DataRange> ranges, ulong offset)
     {
-        int low = 0, high = ranges.Count;
+        int low = 0,
+            high = ranges.Count;
         while (low < high)
         {
             int middle = (low + high) / 2;

@@ -9,8 +9,8 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Recovery;
 
 /// <summary>
-/// Applies the chunks of an object in place. Until the last one arrives, the object is not trusted: it is in the missing set or beyond
-/// last_backfill, and has no version.
+/// Applies the chunks of an object in place. Until the last one arrives, the object is not trusted: it is in the
+/// missing set or beyond last_backfill, and has no version.
 /// </summary>
 internal sealed class PushReceiver(PgContext pg)
 {
@@ -44,7 +44,8 @@ internal sealed class PushReceiver(PgContext pg)
     {
         if (push.Newest > pg.Log.Head)
         {
-            return false; // An earlier write was lost and will be resent. If it never is, its version must not be recorded as needed.
+            // An earlier write was lost and will be resent. If it never is, its version must not be recorded as needed.
+            return false;
         }
 
         var transaction = new StoreTransaction();
@@ -107,7 +108,8 @@ internal sealed class PushReceiver(PgContext pg)
 
     private static void AddData(Push push, StoreTransaction transaction)
     {
-        bool isOverwrite = push.Since != Eversion.Zero || push.CloneInfo is not null; // The push overwrites an older version.
+        // The push overwrites an older version.
+        bool isOverwrite = push.Since != Eversion.Zero || push.CloneInfo is not null;
         if (isOverwrite && push.Xattrs is not null)
         {
             transaction.Add(new ClearXattrs(push.Object));
@@ -125,7 +127,8 @@ internal sealed class PushReceiver(PgContext pg)
 
         if (isOverwrite)
         {
-            transaction.Add(new TruncateData(push.Object, push.Size)); // This goes last: some parts may predate a truncation.
+            // This goes last: some parts may predate a truncation.
+            transaction.Add(new TruncateData(push.Object, push.Size));
         }
 
         foreach (var (name, value) in push.Xattrs ?? [])
@@ -145,7 +148,8 @@ internal sealed class PushReceiver(PgContext pg)
     }
 
     /// <summary>
-    /// Completes a clone or the head if this is its last chunk. A clone is created from the data so far, and the next one builds on it.
+    /// Completes a clone or the head if this is its last chunk. A clone is created from the data so far, and the next
+    /// one builds on it.
     /// </summary>
     private void CompleteClone(Push push, PushedClone clone, StoreTransaction transaction)
     {
@@ -159,7 +163,9 @@ internal sealed class PushReceiver(PgContext pg)
         {
             transaction.Add(new SetVersion(push.Object, clone.Version, push.ModifiedUnixMs));
             transaction.Add(new CloneObject(push.Object, push.Object.AtSnapshot(clone.Snapshot)));
-            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0)); // The head has no version until the last chunk arrives.
+
+            // The head has no version until the last chunk arrives.
+            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0));
             return;
         }
 
@@ -176,13 +182,15 @@ internal sealed class PushReceiver(PgContext pg)
         push.Next is { } next
             ? _partial.TryGetValue(push.Object, out var expected) && expected == (push.Version, next)
             : pg.Missing.Contains(push.Object) == (push.Newest != Eversion.Zero && pg.LastBackfill.Covers(push.Object))
-                && pg.Catalog.TryStat(pg.Id, push.Object, out ObjectStat stat) && stat.Version == push.Version;
+                && pg.Catalog.TryStat(pg.Id, push.Object, out ObjectStat stat)
+                && stat.Version == push.Version;
 
     private void RecreateObject(Push push, StoreTransaction transaction)
     {
         if (push.Next is not null)
         {
-            InvalidateLocalCopy(push, transaction); // The local copy may be complete (if the reply to the last chunk was lost) or corrupt.
+            // The local copy may be complete (if the reply to the last chunk was lost) or corrupt.
+            InvalidateLocalCopy(push, transaction);
         }
 
         transaction.Add(new RemoveObject(push.Object)).Add(new TouchObject(push.Object));
@@ -193,21 +201,28 @@ internal sealed class PushReceiver(PgContext pg)
     }
 
     /// <summary>
-    /// Whether the local copy is at the version that a push builds on, and the push is not newer than the version that the log requires.
-    /// Beyond last_backfill, the log has no information about objects.
+    /// Whether the local copy is at the version that a push builds on, and the push is not newer than the version that
+    /// the log requires. Beyond last_backfill, the log has no information about objects.
     /// </summary>
     private bool HasBaseVersion(ObjectId id, Eversion version, Eversion wanted) =>
-        pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == version
-        && (pg.Missing.TryGet(id, out MissingItem item) ? item.Have == version && item.Need >= wanted : !pg.LastBackfill.Covers(id));
+        pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
+        && stat.Version == version
+        && (
+            pg.Missing.TryGet(id, out MissingItem item)
+                ? item.Have == version && item.Need >= wanted
+                : !pg.LastBackfill.Covers(id)
+        );
 
     /// <summary>Records that the local version is being overwritten, so that nothing can fall back on it.</summary>
-    private void InvalidateLocalCopy(Push push, StoreTransaction transaction) => MarkMissing(push, Eversion.Zero, transaction);
+    private void InvalidateLocalCopy(Push push, StoreTransaction transaction) =>
+        MarkMissing(push, Eversion.Zero, transaction);
 
     private void MarkMissing(Push push, Eversion have, StoreTransaction transaction)
     {
         if (pg.LastBackfill.Covers(push.Object))
         {
-            Eversion need = pg.Missing.TryGet(push.Object, out MissingItem item) ? item.Need
+            Eversion need =
+                pg.Missing.TryGet(push.Object, out MissingItem item) ? item.Need
                 : push.Newest != Eversion.Zero ? push.Newest
                 : push.Version;
             pg.Missing.Set(new MissingItem(push.Object, need, have));

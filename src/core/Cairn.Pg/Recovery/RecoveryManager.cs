@@ -9,21 +9,27 @@ using Cairn.Pg.Peering;
 namespace Cairn.Pg.Recovery;
 
 /// <summary>
-/// Recovers objects chunk by chunk, by pulling them to the primary and pushing them to replicas. Also serves pull requests.
+/// Recovers objects chunk by chunk, by pulling them to the primary and pushing them to replicas. Also serves pull
+/// requests.
 /// </summary>
 internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushReceiver receiver)
 {
     /// <summary>
-    /// How many times a chunk is resent before the transfer restarts. The reply may only be late, and the object may be large.
+    /// How many times a chunk is resent before the transfer restarts. The reply may only be late, and the object may be
+    /// large.
     /// </summary>
     private const int MaxResends = 2;
 
     private readonly SortedDictionary<ObjectId, RecoveryOp> _active = [];
 
-    /// <summary>The chunks that are being read for the primary, so that a repeated pull does not start a second read.</summary>
+    /// <summary>
+    /// The chunks that are being read for the primary, so that a repeated pull does not start a second read.
+    /// </summary>
     private readonly HashSet<(ObjectId Object, TransferCursor From)> _pullsInProgress = [];
 
-    /// <summary>The objects that have an unreadable clone. Their clones are no longer pushed ahead of the head.</summary>
+    /// <summary>
+    /// The objects that have an unreadable clone. Their clones are no longer pushed ahead of the head.
+    /// </summary>
     private readonly HashSet<ObjectId> _unreadable = [];
 
     public int Count => _active.Count;
@@ -43,19 +49,23 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
 
     /// <summary>Whether writes to the object must wait until it is recovered.</summary>
     public bool BlocksWrites(ObjectId id) =>
-        _active.Count > 0 && _active.TryGetValue(id, out RecoveryOp? recovery)
-            && (recovery.Source is not null || recovery.IsBlockingWrites);
+        _active.Count > 0
+        && _active.TryGetValue(id, out RecoveryOp? recovery)
+        && (recovery.Source is not null || recovery.IsBlockingWrites);
 
     /// <summary>Whether the object's clones are being pushed. None of them may be trimmed in the meantime.</summary>
-    public bool IsPushingClones(ObjectId id) => _active.TryGetValue(id, out RecoveryOp? recovery) && recovery.NewestClone is not null;
+    public bool IsPushingClones(ObjectId id) =>
+        _active.TryGetValue(id, out RecoveryOp? recovery) && recovery.NewestClone is not null;
 
     /// <param name="isUrgent">Whether a client is waiting for the object.</param>
-    /// <param name="onComplete">Called with true when the object has been recovered, or with false if the source does not have it.</param>
+    /// <param name="onComplete">
+    /// Called with true when the object has been recovered, or with false if the source does not have it.
+    /// </param>
     public void StartPull(MissingItem item, PeerId source, bool isUrgent, Action<bool> onComplete)
     {
         ObjectId id = item.Object;
         bool hasOlder = pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == item.Have;
-        var pull = new RecoveryOp(id, item.Need) 
+        var pull = new RecoveryOp(id, item.Need)
         {
             Source = source,
             Since = hasOlder ? item.Have : Eversion.Zero,
@@ -68,11 +78,18 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
 
     /// <summary>Reads a copy of the object completely, without storing it.</summary>
     /// <param name="holder">This OSD or a peer.</param>
-    /// <param name="onComplete">Called in a later input, with true if the holder has that version and can read all of it.</param>
+    /// <param name="onComplete">
+    /// Called in a later input, with true if the holder has that version and can read all of it.
+    /// </param>
     public void StartCheck(ObjectId id, Eversion version, PeerId holder, Action<bool> onComplete)
     {
         PeerId? source = holder == pg.Whoami ? null : holder;
-        var check = new RecoveryOp(id, version) { Source = source, IsCheck = true, OnComplete = onComplete };
+        var check = new RecoveryOp(id, version)
+        {
+            Source = source,
+            IsCheck = true,
+            OnComplete = onComplete,
+        };
         _active.Add(id, check);
         RequestChunkForCheck(check);
     }
@@ -100,7 +117,8 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     }
 
     /// <summary>
-    /// Cancels pulls from OSDs that are down or have restarted. An OSD outside the acting set can go down without starting a new interval.
+    /// Cancels pulls from OSDs that are down or have restarted. An OSD outside the acting set can go down without
+    /// starting a new interval.
     /// </summary>
     /// <returns>Whether any pulls were canceled.</returns>
     public bool CancelPullsFromDownOsds()
@@ -114,21 +132,30 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     }
 
     /// <summary>
-    /// Starts pushing an object. The changes since the targets' version are first read while writes continue. Writes are then blocked only
-    /// until the changes made in the meantime have been read and the push is complete.
+    /// Starts pushing an object. The changes since the targets' version are first read while writes continue. Writes
+    /// are then blocked only until the changes made in the meantime have been read and the push is complete.
     /// </summary>
     /// <param name="since">
-    /// The version that all targets have. If zero, they need the entire object, and writes are blocked for the entire transfer.
+    /// The version that all targets have. If zero, they need the entire object, and writes are blocked for the entire
+    /// transfer.
     /// </param>
-    /// <param name="onComplete">Called with true when all targets have the object, or with false if it cannot be read locally.</param>
+    /// <param name="onComplete">
+    /// Called with true when all targets have the object, or with false if it cannot be read locally.
+    /// </param>
     public void StartPush(ObjectId id, Eversion since, SortedSet<PeerId> targets, Action<bool> onComplete)
     {
         var push = new RecoveryOp(id, Eversion.Zero)
-            { Since = since, Targets = targets, OnComplete = onComplete, SentAtMs = long.MaxValue };
+        {
+            Since = since,
+            Targets = targets,
+            OnComplete = onComplete,
+            SentAtMs = long.MaxValue,
+        };
         _active.Add(id, push);
         void OnRead(ReadAhead? ahead)
         {
-            push.ReadAhead = ahead; // Null if the read failed. It is retried later, when a failure can only mean a corrupt copy.
+            // Null if the read failed. It is retried later, when a failure can only mean a corrupt copy.
+            push.ReadAhead = ahead;
             BlockWritesAndPush(push);
         }
 
@@ -139,18 +166,24 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     }
 
     /// <summary>
-    /// Pushes an object's clones ahead of its head, if the targets are missing too many of them to block writes for. Writes to the object
-    /// continue, so every target must be one that only logs them.
+    /// Pushes an object's clones ahead of its head, if the targets are missing too many of them to block writes for.
+    /// Writes to the object continue, so every target must be one that only logs them.
     /// </summary>
     /// <param name="since">The version that all targets have; zero if they have none.</param>
-    /// <param name="onComplete">Receives the version that the targets have afterwards, or zero if they have no usable version.</param>
+    /// <param name="onComplete">
+    /// Receives the version that the targets have afterwards, or zero if they have no usable version.
+    /// </param>
     /// <returns>
-    /// False if the clones are not pushed ahead, usually because there are few. <see cref="StartPush"/> then sends them with the head.
+    /// False if the clones are not pushed ahead, usually because there are few. <see cref="StartPush"/> then sends them
+    /// with the head.
     /// </returns>
     public bool TryStartClonePush(ObjectId id, Eversion since, SortedSet<PeerId> targets, Action<Eversion> onComplete)
     {
-        if (!pg.Backend.HasWholeCopies || _unreadable.Contains(id)
-            || ClonePushBuilder.FindCloneToPushAhead(pg, id, since) is not { } newest)
+        if (
+            !pg.Backend.HasWholeCopies
+            || _unreadable.Contains(id)
+            || ClonePushBuilder.FindCloneToPushAhead(pg, id, since) is not { } newest
+        )
         {
             return false;
         }
@@ -167,7 +200,10 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
 
         var clonePush = new RecoveryOp(id, newest.Stat.Version)
         {
-            Since = since, Targets = targets, NewestClone = newest.Id.Snapshot, OnComplete = OnSent,
+            Since = since,
+            Targets = targets,
+            NewestClone = newest.Id.Snapshot,
+            OnComplete = OnSent,
         };
         _active.Add(id, clonePush);
         SendChunk(clonePush);
@@ -193,14 +229,24 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         pg.Backend.BuildPush(pull.Object, pull.Version, pull.Since, null, pull.From, (push, error) =>
         {
             _pullsInProgress.Remove((pull.Object, pull.From));
-            pg.Send(from, push is not null ? push : new PullRefused(pull.Object, pull.Version, error) { Pg = pg.Id, Epoch = pg.Map.Epoch });
+            pg.Send(
+                from,
+                push is not null
+                    ? push
+                    : new PullRefused(pull.Object, pull.Version, error) { Pg = pg.Id, Epoch = pg.Map.Epoch }
+            );
         });
     }
 
     public void OnPush(PeerId from, Push push)
     {
-        if (!_active.TryGetValue(push.Object, out RecoveryOp? pull) || pull.Source != from || pull.Version != push.Version
-            || pull.From != push.From || pull.IsCompleting)
+        if (
+            !_active.TryGetValue(push.Object, out RecoveryOp? pull)
+            || pull.Source != from
+            || pull.Version != push.Version
+            || pull.From != push.From
+            || pull.IsCompleting
+        )
         {
             return;
         }
@@ -302,7 +348,11 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
 
     public void OnPullRefused(PeerId from, PullRefused message)
     {
-        if (_active.TryGetValue(message.Object, out RecoveryOp? pull) && pull.Source == from && pull.Version == message.Version)
+        if (
+            _active.TryGetValue(message.Object, out RecoveryOp? pull)
+            && pull.Source == from
+            && pull.Version == message.Version
+        )
         {
             pg.LogEvent(PgEventLevel.Warning, $"cannot pull {message.Object} from {from}: {message.Reason}");
             _active.Remove(message.Object);
@@ -312,8 +362,12 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
 
     public void OnPushReply(PeerId from, PushReply message)
     {
-        if (!_active.TryGetValue(message.Object, out RecoveryOp? push) || push.Version != message.Version || push.From != message.From
-            || !push.AwaitingAck.Remove(from))
+        if (
+            !_active.TryGetValue(message.Object, out RecoveryOp? push)
+            || push.Version != message.Version
+            || push.From != message.From
+            || !push.AwaitingAck.Remove(from)
+        )
         {
             return;
         }
@@ -355,7 +409,11 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
                 ReadLocalChunk(recovery);
             }
 
-            if (recovery.SentAtMs == long.MaxValue || recovery.IsCompleting || pg.NowMs - recovery.SentAtMs < 3 * pg.Options.ResendMs)
+            if (
+                recovery.SentAtMs == long.MaxValue
+                || recovery.IsCompleting
+                || pg.NowMs - recovery.SentAtMs < 3 * pg.Options.ResendMs
+            )
             {
                 continue;
             }
@@ -412,12 +470,15 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     private void SendPull(RecoveryOp pull)
     {
         pull.SentAtMs = pg.NowMs;
-        pg.Send(pull.Source!.Value, new Pull(pull.Object, pull.Version, pull.From, pull.IsUrgent)
-        {
-            Pg = pg.Id,
-            Epoch = pg.Map.Epoch,
-            Since = pull.Since,
-        });
+        pg.Send(
+            pull.Source!.Value,
+            new Pull(pull.Object, pull.Version, pull.From, pull.IsUrgent)
+            {
+                Pg = pg.Id,
+                Epoch = pg.Map.Epoch,
+                Since = pull.Since,
+            }
+        );
     }
 
     private static void StartChunk(RecoveryOp recovery, TransferCursor from)
@@ -428,7 +489,8 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
 
     private void SendChunk(RecoveryOp push)
     {
-        push.SentAtMs = long.MaxValue; // Do not time out while waiting for the disk: a second read would only slow it down further.
+        // Do not time out while waiting for the disk: a second read would only slow it down further.
+        push.SentAtMs = long.MaxValue;
         TransferCursor from = push.From;
         if (push.NewestClone is { } newest)
         {

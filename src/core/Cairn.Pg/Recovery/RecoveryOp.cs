@@ -5,7 +5,9 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Recovery;
 
-/// <summary>The transfer of one object to the primary (a pull) or from it to replicas (a push), or a check of one copy.</summary>
+/// <summary>
+/// The transfer of one object to the primary (a pull) or from it to replicas (a push), or a check of one copy.
+/// </summary>
 internal sealed class RecoveryOp(ObjectId id, Eversion version)
 {
     public ObjectId Object { get; } = id;
@@ -13,13 +15,17 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// <summary>The version that is being transferred. The contents of a push are determined when it is sent.</summary>
     public Eversion Version { get; set; } = version;
 
-    /// <summary>The version that the receivers have, so that only later changes are sent. If zero, they need everything.</summary>
+    /// <summary>
+    /// The version that the receivers have, so that only later changes are sent. If zero, they need everything.
+    /// </summary>
     public Eversion Since { get; set; }
 
     /// <summary>If set, only the clones up to this one are sent. If null, the head is sent.</summary>
     public ulong? NewestClone { get; init; }
 
-    /// <summary>Whether writes to the object are blocked, because the final part of the push is being read or sent.</summary>
+    /// <summary>
+    /// Whether writes to the object are blocked, because the final part of the push is being read or sent.
+    /// </summary>
     public bool IsBlockingWrites { get; set; }
 
     public bool IsWaitingForQuiesce => IsBlockingWrites && Version == Eversion.Zero;
@@ -38,7 +44,9 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
 
     public SortedSet<PeerId> Targets { get; init; } = [];
 
-    /// <summary>The targets that have acknowledged the last chunk. They are skipped if the transfer restarts for the others.</summary>
+    /// <summary>
+    /// The targets that have acknowledged the last chunk. They are skipped if the transfer restarts for the others.
+    /// </summary>
     public SortedSet<PeerId> Finished { get; } = [];
 
     /// <summary>The targets that have not acknowledged the current chunk yet.</summary>
@@ -61,7 +69,10 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// <summary>Whether a client is waiting for the object.</summary>
     public bool IsUrgent { get; set; }
 
-    /// <summary>Called when the transfer ends, with false if the source does not have the object or the local copy is unreadable.</summary>
+    /// <summary>
+    /// Called when the transfer ends, with false if the source does not have the object or the local copy is
+    /// unreadable.
+    /// </summary>
     public required Action<bool> OnComplete { get; init; }
 }
 

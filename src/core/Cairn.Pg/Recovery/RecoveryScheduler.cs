@@ -10,12 +10,18 @@ using Cairn.Pg.Writes;
 namespace Cairn.Pg.Recovery;
 
 /// <summary>
-/// Decides which object is recovered next. An object that a client is waiting for is recovered immediately, regardless of other work and
-/// reservations. Otherwise the oldest change comes first, and the primary's copy before the replicas'.
+/// Decides which object is recovered next. An object that a client is waiting for is recovered immediately, regardless
+/// of other work and reservations. Otherwise the oldest change comes first, and the primary's copy before the
+/// replicas'.
 /// </summary>
 /// <remarks>Source: Ceph, <c>PrimaryLogPG::start_recovery_ops</c> and <c>maybe_kick_recovery</c>.</remarks>
 internal sealed class RecoveryScheduler(
-    PgContext pg, ObjectLockTable locks, WriteReplicator writeReplicator, MissingLocator missingLocator, RecoveryManager recoveryManager)
+    PgContext pg,
+    ObjectLockTable locks,
+    WriteReplicator writeReplicator,
+    MissingLocator missingLocator,
+    RecoveryManager recoveryManager
+)
 {
     private readonly SortedSet<ObjectId> _urgent = [];
 
@@ -53,7 +59,9 @@ internal sealed class RecoveryScheduler(
         if (!pg.Backend.HasWholeCopies)
         {
             missingLocator.DiscoverUnfound();
-            return !pg.Backend.IsReadable(id); // Then the operation waits for a stray. Otherwise all shards have been tried.
+
+            // Then the operation waits for a stray. Otherwise all shards have been tried.
+            return !pg.Backend.IsReadable(id);
         }
 
         if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || !missingLocator.MightExistOnPeer(id, stat.Version))
@@ -66,12 +74,17 @@ internal sealed class RecoveryScheduler(
     }
 
     /// <summary>
-    /// Marks the local copy as missing because it is unreadable and replicas need it. The object becomes unfound if no peer has it.
+    /// Marks the local copy as missing because it is unreadable and replicas need it. The object becomes unfound if no
+    /// peer has it.
     /// </summary>
     public void MarkLocalCopyMissing(ObjectId id)
     {
-        if (pg.Backend.HasWholeCopies && locks.IsQuiesced(id) && !pg.Missing.Contains(id)
-            && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
+        if (
+            pg.Backend.HasWholeCopies
+            && locks.IsQuiesced(id)
+            && !pg.Missing.Contains(id)
+            && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
+        )
         {
             missingLocator.MarkMissing(id, stat.Version);
             pg.IsClean = false;
@@ -110,8 +123,11 @@ internal sealed class RecoveryScheduler(
     {
         foreach (ObjectId id in pg.Fullness == StoreFullness.Full ? [] : pg.Missing.InLogOrder)
         {
-            if (pg.Missing.TryGet(id, out MissingItem item) && !recoveryManager.IsActive(id)
-                && missingLocator.FindSource(id, item.Need) is not null)
+            if (
+                pg.Missing.TryGet(id, out MissingItem item)
+                && !recoveryManager.IsActive(id)
+                && missingLocator.FindSource(id, item.Need) is not null
+            )
             {
                 yield return id;
             }
@@ -148,23 +164,29 @@ internal sealed class RecoveryScheduler(
             return true;
         }
 
-        // Urgent objects are also pushed to full OSDs, because a client may need the object to be recovered in order to remove it.
+        // Urgent objects are also pushed to full OSDs, because a client may need the object to be recovered in order to
+        // remove it.
         var targets = new SortedSet<PeerId>(
-            pg.Replicas.Where(o => pg.Peers[o].Missing!.Contains(id) && (_urgent.Contains(id) || !writeReplicator.IsFull(o))));
+            pg.Replicas.Where(o =>
+                pg.Peers[o].Missing!.Contains(id) && (_urgent.Contains(id) || !writeReplicator.IsFull(o))
+            )
+        );
         if (targets.Count == 0 || !pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || !pg.Backend.IsRecoverable(id))
         {
             return false;
         }
 
-        // A transfer of several chunks overwrites the target's copy in place. If the only complete copy failed in the meantime, the other
-        // targets would have the only versions left to revert to. They therefore wait, and the target with the oldest version goes first.
+        // A transfer of several chunks overwrites the target's copy in place. If the only complete copy failed in the
+        // meantime, the other targets would have the only versions left to revert to. They therefore wait, and the
+        // target with the oldest version goes first.
         bool hasOlderCopies = targets.Any(osd => GetPeerObjectVersion(osd, id) != Eversion.Zero);
         if (hasOlderCopies && IsOnlyCopy(id, stat.Version))
         {
             targets = [targets.MinBy(osd => GetPeerObjectVersion(osd, id))];
         }
 
-        // A delta only serves the targets that have its base version. Targets with another version are served afterwards.
+        // A delta only serves the targets that have its base version. Targets with another version are served
+        // afterwards.
         Eversion since = GetPeerObjectVersion(targets.Min, id);
         ShardId shard = targets.Min.Shard;
         targets.RemoveWhere(o => GetPeerObjectVersion(o, id) != since || o.Shard != shard);
@@ -183,7 +205,9 @@ internal sealed class RecoveryScheduler(
     private bool IsOnlyCopy(ObjectId id, Eversion version) =>
         pg.Backend.HasWholeCopies && pg.Backend.FindSource(id, version, mayGuess: false) is null;
 
-    /// <summary>Returns the version that a peer has of a missing object, or zero if the entire object must be sent.</summary>
+    /// <summary>
+    /// Returns the version that a peer has of a missing object, or zero if the entire object must be sent.
+    /// </summary>
     private Eversion GetPeerObjectVersion(PeerId osd, ObjectId id)
     {
         Peer peer = pg.Peers[osd];

@@ -13,14 +13,20 @@ using Cairn.Pg.Writes;
 namespace Cairn.Pg.RecoveryControl;
 
 /// <summary>
-/// Marks the PG clean once it has the full number of complete replicas. Only then are past intervals discarded and strays instructed to
-/// remove their copies.
+/// Marks the PG clean once it has the full number of complete replicas. Only then are past intervals discarded and
+/// strays instructed to remove their copies.
 /// </summary>
 /// <remarks>
-/// Source: Ceph, <c>try_mark_clean</c>. If the up set is too small, an OSD that is out fills the gap, and the PG is active+clean+remapped.
+/// Source: Ceph, <c>try_mark_clean</c>. If the up set is too small, an OSD that is out fills the gap, and the PG is
+/// active+clean+remapped.
 /// </remarks>
 internal sealed class CleanStateTracker(
-    PgContext pg, ReadLease lease, WriteReplicator writeReplicator, BackfillManager backfills, Scrubber scrub)
+    PgContext pg,
+    ReadLease lease,
+    WriteReplicator writeReplicator,
+    BackfillManager backfills,
+    Scrubber scrub
+)
 {
     /// <returns>Whether the PG has just become clean.</returns>
     public bool TryMarkClean()
@@ -43,7 +49,10 @@ internal sealed class CleanStateTracker(
         pg.PastIntervals = PastIntervals.None;
         scrub.OnClean();
         pg.ShareHistory();
-        if (pg.Map.PgTemp.ContainsKey(pg.Id.WithoutShard) && pg.Interval.Acting.Order().SequenceEqual(pg.Interval.Up.Order()))
+        if (
+            pg.Map.PgTemp.ContainsKey(pg.Id.WithoutShard)
+            && pg.Interval.Acting.Order().SequenceEqual(pg.Interval.Up.Order())
+        )
         {
             pg.RequestPgTemp([]);
         }
@@ -70,7 +79,10 @@ internal sealed class CleanStateTracker(
     private void ContinueRecount()
     {
         // A write of this input is not visible in the catalog yet.
-        if (writeReplicator.LastWriteInput == pg.InputSerial || !(pg.Recount ??= new StatsRecount(pg)).Step(writeReplicator.Unapplied))
+        if (
+            writeReplicator.LastWriteInput == pg.InputSerial
+            || !(pg.Recount ??= new StatsRecount(pg)).Step(writeReplicator.Unapplied)
+        )
         {
             pg.WakeAt(pg.NowMs);
             return;
@@ -78,14 +90,21 @@ internal sealed class CleanStateTracker(
 
         // Every write carries the counts to the replicas.
         LogEntry entry = new(
-            LogEntryKind.Noop, new ObjectId(pg.Id.Pool, "", "recount"), writeReplicator.NextVersion, default, default, pg.Now.UnixMs);
+            LogEntryKind.Noop,
+            new ObjectId(pg.Id.Pool, "", "recount"),
+            writeReplicator.NextVersion,
+            default,
+            default,
+            pg.Now.UnixMs
+        );
         writeReplicator.DeferCleanUntilCommitted(entry.Version);
         writeReplicator.SubmitInternal(entry, new StoreTransaction(), objectDelta: 0, byteDelta: 0);
     }
 
     private bool IsFullyReplicated() =>
         writeReplicator.IsAwaitedVersionCommitted
-        && pg.Missing.IsEmpty && !backfills.IsNeeded
+        && pg.Missing.IsEmpty
+        && !backfills.IsNeeded
         && pg.Replicas.All(o => pg.Peers[o].Missing is { IsEmpty: true })
         && pg.Interval.ActingCount - pg.Interval.ColocatedShards == pg.Pool.Size;
 }

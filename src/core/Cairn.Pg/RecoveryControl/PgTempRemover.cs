@@ -5,7 +5,8 @@ using Cairn.Pg.Peering;
 namespace Cairn.Pg.RecoveryControl;
 
 /// <summary>
-/// Requests that the monitor clear <c>pg_temp</c> once all backfills are complete, so that the up set becomes the acting set.
+/// Requests that the monitor clear <c>pg_temp</c> once all backfills are complete, so that the up set becomes the
+/// acting set.
 /// </summary>
 internal sealed class PgTempRemover(PgContext pg)
 {

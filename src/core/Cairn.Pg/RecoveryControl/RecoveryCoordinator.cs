@@ -14,8 +14,8 @@ namespace Cairn.Pg.RecoveryControl;
 
 /// <summary>
 /// Drives an active PG to clean. Log-based recovery comes first (<see cref="RecoveryScheduler"/>), then backfill
-/// (<see cref="BackfillManager"/>). Then the up set becomes the acting set (<see cref="PgTempRemover"/>), and strays are removed
-/// (<see cref="CleanStateTracker"/>). Work that moves data waits for its reservations.
+/// (<see cref="BackfillManager"/>). Then the up set becomes the acting set (<see cref="PgTempRemover"/>), and strays
+/// are removed (<see cref="CleanStateTracker"/>). Work that moves data waits for its reservations.
 /// </summary>
 /// <remarks>Source: Ceph documentation, "Recovery" and "Backfill".</remarks>
 internal sealed class RecoveryCoordinator
@@ -40,7 +40,8 @@ internal sealed class RecoveryCoordinator
         RecoveryManager recoveryManager,
         RecoveryScheduler scheduler,
         BackfillManager backfills,
-        Scrubber scrub)
+        Scrubber scrub
+    )
     {
         _pg = pg;
         _writeReplicator = writeReplicator;
@@ -128,7 +129,9 @@ internal sealed class RecoveryCoordinator
 
     public void OnFullnessChanged() => ScheduleWork();
 
-    /// <summary>Called when a stray reports to the primary. It may have unfound objects, but it is removed once the PG is clean.</summary>
+    /// <summary>
+    /// Called when a stray reports to the primary. It may have unfound objects, but it is removed once the PG is clean.
+    /// </summary>
     public void OnStrayNotify(PeerId osd)
     {
         if (_pg.IsClean)
@@ -151,17 +154,20 @@ internal sealed class RecoveryCoordinator
     }
 
     /// <summary>
-    /// Whether the object may be written now: it is not being recovered, backfilled or scrubbed, and enough replicas have it.
+    /// Whether the object may be written now: it is not being recovered, backfilled or scrubbed, and enough replicas
+    /// have it.
     /// </summary>
     public bool CanWrite(ObjectId id)
     {
-        return !_recoveryManager.BlocksWrites(id) && _pg.Backend.CanWriteDegraded(id) && !_backfills.IsBackfilling(id)
+        return !_recoveryManager.BlocksWrites(id)
+            && _pg.Backend.CanWriteDegraded(id)
+            && !_backfills.IsBackfilling(id)
             && !_scrub.BlocksWrite(id);
     }
 
     /// <summary>
-    /// Whether snapshot trimming or a namespace purge may delete the object or one of its clones. That is not allowed while they are being
-    /// pushed.
+    /// Whether snapshot trimming or a namespace purge may delete the object or one of its clones. That is not allowed
+    /// while they are being pushed.
     /// </summary>
     public bool CanTrim(ObjectId id) => CanWrite(id) && !_recoveryManager.IsPushingClones(id);
 
@@ -186,7 +192,8 @@ internal sealed class RecoveryCoordinator
         switch (Work)
         {
             // If a replica is full, running recoveries may be stuck, so do not wait for them.
-            case RecoveryPhase.Recovery when !IsTooFull && !_scheduler.HasCandidates && (_recoveryManager.Count == 0 || IsAnyFull):
+            case RecoveryPhase.Recovery
+                when !IsTooFull && !_scheduler.HasCandidates && (_recoveryManager.Count == 0 || IsAnyFull):
                 DeferUntilNotFull();
                 break;
             case RecoveryPhase.Recovery or RecoveryPhase.Backfill when !_reservations.IsWanted && !IsTooFull:
@@ -240,7 +247,9 @@ internal sealed class RecoveryCoordinator
 
         if (_backfills.IsNeeded)
         {
-            bool held = paused || _pg.Map.Flags.HasFlag(OsdMapFlags.NoBackfill)
+            bool held =
+                paused
+                || _pg.Map.Flags.HasFlag(OsdMapFlags.NoBackfill)
                 || (_pg.Map.Flags.HasFlag(OsdMapFlags.NoRebalance) && !IsUndersized);
             return held ? RecoveryPhase.None : RecoveryPhase.Backfill;
         }
@@ -251,16 +260,19 @@ internal sealed class RecoveryCoordinator
     private void RequestReservations()
     {
         bool isBackfill = Work == RecoveryPhase.Backfill;
-        int priority = IsForced ? ReservationPriority.Forced
+        int priority =
+            IsForced ? ReservationPriority.Forced
             : !_pg.HasMinSize ? ReservationPriority.Inactive
             : !isBackfill ? ReservationPriority.Recovery
-            : IsUndersized ? ReservationPriority.DegradedBackfill : ReservationPriority.Backfill;
+            : IsUndersized ? ReservationPriority.DegradedBackfill
+            : ReservationPriority.Backfill;
         _reservations.Request(
             priority,
             isBackfill,
             isBackfill
                 ? _backfills.IncompleteTargets
-                : _pg.Replicas.Where(o => _pg.Peers[o].Missing is { IsEmpty: false } && !_writeReplicator.IsFull(o)));
+                : _pg.Replicas.Where(o => _pg.Peers[o].Missing is { IsEmpty: false } && !_writeReplicator.IsFull(o))
+        );
     }
 
     private void OnReserved()

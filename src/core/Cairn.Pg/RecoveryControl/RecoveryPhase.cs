@@ -11,6 +11,8 @@ internal enum RecoveryPhase
     /// <summary>Backfill of incomplete replicas by scanning all objects.</summary>
     Backfill,
 
-    /// <summary>Backfill is complete, and the primary is waiting for the monitor to make the up set the acting set.</summary>
+    /// <summary>
+    /// Backfill is complete, and the primary is waiting for the monitor to make the up set the acting set.
+    /// </summary>
     WaitPgTemp,
 }

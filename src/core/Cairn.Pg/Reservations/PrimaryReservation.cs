@@ -5,12 +5,12 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Reservations;
 
 /// <summary>
-/// The reservations that a primary must hold before it moves data: a local one on its own OSD, then a remote one on each receiving OSD, in
-/// order of OSD id.
+/// The reservations that a primary must hold before it moves data: a local one on its own OSD, then a remote one on
+/// each receiving OSD, in order of OSD id.
 /// </summary>
 /// <remarks>
-/// The acquisition order prevents deadlocks between primaries. The local reservation is taken first, and is released if a replica rejects
-/// the request.
+/// The acquisition order prevents deadlocks between primaries. The local reservation is taken first, and is released if
+/// a replica rejects the request.
 /// </remarks>
 internal sealed class PrimaryReservation(PgContext pg, Action onGranted, Action onLost)
 {
@@ -31,7 +31,9 @@ internal sealed class PrimaryReservation(PgContext pg, Action onGranted, Action 
         IsWanted = true;
         _priority = priority;
         _backfill = backfill;
-        _toRequest.UnionWith(receivers.DistinctBy(static r => r.Osd)); // An OSD's second shard would wait for its first one forever.
+
+        // An OSD's second shard would wait for its first one forever.
+        _toRequest.UnionWith(receivers.DistinctBy(static r => r.Osd));
         pg.Effects.Add(new RequestReservation(ReservationKind.Local, priority));
     }
 
@@ -71,8 +73,8 @@ internal sealed class PrimaryReservation(PgContext pg, Action onGranted, Action 
     }
 
     /// <summary>
-    /// Called when a local or remote reservation is revoked. All reservations are released, and the owner requests them again if it still
-    /// needs them.
+    /// Called when a local or remote reservation is revoked. All reservations are released, and the owner requests them
+    /// again if it still needs them.
     /// </summary>
     public void OnRevoked()
     {

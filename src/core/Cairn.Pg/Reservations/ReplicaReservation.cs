@@ -60,7 +60,8 @@ internal sealed class ReplicaReservation(PgContext pg)
     {
         if (_isRequested)
         {
-            EndInterval(); // The revocation may be of an earlier grant. The reserver then still has the present request.
+            // The revocation may be of an earlier grant. The reserver then still has the present request.
+            EndInterval();
             pg.Send(pg.Interval.Primary, new ReserveRelease { Pg = pg.Id, Epoch = pg.Map.Epoch });
         }
     }

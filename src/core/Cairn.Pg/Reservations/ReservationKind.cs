@@ -1,8 +1,8 @@
 namespace Cairn.Pg.Reservations;
 
 /// <summary>
-/// Identifies one of an OSD's reservers. Recovery and backfill hold a local reservation on the primary's OSD and a remote one on each
-/// receiving OSD. Scrubs, snapshot trimming and namespace purges hold one on the primary's OSD.
+/// Identifies one of an OSD's reservers. Recovery and backfill hold a local reservation on the primary's OSD and a
+/// remote one on each receiving OSD. Scrubs, snapshot trimming and namespace purges hold one on the primary's OSD.
 /// </summary>
 public enum ReservationKind
 {

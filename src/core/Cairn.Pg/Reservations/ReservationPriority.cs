@@ -1,7 +1,8 @@
 namespace Cairn.Pg.Reservations;
 
 /// <summary>
-/// The priorities of reservations. As in Ceph (<c>OSD_RECOVERY_PRIORITY_*</c>), lost redundancy takes precedence over misplaced data.
+/// The priorities of reservations. As in Ceph (<c>OSD_RECOVERY_PRIORITY_*</c>), lost redundancy takes precedence over
+/// misplaced data.
 /// </summary>
 internal static class ReservationPriority
 {
@@ -11,7 +12,9 @@ internal static class ReservationPriority
     public const int Inactive = 220;
     public const int Forced = 255;
 
-    /// <summary>Scrubs have their own reserver. A scrub that an administrator requested takes precedence over scheduled ones.</summary>
+    /// <summary>
+    /// Scrubs have their own reserver. A scrub that an administrator requested takes precedence over scheduled ones.
+    /// </summary>
     public const int RequestedScrub = 20;
     public const int ScheduledScrub = 10;
 }

@@ -3,12 +3,13 @@ using Cairn.Maps;
 namespace Cairn.Pg.Reservations;
 
 /// <summary>
-/// Grants an OSD's reservations of one kind, such as which PGs may run recovery (local) or receive it (remote). Requests are granted by
-/// priority, then in order of arrival. A waiting request of much higher priority preempts the grant with the lowest.
+/// Grants an OSD's reservations of one kind, such as which PGs may run recovery (local) or receive it (remote).
+/// Requests are granted by priority, then in order of arrival. A waiting request of much higher priority preempts the
+/// grant with the lowest.
 /// </summary>
 /// <remarks>
-/// Source: Ceph, <c>AsyncReserver</c> and <c>osd_max_backfills</c>. It has no side effects: the owner applies the changes that the methods
-/// return.
+/// Source: Ceph, <c>AsyncReserver</c> and <c>osd_max_backfills</c>. It has no side effects: the owner applies the
+/// changes that the methods return.
 /// </remarks>
 public sealed class Reserver(int maxSlots)
 {
@@ -74,7 +75,8 @@ public sealed class Reserver(int maxSlots)
     }
 
     /// <summary>
-    /// The difference in priority that preemption requires, so that two ordinary priorities do not keep preempting each other.
+    /// The difference in priority that preemption requires, so that two ordinary priorities do not keep preempting each
+    /// other.
     /// </summary>
     private const int PreemptionGap = 50;
 

@@ -5,8 +5,8 @@ using Cairn.Objects;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// The range of objects that is being scrubbed. Earlier writes are committed first; a later write preempts the chunk, and it is scrubbed
-/// again.
+/// The range of objects that is being scrubbed. Earlier writes are committed first; a later write preempts the chunk,
+/// and it is scrubbed again.
 /// </summary>
 /// <param name="UpTo">The last object of the chunk, or null if the chunk extends to the end of the PG.</param>
 /// <param name="Head">The log's head when the chunk was started. No change to the chunk may be logged after it.</param>
@@ -26,7 +26,8 @@ internal sealed class ScrubChunk(ulong sequence, ObjectId? after, ObjectId? upTo
     public bool IsRequested { get; set; }
 
     /// <summary>
-    /// Whether a write preempted the chunk. The log cannot be relied on for this, because it may be trimmed before the chunk has been read.
+    /// Whether a write preempted the chunk. The log cannot be relied on for this, because it may be trimmed before the
+    /// chunk has been read.
     /// </summary>
     public bool IsPreempted { get; set; }
 
@@ -38,5 +39,6 @@ internal sealed class ScrubChunk(ulong sequence, ObjectId? after, ObjectId? upTo
     /// <summary>The objects whose writes are waiting for the chunk to finish.</summary>
     public SortedSet<ObjectId> BlockedObjects { get; } = [];
 
-    public bool Contains(ObjectId id) => (after is null || id.CompareTo(after) > 0) && (upTo is null || id.CompareTo(upTo) <= 0);
+    public bool Contains(ObjectId id) =>
+        (after is null || id.CompareTo(after) > 0) && (upTo is null || id.CompareTo(upTo) <= 0);
 }

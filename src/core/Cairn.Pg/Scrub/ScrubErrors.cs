@@ -1,7 +1,8 @@
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// The ways in which a replica of an object can differ from the authoritative copy. The names follow Ceph's <c>list-inconsistent-obj</c>.
+/// The ways in which a replica of an object can differ from the authoritative copy. The names follow Ceph's
+/// <c>list-inconsistent-obj</c>.
 /// </summary>
 [Flags]
 public enum ScrubErrors

@@ -4,8 +4,8 @@ using Cairn.Pg.Info;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// The number of errors that scrubs found and that have not been repaired. Errors that only a deep scrub can find remain until the next
-/// deep scrub. Replicas store the findings too, so that they survive a change of primary.
+/// The number of errors that scrubs found and that have not been repaired. Errors that only a deep scrub can find
+/// remain until the next deep scrub. Replicas store the findings too, so that they survive a change of primary.
 /// </summary>
 /// <param name="ScrubUnixMs">
 /// The time of the scrub that counted <paramref name="Errors"/>. They are obsolete as soon as a newer scrub is known.
@@ -15,7 +15,10 @@ public readonly record struct ScrubFindings(long ScrubUnixMs, int Errors, long D
 {
     private readonly ImmutableArray<OsdScrubErrors> _byOsd;
 
-    /// <summary>The errors per OSD, sorted. Only the primary that found them has this information; on other replicas it is empty.</summary>
+    /// <summary>
+    /// The errors per OSD, sorted. Only the primary that found them has this information; on other replicas it is
+    /// empty.
+    /// </summary>
     public ImmutableArray<OsdScrubErrors> ByOsd
     {
         get => _byOsd.IsDefault ? [] : _byOsd;
@@ -24,7 +27,8 @@ public readonly record struct ScrubFindings(long ScrubUnixMs, int Errors, long D
 
     public int GetErrorCount(PgHistory history) => CountErrors(Errors, DeepErrors, history);
 
-    public int CountErrors(OsdScrubErrors copies, PgHistory history) => CountErrors(copies.Errors, copies.DeepErrors, history);
+    public int CountErrors(OsdScrubErrors copies, PgHistory history) =>
+        CountErrors(copies.Errors, copies.DeepErrors, history);
 
     /// <summary>Whether the findings are equal, ignoring which OSDs have the errors.</summary>
     public bool HasSameCounts(ScrubFindings other) => this with { ByOsd = default } == other with { ByOsd = default };
@@ -33,14 +37,17 @@ public readonly record struct ScrubFindings(long ScrubUnixMs, int Errors, long D
     public ScrubFindings WithoutObsoleteErrors(Func<OsdScrubErrors, bool> isObsolete)
     {
         ImmutableArray<OsdScrubErrors> gone = [.. ByOsd.Where(isObsolete)];
-        return gone.IsEmpty ? this : this with
-        {
-            Errors = Errors - gone.Sum(static c => c.Errors),
-            DeepErrors = DeepErrors - gone.Sum(static c => c.DeepErrors),
-            ByOsd = [.. ByOsd.Except(gone)],
-        };
+        return gone.IsEmpty
+            ? this
+            : this with
+            {
+                Errors = Errors - gone.Sum(static c => c.Errors),
+                DeepErrors = DeepErrors - gone.Sum(static c => c.DeepErrors),
+                ByOsd = [.. ByOsd.Except(gone)],
+            };
     }
 
     private int CountErrors(int errors, int deepErrors, PgHistory history) =>
-        (ScrubUnixMs == history.LastScrubUnixMs ? errors : 0) + (DeepScrubUnixMs == history.LastDeepScrubUnixMs ? deepErrors : 0);
+        (ScrubUnixMs == history.LastScrubUnixMs ? errors : 0)
+        + (DeepScrubUnixMs == history.LastDeepScrubUnixMs ? deepErrors : 0);
 }

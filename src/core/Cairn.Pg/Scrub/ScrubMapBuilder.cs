@@ -7,14 +7,17 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// Builds the local scrub map of a chunk. It reads the metadata, and in a deep scrub then the data, in steps of bounded size.
+/// Builds the local scrub map of a chunk. It reads the metadata, and in a deep scrub then the data, in steps of bounded
+/// size.
 /// </summary>
 internal sealed class ScrubMapBuilder
 {
     private const int ReadBytes = 1 << 20;
     private const int ListBatch = 32;
 
-    /// <summary>The metadata that one step examines, about 0.1 ms of work, and the least that an entry counts as.</summary>
+    /// <summary>
+    /// The metadata that one step examines, about 0.1 ms of work, and the least that an entry counts as.
+    /// </summary>
     private const int StepBytes = 32 << 10;
     private const int EntryBytes = 256;
 
@@ -58,11 +61,13 @@ internal sealed class ScrubMapBuilder
         }
     }
 
-    /// <summary>Adds the entries. A write between two steps may make one wrong, but it also preempts the chunk.</summary>
+    /// <summary>
+    /// Adds the entries. A write between two steps may make one wrong, but it also preempts the chunk.
+    /// </summary>
     /// <returns>The object at the end of each step but the last.</returns>
     private IEnumerable<ObjectId> ListChunk(ObjectId? after, ObjectId? upTo)
     {
-        for (bool hasMore = true; hasMore;)
+        for (bool hasMore = true; hasMore; )
         {
             var batch = _pg.Catalog.ListObjects(_pg.Id, after, ListBatch);
             foreach (var (id, stat) in batch)
@@ -109,24 +114,32 @@ internal sealed class ScrubMapBuilder
         _pg.Reads.Read(state, offset, length, ReadPurpose.Scrub, read =>
         {
             ScrubEntry entry = _entries[_reading];
-            if (_request.ClonesOnly && !(_pg.Catalog.TryStat(_pg.Id, entry.Object, out ObjectStat head) && head.Version == entry.Version))
+            if (
+                _request.ClonesOnly
+                && !(_pg.Catalog.TryStat(_pg.Id, entry.Object, out ObjectStat head) && head.Version == entry.Version)
+            )
             {
-                entry = entry with { Version = Eversion.Zero, Signature = default }; // The parts may be of different versions.
+                // The parts may be of different versions.
+                entry = entry with { Version = Eversion.Zero, Signature = default };
             }
 
             if (read.Data is { } data && data.Length == length)
             {
-                bool isCompared = !_request.ClonesOnly || (!_pg.Backend.HasWholeCopies && entry.Version != Eversion.Zero);
+                bool isCompared =
+                    !_request.ClonesOnly || (!_pg.Backend.HasWholeCopies && entry.Version != Eversion.Zero);
                 entry = isCompared ? _pg.Backend.AddToDigest(entry, seed, offset, data) : entry;
             }
-            else if (!_request.ClonesOnly || (state.Snapshot != ObjectId.Head && _pg.Catalog.TryStat(_pg.Id, state, out _)))
+            else if (
+                !_request.ClonesOnly || (state.Snapshot != ObjectId.Head && _pg.Catalog.TryStat(_pg.Id, state, out _))
+            )
             {
                 entry = entry with { ReadFailed = true };
                 _parts.Clear();
             }
             else
             {
-                entry = entry with { Version = Eversion.Zero, Signature = default }; // It was trimmed, or the next pass reports it.
+                // It was trimmed, or the next pass reports it.
+                entry = entry with { Version = Eversion.Zero, Signature = default };
             }
 
             _entries[_reading] = entry;
@@ -135,8 +148,9 @@ internal sealed class ScrubMapBuilder
     }
 
     /// <summary>
-    /// Queues the ranges to read. For clones, only unshared data is read. Which data is shared may differ between replicas, so it is not
-    /// compared. Shards add the same ranges of the next newer state, which yields the signature of the difference, and that is a codeword.
+    /// Queues the ranges to read. For clones, only unshared data is read. Which data is shared may differ between
+    /// replicas, so it is not compared. Shards add the same ranges of the next newer state, which yields the signature
+    /// of the difference, and that is a codeword.
     /// </summary>
     private void EnqueueReads(ScrubEntry entry)
     {
@@ -147,15 +161,25 @@ internal sealed class ScrubMapBuilder
             return;
         }
 
-        (ObjectId Id, ObjectStat Stat)[] states = [.. ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, entry.Object)];
+        (ObjectId Id, ObjectStat Stat)[] states =
+        [
+            .. ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, entry.Object),
+        ];
         if (!_pg.Backend.HasWholeCopies)
         {
             entry = entry with { Size = states.Select(static s => s.Stat.Size).DefaultIfEmpty().Max() };
             bool isUnchanged = states is [var head, ..] && head.Stat.Version == entry.Version;
-            _entries[_reading] = isUnchanged ? _pg.Backend.AddToDigest(entry, seed, 0, default) : entry with { Version = Eversion.Zero };
+            _entries[_reading] = isUnchanged
+                ? _pg.Backend.AddToDigest(entry, seed, 0, default)
+                : entry with
+                {
+                    Version = Eversion.Zero,
+                };
         }
 
-        foreach (((ObjectId clone, ObjectStat stat), (ObjectId newer, ObjectStat newerStat)) in states.Skip(1).Zip(states))
+        foreach (
+            ((ObjectId clone, ObjectStat stat), (ObjectId newer, ObjectStat newerStat)) in states.Skip(1).Zip(states)
+        )
         {
             seed++; // With the same seed, an error in a clone would cancel out between its two differences.
             foreach (StoredRange range in _pg.Catalog.ListChangedRanges(_pg.Id, clone))
@@ -175,12 +199,15 @@ internal sealed class ScrubMapBuilder
         }
     }
 
-    /// <summary>Adds an object's entry. The digest of its xattrs also covers everything in its clones except their data.</summary>
+    /// <summary>
+    /// Adds an object's entry. The digest of its xattrs also covers everything in its clones except their data.
+    /// </summary>
     private IEnumerable<ObjectId> AddEntry(ObjectId head, ObjectStat headStat)
     {
         (uint xattrDigest, uint omapDigest) = (0, 0);
-        (ObjectId Id, ObjectStat Stat)[] versions =
-            headStat.HasSnapshotHistory ? [.. ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, head)] : [(head, headStat)];
+        (ObjectId Id, ObjectStat Stat)[] versions = headStat.HasSnapshotHistory
+            ? [.. ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, head)]
+            : [(head, headStat)];
         foreach ((ObjectId id, ObjectStat stat) in versions)
         {
             (uint xattrs, uint omap) = (_pg.Catalog.GetXattrs(_pg.Id, id).Aggregate(0u, AppendToDigest), 0);
@@ -195,14 +222,26 @@ internal sealed class ScrubMapBuilder
 
             bool isHead = id.Snapshot == ObjectId.Head;
             omapDigest = isHead ? omap : omapDigest;
-            xattrDigest = headStat.HasSnapshotHistory ? AppendVersion(xattrDigest, id, stat, xattrs, isHead ? 0 : omap) : xattrs;
+            xattrDigest = headStat.HasSnapshotHistory
+                ? AppendVersion(xattrDigest, id, stat, xattrs, isHead ? 0 : omap)
+                : xattrs;
             if ((_stepBytes += EntryBytes) >= StepBytes)
             {
                 yield return head;
             }
         }
 
-        _entries.Add(new ScrubEntry(head, headStat.Version, headStat.Size, xattrDigest, omapDigest, DataDigest: 0, ReadFailed: false));
+        _entries.Add(
+            new ScrubEntry(
+                head,
+                headStat.Version,
+                headStat.Size,
+                xattrDigest,
+                omapDigest,
+                DataDigest: 0,
+                ReadFailed: false
+            )
+        );
     }
 
     private static uint AppendVersion(uint digest, ObjectId id, ObjectStat stat, uint xattrs, uint omap)

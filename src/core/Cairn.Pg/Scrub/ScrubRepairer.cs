@@ -7,15 +7,23 @@ using Cairn.Pg.Missing;
 
 namespace Cairn.Pg.Scrub;
 
-/// <summary>Repairs inconsistent replicas by marking them missing, so that recovery replaces them with the authoritative copy.</summary>
+/// <summary>
+/// Repairs inconsistent replicas by marking them missing, so that recovery replaces them with the authoritative copy.
+/// </summary>
 internal static class ScrubRepairer
 {
     /// <param name="isWritten">Whether the object was written since the inconsistency was found.</param>
     /// <returns>
-    /// Whether the object will be repaired. False if it has no authoritative copy, or if it was written since and must be scrubbed again.
+    /// Whether the object will be repaired. False if it has no authoritative copy, or if it was written since and must
+    /// be scrubbed again.
     /// </returns>
     public static bool TryStartRepair(
-        PgContext pg, ObjectLockTable locks, MissingLocator missingLocator, InconsistentObject found, bool isWritten)
+        PgContext pg,
+        ObjectLockTable locks,
+        MissingLocator missingLocator,
+        InconsistentObject found,
+        bool isWritten
+    )
     {
         if (!locks.IsQuiesced(found.Object) || (isWritten && pg.Catalog.TryStat(pg.Id, found.Object, out _)))
         {

@@ -4,8 +4,8 @@ using Cairn.Pg.Info;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// Determines when a PG is due for a scrub: daily for a shallow scrub and weekly for a deep one, unless its pool or the options override
-/// that. Jitter keeps PGs from all being due at the same time.
+/// Determines when a PG is due for a scrub: daily for a shallow scrub and weekly for a deep one, unless its pool or the
+/// options override that. Jitter keeps PGs from all being due at the same time.
 /// </summary>
 /// <remarks>Source: Ceph's options of these names, and its <c>osd_scrub_interval_randomize_ratio</c> of 0.5.</remarks>
 internal static class ScrubSchedule
@@ -14,7 +14,14 @@ internal static class ScrubSchedule
     private const long JitterSteps = 1024;
 
     /// <returns>True if a deep scrub is due, false if a shallow one is, and null if neither is.</returns>
-    public static bool? IsDeepDue(PgId pg, PgHistory history, OsdMapFlags flags, Pool pool, ScrubTimeOptions times, long nowUnixMs)
+    public static bool? IsDeepDue(
+        PgId pg,
+        PgHistory history,
+        OsdMapFlags flags,
+        Pool pool,
+        ScrubTimeOptions times,
+        long nowUnixMs
+    )
     {
         if (!times.IsAllowed(nowUnixMs))
         {
@@ -22,18 +29,26 @@ internal static class ScrubSchedule
         }
 
         bool canDeepScrub = !flags.HasFlag(OsdMapFlags.NoDeepScrub) && !pool.Flags.HasFlag(PoolFlags.NoDeepScrub);
-        if (canDeepScrub
+        if (
+            canDeepScrub
             && HasElapsed(
-                history.LastDeepScrubUnixMs, AddJitter(pg, GetIntervalMs(PoolOptions.DeepScrubInterval, pool, times.DeepIntervalMs)),
-                nowUnixMs))
+                history.LastDeepScrubUnixMs,
+                AddJitter(pg, GetIntervalMs(PoolOptions.DeepScrubInterval, pool, times.DeepIntervalMs)),
+                nowUnixMs
+            )
+        )
         {
             return true;
         }
 
         bool canScrub = !flags.HasFlag(OsdMapFlags.NoScrub) && !pool.Flags.HasFlag(PoolFlags.NoScrub);
-        return canScrub
+        return
+            canScrub
             && HasElapsed(
-                history.LastScrubUnixMs, AddJitter(pg, GetIntervalMs(PoolOptions.ScrubInterval, pool, times.IntervalMs)), nowUnixMs)
+                history.LastScrubUnixMs,
+                AddJitter(pg, GetIntervalMs(PoolOptions.ScrubInterval, pool, times.IntervalMs)),
+                nowUnixMs
+            )
             ? false
             : null;
     }

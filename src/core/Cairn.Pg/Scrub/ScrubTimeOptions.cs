@@ -1,8 +1,9 @@
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// How often PGs are scrubbed automatically, and when such scrubs may start. Hours and days are in UTC, so that all hosts agree. A window
-/// includes its beginning but not its end and may wrap around; one that ends where it begins is unrestricted.
+/// How often PGs are scrubbed automatically, and when such scrubs may start. Hours and days are in UTC, so that all
+/// hosts agree. A window includes its beginning but not its end and may wrap around; one that ends where it begins is
+/// unrestricted.
 /// </summary>
 /// <remarks>Source: Ceph's options of these names.</remarks>
 public sealed record ScrubTimeOptions

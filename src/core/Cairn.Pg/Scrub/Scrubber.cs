@@ -17,14 +17,22 @@ using Cairn.Pg.Writes;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// Compares the replicas of a clean PG, one chunk of objects at a time. It compares metadata, and in a deep scrub all data. A write to the
-/// current chunk preempts it, and it is scrubbed again in smaller chunks. Writes are only blocked after several preemptions. A new interval
-/// cancels the scrub, which is then due again. The OSD's scrub reserver limits how many of its PGs scrub concurrently.
+/// Compares the replicas of a clean PG, one chunk of objects at a time. It compares metadata, and in a deep scrub all
+/// data. A write to the current chunk preempts it, and it is scrubbed again in smaller chunks. Writes are only blocked
+/// after several preemptions. A new interval cancels the scrub, which is then due again. The OSD's scrub reserver
+/// limits how many of its PGs scrub concurrently.
 /// </summary>
 /// <param name="findings">The stored findings of earlier scrubs.</param>
-/// <remarks>Source: Ceph documentation, "Scrub"; <c>osd_scrub_chunk_max</c> 25, <c>osd_scrub_max_preemptions</c> 5.</remarks>
+/// <remarks>
+/// Source: Ceph documentation, "Scrub"; <c>osd_scrub_chunk_max</c> 25, <c>osd_scrub_max_preemptions</c> 5.
+/// </remarks>
 internal sealed class Scrubber(
-    PgContext pg, ObjectLockTable locks, WriteReplicator writeReplicator, MissingLocator missingLocator, ScrubFindings findings)
+    PgContext pg,
+    ObjectLockTable locks,
+    WriteReplicator writeReplicator,
+    MissingLocator missingLocator,
+    ScrubFindings findings
+)
 {
     private const int MaxChunkObjects = 25;
 
@@ -32,8 +40,8 @@ internal sealed class Scrubber(
     private const int MaxPreemptions = 5;
 
     /// <summary>
-    /// The maximum data in a deep scrub's chunk, unless a single object is larger. A write causes the entire chunk to be read again, at a
-    /// rate that leaves most of the disk to clients.
+    /// The maximum data in a deep scrub's chunk, unless a single object is larger. A write causes the entire chunk to
+    /// be read again, at a rate that leaves most of the disk to clients.
     /// </summary>
     private const ulong MaxChunkBytes = 16 << 20;
 
@@ -43,14 +51,19 @@ internal sealed class Scrubber(
     private readonly List<InconsistentObject> _inconsistencies = [];
 
     /// <summary>
-    /// The inconsistent objects that have not been written since. The log may not reach back far enough to determine that.
+    /// The inconsistent objects that have not been written since. The log may not reach back far enough to determine
+    /// that.
     /// </summary>
     private readonly HashSet<ObjectId> _unwritten = [];
 
-    /// <summary>The objects being repaired. They count as errors until the repair completes, because a new interval cancels it.</summary>
+    /// <summary>
+    /// The objects being repaired. They count as errors until the repair completes, because a new interval cancels it.
+    /// </summary>
     private InconsistentObject[] _repairing = [];
 
-    /// <summary>The administrator's command. It is kept until the scrub completes, because a new interval may interrupt it.</summary>
+    /// <summary>
+    /// The administrator's command. It is kept until the scrub completes, because a new interval may interrupt it.
+    /// </summary>
     private ScrubCommand? _requested;
 
     /// <summary>The object up to which the current scrub has read all clones.</summary>
@@ -69,7 +82,8 @@ internal sealed class Scrubber(
     private bool _isReserved;
 
     /// <summary>
-    /// The chunk that this replica is reading. A repeated request must not start a second read, or the scrub would never finish.
+    /// The chunk that this replica is reading. A repeated request must not start a second read, or the scrub would
+    /// never finish.
     /// </summary>
     private ulong? _buildingSequence;
 
@@ -85,7 +99,9 @@ internal sealed class Scrubber(
 
     /// <summary>The number of errors per OSD, where known.</summary>
     public IEnumerable<KeyValuePair<OsdId, int>> ErrorsByOsd =>
-        findings.ByOsd.Select(c => KeyValuePair.Create(c.Osd, findings.CountErrors(c, pg.History))).Where(static c => c.Value > 0);
+        findings
+            .ByOsd.Select(c => KeyValuePair.Create(c.Osd, findings.CountErrors(c, pg.History)))
+            .Where(static c => c.Value > 0);
 
     /// <summary>The objects behind <see cref="ErrorCount"/> that this primary found, up to a limit.</summary>
     public IReadOnlyList<InconsistentObject> Inconsistencies { get; private set; } = [];
@@ -94,7 +110,8 @@ internal sealed class Scrubber(
     public void OnWrite(ObjectId id) => _unwritten.Remove(id);
 
     /// <summary>
-    /// Whether a write to the object must wait. It must if it is in the current chunk and writes have preempted that too often.
+    /// Whether a write to the object must wait. It must if it is in the current chunk and writes have preempted that
+    /// too often.
     /// </summary>
     public bool BlocksWrite(ObjectId id)
     {
@@ -121,7 +138,9 @@ internal sealed class Scrubber(
         _inconsistencies.Clear();
         _unwritten.Clear();
         _repairing = [];
-        Inconsistencies = pg.IsPrimary ? Inconsistencies : []; // A replica is not notified of which objects are repaired.
+
+        // A replica is not notified of which objects are repaired.
+        Inconsistencies = pg.IsPrimary ? Inconsistencies : [];
         ReleaseReservation();
     }
 
@@ -139,15 +158,21 @@ internal sealed class Scrubber(
         }
     }
 
-    /// <summary>Discards errors on replicas that no longer matter: strays, and those that were rebuilt on a new disk.</summary>
+    /// <summary>
+    /// Discards errors on replicas that no longer matter: strays, and those that were rebuilt on a new disk.
+    /// </summary>
     public void OnClean()
     {
         CompleteRepairs();
-        ScrubFindings left = findings.WithoutObsoleteErrors(
-            c => !pg.Interval.UpOsds.Concat(pg.Interval.ActingOsds).Contains(c.Osd) || pg.Map.GetOsd(c.Osd)?.Uuid != c.Store);
+        ScrubFindings left = findings.WithoutObsoleteErrors(c =>
+            !pg.Interval.UpOsds.Concat(pg.Interval.ActingOsds).Contains(c.Osd) || pg.Map.GetOsd(c.Osd)?.Uuid != c.Store
+        );
         if (!left.HasSameCounts(findings))
         {
-            Inconsistencies = [.. Inconsistencies.Where(i => i.ErrorsByOsd.Keys.Any(o => left.ByOsd.Any(c => c.Osd == o.Osd)))];
+            Inconsistencies =
+            [
+                .. Inconsistencies.Where(i => i.ErrorsByOsd.Keys.Any(o => left.ByOsd.Any(c => c.Osd == o.Osd))),
+            ];
             SaveFindings(left);
             SendScrubErrors(left);
         }
@@ -170,9 +195,12 @@ internal sealed class Scrubber(
         }
     }
 
-    private bool IsDuplicate(ScrubCommand scrub) => scrub.FirstRequestedUnixMs > 0
-        && ((_requested is { } pending && (pending.Deep || !scrub.Deep) && (pending.Repair || !scrub.Repair))
-            || (scrub.Deep ? pg.History.LastDeepScrubUnixMs : pg.History.LastScrubUnixMs) >= scrub.FirstRequestedUnixMs);
+    private bool IsDuplicate(ScrubCommand scrub) =>
+        scrub.FirstRequestedUnixMs > 0
+        && (
+            (_requested is { } pending && (pending.Deep || !scrub.Deep) && (pending.Repair || !scrub.Repair))
+            || (scrub.Deep ? pg.History.LastDeepScrubUnixMs : pg.History.LastScrubUnixMs) >= scrub.FirstRequestedUnixMs
+        );
 
     public void OnTick()
     {
@@ -203,7 +231,9 @@ internal sealed class Scrubber(
                 SendScrubMap(from, request);
                 break;
             case ScrubReport report
-                when pg.State is ReplicaActive && from == pg.Interval.Primary && !report.Findings.HasSameCounts(findings):
+                when pg.State is ReplicaActive
+                    && from == pg.Interval.Primary
+                    && !report.Findings.HasSameCounts(findings):
                 SaveFindings(report.Findings);
                 break;
             case ScrubMap map when _chunk is { IsRequested: true } chunk && chunk.Sequence == map.Sequence:
@@ -263,10 +293,11 @@ internal sealed class Scrubber(
     }
 
     /// <summary>
-    /// Whether a scrub is needed to find out which OSDs have the errors that another primary found. Their disks may have been replaced
-    /// since.
+    /// Whether a scrub is needed to find out which OSDs have the errors that another primary found. Their disks may
+    /// have been replaced since.
     /// </summary>
-    private bool NeedsScrubToLocateErrors() => ErrorCount > ErrorsByOsd.Sum(static c => c.Value) && IsDeepDue(new PgHistory()) == true;
+    private bool NeedsScrubToLocateErrors() =>
+        ErrorCount > ErrorsByOsd.Sum(static c => c.Value) && IsDeepDue(new PgHistory()) == true;
 
     private bool? IsDeepDue(PgHistory history) =>
         ScrubSchedule.IsDeepDue(pg.Id, history, pg.Map.Flags, pg.Pool, pg.Options.ScrubTimeOptions, pg.Now.UnixMs);
@@ -296,9 +327,15 @@ internal sealed class Scrubber(
         var objects = pg.Catalog.ListObjects(pg.Id, after, max);
         int count = IsDeep ? CountObjectsWithinLimit(objects) : objects.Count;
         ObjectId? upTo = count == objects.Count && count < max ? null : objects[count - 1].Id;
-        bool hasClones = IsDeep
-            && objects.Take(count).Any(o => o.Stat.OlderClone != 0 && (_clonesReadTo is null || o.Id.CompareTo(_clonesReadTo) > 0));
-        _chunk = new ScrubChunk(++_sequence, after, hasClones ? objects[count - 1].Id : upTo, pg.Log.Head) { IsClonePass = hasClones };
+        bool hasClones =
+            IsDeep
+            && objects
+                .Take(count)
+                .Any(o => o.Stat.OlderClone != 0 && (_clonesReadTo is null || o.Id.CompareTo(_clonesReadTo) > 0));
+        _chunk = new ScrubChunk(++_sequence, after, hasClones ? objects[count - 1].Id : upTo, pg.Log.Head)
+        {
+            IsClonePass = hasClones,
+        };
         RequestScrubMapsIfReady();
     }
 
@@ -306,7 +343,10 @@ internal sealed class Scrubber(
     {
         ulong bytes = 0;
         int count = 0;
-        while (count < objects.Count && ((bytes += objects[count].Stat.Size) <= MaxChunkBytes >> _preemptions || count == 0))
+        while (
+            count < objects.Count
+            && ((bytes += objects[count].Stat.Size) <= MaxChunkBytes >> _preemptions || count == 0)
+        )
         {
             count++;
         }
@@ -317,14 +357,15 @@ internal sealed class Scrubber(
     private void RequestScrubMapsIfReady()
     {
         // Writes that began before the chunk was chosen must be on every replica, and in every catalog.
-        bool isSettled = writeReplicator.InFlightCount == 0 || (_chunk is not null && writeReplicator.Committed >= _chunk.Head);
+        bool isSettled =
+            writeReplicator.InFlightCount == 0 || (_chunk is not null && writeReplicator.Committed >= _chunk.Head);
         if (_chunk is not { IsRequested: false } chunk || !isSettled)
         {
             return;
         }
 
-        // A write of this input is not visible in the catalog yet. Also, with no replica to wait for, a single input would scrub the entire
-        // PG.
+        // A write of this input is not visible in the catalog yet. Also, with no replica to wait for, a single input
+        // would scrub the entire PG.
         if (writeReplicator.LastWriteInput == pg.InputSerial || _requestedInInput == pg.InputSerial)
         {
             pg.WakeAt(pg.NowMs);
@@ -350,7 +391,12 @@ internal sealed class Scrubber(
     }
 
     private ScrubRequest CreateRequest(ScrubChunk chunk) =>
-        new(chunk.Sequence, chunk.After, chunk.UpTo, IsDeep) { Pg = pg.Id, Epoch = pg.Map.Epoch, ClonesOnly = chunk.IsClonePass };
+        new(chunk.Sequence, chunk.After, chunk.UpTo, IsDeep)
+        {
+            Pg = pg.Id,
+            Epoch = pg.Map.Epoch,
+            ClonesOnly = chunk.IsClonePass,
+        };
 
     private void OnScrubMapReceived(ScrubChunk chunk, PeerId from, IReadOnlyList<ScrubEntry> entries)
     {
@@ -359,8 +405,20 @@ internal sealed class Scrubber(
             return;
         }
 
-        chunk.Maps = chunk.Maps.SetItem(from, _badClones.Count == 0 ? entries :
-            [.. entries.Select(e => e with { ReadFailed = e.ReadFailed || _badClones.Contains((from, e.Object)) })]);
+        chunk.Maps = chunk.Maps.SetItem(
+            from,
+            _badClones.Count == 0
+                ? entries
+                :
+                [
+                    .. entries.Select(e =>
+                        e with
+                        {
+                            ReadFailed = e.ReadFailed || _badClones.Contains((from, e.Object)),
+                        }
+                    ),
+                ]
+        );
         if (chunk.Maps.Count < pg.Replicas.Length + 1)
         {
             return;
@@ -375,18 +433,23 @@ internal sealed class Scrubber(
 
             // Shards of an object that was written meanwhile differ in their versions, and are not compared.
             _badClones.UnionWith(
-                from found in pg.Backend.HasWholeCopies ? [] : ScrubMapComparer.Compare(pg.Backend, chunk.Maps, static _ => false)
+                from found in pg.Backend.HasWholeCopies
+                    ? []
+                    : ScrubMapComparer.Compare(pg.Backend, chunk.Maps, static _ => false)
                 from copy in found.ErrorsByOsd
                 where copy.Value == ScrubErrors.DataMismatch
-                select (copy.Key, found.Object));
+                select (copy.Key, found.Object)
+            );
             _clonesReadTo = chunk.UpTo;
             StartChunk(chunk.After);
             return;
         }
 
-        // If a write preempted the chunk, the maps may show different versions. That includes a write that was still reading when the chunk
-        // was chosen.
-        bool wasWritten = chunk.IsPreempted || pg.Log.GetEntriesAfter(chunk.Head).Exists(e => e.ChangesObject && chunk.Contains(e.Object));
+        // If a write preempted the chunk, the maps may show different versions. That includes a write that was still
+        // reading when the chunk was chosen.
+        bool wasWritten =
+            chunk.IsPreempted
+            || pg.Log.GetEntriesAfter(chunk.Head).Exists(e => e.ChangesObject && chunk.Contains(e.Object));
         if (!wasWritten)
         {
             RecordInconsistencies(ScrubMapComparer.Compare(pg.Backend, chunk.Maps, IsRemoved));
@@ -417,8 +480,10 @@ internal sealed class Scrubber(
     {
         foreach (InconsistentObject item in found)
         {
-            if (pg.Missing.Contains(item.Object)
-                || pg.Replicas.Any(o => pg.Peers[o].Missing is { } missing && missing.Contains(item.Object)))
+            if (
+                pg.Missing.Contains(item.Object)
+                || pg.Replicas.Any(o => pg.Peers[o].Missing is { } missing && missing.Contains(item.Object))
+            )
             {
                 continue; // The object is known to be missing, and will be recovered.
             }
@@ -452,19 +517,39 @@ internal sealed class Scrubber(
         ReleaseReservation();
         int count = CountErrors();
         _repairing = done.Repair
-            ? [.. _inconsistencies.Where(
-                f => ScrubRepairer.TryStartRepair(pg, locks, missingLocator, f, isWritten: !_unwritten.Contains(f.Object)))]
+            ?
+            [
+                .. _inconsistencies.Where(f =>
+                    ScrubRepairer.TryStartRepair(
+                        pg,
+                        locks,
+                        missingLocator,
+                        f,
+                        isWritten: !_unwritten.Contains(f.Object)
+                    )
+                ),
+            ]
             : [];
         int repaired = _repairing.Sum(static r => r.ErrorsByOsd.Count);
         long now = pg.Now.UnixMs;
-        Inconsistencies = [.. _inconsistencies.Concat(done.Deep ? [] : Inconsistencies.Where(static i => i.IsDeepOnly)).Take(MaxReported)];
-        pg.History = pg.History with { LastScrubUnixMs = now, LastDeepScrubUnixMs = done.Deep ? now : pg.History.LastDeepScrubUnixMs };
+        Inconsistencies =
+        [
+            .. _inconsistencies
+                .Concat(done.Deep ? [] : Inconsistencies.Where(static i => i.IsDeepOnly))
+                .Take(MaxReported),
+        ];
+        pg.History = pg.History with
+        {
+            LastScrubUnixMs = now,
+            LastDeepScrubUnixMs = done.Deep ? now : pg.History.LastDeepScrubUnixMs,
+        };
         SaveFindings(BuildFindings(done.Deep, now));
         pg.ShareHistory();
         pg.MarkStatsDirty();
         pg.LogEvent(
             count > 0 ? PgEventLevel.Error : PgEventLevel.Info,
-            $"{(done.Deep ? "deep scrub" : "scrub")} found {count} error(s){(done.Repair ? $", repairing {repaired}" : "")}");
+            $"{(done.Deep ? "deep scrub" : "scrub")} found {count} error(s){(done.Repair ? $", repairing {repaired}" : "")}"
+        );
         pg.ReevaluateRecovery();
         if (pg.IsClean)
         {
@@ -501,19 +586,40 @@ internal sealed class Scrubber(
     private ScrubFindings BuildFindings(bool isDeep, long nowUnixMs)
     {
         // Errors that only a deep scrub can find are kept until the next deep scrub.
-        Dictionary<OsdId, int> deepBefore = isDeep ? [] : findings.ByOsd.ToDictionary(static c => c.Osd, static c => c.DeepErrors);
+        Dictionary<OsdId, int> deepBefore = isDeep
+            ? []
+            : findings.ByOsd.ToDictionary(static c => c.Osd, static c => c.DeepErrors);
         OsdScrubErrors GetOsdErrors(OsdId osd)
         {
             (int errors, int deep) = _errorsByOsd.GetValueOrDefault(osd);
-            return new OsdScrubErrors(osd, pg.Map.GetOsd(osd)?.Uuid ?? default, errors, isDeep ? deep : deepBefore.GetValueOrDefault(osd));
+            return new OsdScrubErrors(
+                osd,
+                pg.Map.GetOsd(osd)?.Uuid ?? default,
+                errors,
+                isDeep ? deep : deepBefore.GetValueOrDefault(osd)
+            );
         }
 
         ImmutableArray<OsdScrubErrors> byOsd =
-            [.. _errorsByOsd.Keys.Union(deepBefore.Keys).Order().Select(GetOsdErrors).Where(static c => c.Errors + c.DeepErrors > 0)];
+        [
+            .. _errorsByOsd
+                .Keys.Union(deepBefore.Keys)
+                .Order()
+                .Select(GetOsdErrors)
+                .Where(static c => c.Errors + c.DeepErrors > 0),
+        ];
         int errors = _errorsByOsd.Values.Sum(static b => b.Errors);
         return isDeep
-            ? new ScrubFindings(nowUnixMs, errors, nowUnixMs, _errorsByOsd.Values.Sum(static b => b.Deep)) { ByOsd = byOsd }
-            : findings with { ScrubUnixMs = nowUnixMs, Errors = errors, ByOsd = byOsd };
+            ? new ScrubFindings(nowUnixMs, errors, nowUnixMs, _errorsByOsd.Values.Sum(static b => b.Deep))
+            {
+                ByOsd = byOsd,
+            }
+            : findings with
+            {
+                ScrubUnixMs = nowUnixMs,
+                Errors = errors,
+                ByOsd = byOsd,
+            };
     }
 
     private void SaveFindings(ScrubFindings found)

@@ -6,11 +6,14 @@ namespace Cairn.Pg.Split;
 public static class PgSplit
 {
     /// <summary>
-    /// Returns the PG that held this one's objects when the pool had <paramref name="pgNum"/> PGs: itself, or the ancestor that it was
-    /// split from.
+    /// Returns the PG that held this one's objects when the pool had <paramref name="pgNum"/> PGs: itself, or the
+    /// ancestor that it was split from.
     /// </summary>
     public static PgId GetAncestor(PgId pg, uint pgNum) =>
-        pg with { Seed = ObjectHash.StableMod(pg.Seed, pgNum, ObjectHash.GetPgNumMask(pgNum)) };
+        pg with
+        {
+            Seed = ObjectHash.StableMod(pg.Seed, pgNum, ObjectHash.GetPgNumMask(pgNum)),
+        };
 
     /// <summary>Returns the PGs that are split from this one when <c>pg_num</c> increases, ordered by seed.</summary>
     public static IEnumerable<PgId> GetChildren(PgId pg, uint oldPgNum, uint newPgNum)
@@ -19,7 +22,10 @@ public static class PgSplit
         {
             if (GetAncestor(pg with { Seed = seed }, oldPgNum) == pg)
             {
-                yield return pg with { Seed = seed };
+                yield return pg with
+                {
+                    Seed = seed,
+                };
             }
         }
     }

@@ -11,14 +11,14 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Split;
 
 /// <summary>
-/// Splits a PG into two or more when its pool's pg_num increases. Children start with the parent's history and their share of its log,
-/// missing set and objects.
+/// Splits a PG into two or more when its pool's pg_num increases. Children start with the parent's history and their
+/// share of its log, missing set and objects.
 /// </summary>
 /// <remarks>
-/// One transaction cannot change two collections, so a split has two steps. First each child's metadata is stored in its own collection.
-/// Then one transaction moves the parent's objects and advances its stored epoch past the split. Neither parent nor children submit
-/// anything else until that is durable. After a crash in between, the parent's epoch is still before the split. The stored children are
-/// then ignored, and the split is repeated.
+/// One transaction cannot change two collections, so a split has two steps. First each child's metadata is stored in
+/// its own collection. Then one transaction moves the parent's objects and advances its stored epoch past the split.
+/// Neither parent nor children submit anything else until that is durable. After a crash in between, the parent's epoch
+/// is still before the split. The stored children are then ignored, and the split is repeated.
 /// </remarks>
 internal static class PgSplitter
 {
@@ -27,7 +27,8 @@ internal static class PgSplitter
         uint pgNum = parent.Pool.PgNum;
         uint mask = ObjectHash.GetPgNumMask(pgNum);
 
-        // Counting would take time in proportion to the PG. These estimates add up, and are replaced before the PGs become clean.
+        // Counting would take time in proportion to the PG. These estimates add up, and are replaced before the PGs
+        // become clean.
         (long count, long bytes) = (parent.ObjectCount / (children.Count + 1), parent.Bytes / (children.Count + 1));
         parent.History = parent.History with { LastEpochSplit = parent.Map.Epoch };
 
@@ -53,26 +54,41 @@ internal static class PgSplitter
         }
 
         parent.ApplySplit(
-            new MissingSet(parent.Missing.Items.Where(m => ObjectHash.StableMod(m.Object.Hash, pgNum, mask) == parent.Id.Seed)),
+            new MissingSet(
+                parent.Missing.Items.Where(m => ObjectHash.StableMod(m.Object.Hash, pgNum, mask) == parent.Id.Seed)
+            ),
             parent.ObjectCount - (count * children.Count),
-            parent.Bytes - (bytes * children.Count));
+            parent.Bytes - (bytes * children.Count)
+        );
         PgStorage.AddLogRewrite(move, parent.Log, parent.Missing);
         parent.SaveAcrossIntervals(move, () => parent.Effects.Add(new Effects.SplitCompleted([.. children])));
         return cores.ToImmutable();
     }
 
-    private static PgCore CreateChild(PgCore parent, PgId child, Func<ObjectId, bool> belongsToChild, long objectCount, long bytes)
+    private static PgCore CreateChild(
+        PgCore parent,
+        PgId child,
+        Func<ObjectId, bool> belongsToChild,
+        long objectCount,
+        long bytes
+    )
     {
         var tracker = new IntervalTracker(child, parent.Map, parent.Environment.Mapper);
         PgLog log = parent.Log.SplitOut(belongsToChild);
         var missing = new MissingSet(parent.Missing.Items.Where(m => belongsToChild(m.Object)));
         PgInfo info = parent.BuildInfo() with
         {
-            Pg = child, History = tracker.UpdateHistory(parent.History), ObjectCount = objectCount, Bytes = bytes,
+            Pg = child,
+            History = tracker.UpdateHistory(parent.History),
+            ObjectCount = objectCount,
+            Bytes = bytes,
         };
         var core = new PgCore(
-            child, parent.Environment, tracker,
-            new StoredPg(info, parent.Map.Epoch, parent.Pool.PgNum, parent.PastIntervals, log, missing));
+            child,
+            parent.Environment,
+            tracker,
+            new StoredPg(info, parent.Map.Epoch, parent.Pool.PgNum, parent.PastIntervals, log, missing)
+        );
         core.Lease.CopyFrom(parent.Lease);
         core.Durability.Hold();
         return core;

@@ -25,7 +25,9 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
 
     public void EndInterval() => _interval++;
 
-    /// <summary>Holds transactions back until a matching <see cref="Release"/>, so that a split becomes durable first.</summary>
+    /// <summary>
+    /// Holds transactions back until a matching <see cref="Release"/>, so that a split becomes durable first.
+    /// </summary>
     public void Hold() => _holds++;
 
     public void Release()
@@ -38,16 +40,20 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
     }
 
     /// <param name="callback">Runs when the transaction is durable, unless the interval has ended.</param>
-    public void Persist(StoreTransaction transaction, Action? callback) => Add(transaction, new Waiting(0, _interval, default, callback));
+    public void Persist(StoreTransaction transaction, Action? callback) =>
+        Add(transaction, new Waiting(0, _interval, default, callback));
 
     /// <param name="callback">Runs when the transaction is durable, even if the interval has ended.</param>
     public void PersistAcrossIntervals(StoreTransaction transaction, Action callback) =>
         Add(transaction, new Waiting(0, ulong.MaxValue, default, callback));
 
     /// <summary>Persists a write. The write path only needs the version, so it takes no callback.</summary>
-    public void PersistWrite(StoreTransaction transaction, Eversion version) => Add(transaction, new Waiting(0, _interval, version, null));
+    public void PersistWrite(StoreTransaction transaction, Eversion version) =>
+        Add(transaction, new Waiting(0, _interval, version, null));
 
-    /// <summary>Persists to a child's collection, even during a hold. It is not ordered with respect to the other transactions.</summary>
+    /// <summary>
+    /// Persists to a child's collection, even during a hold. It is not ordered with respect to the other transactions.
+    /// </summary>
     public void PersistToChild(StoreTransaction transaction, PgId collection, Action callback)
     {
         _childCallbacks.Add(++_lastToken, callback);

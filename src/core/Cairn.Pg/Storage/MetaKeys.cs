@@ -4,14 +4,17 @@ using Cairn.Objects;
 
 namespace Cairn.Pg.Storage;
 
-/// <summary>The keys of a PG's metadata in its collection. They are ASCII, and sort in version and object order.</summary>
+/// <summary>
+/// The keys of a PG's metadata in its collection. They are ASCII, and sort in version and object order.
+/// </summary>
 internal static class MetaKeys
 {
     /// <summary>The key of the complete info, which is written at new intervals and activations.</summary>
     public const string Info = "info";
 
     /// <summary>
-    /// The log's head and the fields that change with every write, as of the last change to the log that was not a write.
+    /// The log's head and the fields that change with every write, as of the last change to the log that was not a
+    /// write.
     /// </summary>
     public const string FastInfo = "info.fast";
 
@@ -23,7 +26,9 @@ internal static class MetaKeys
     /// <summary>The scrub findings. The key is absent if scrubs never found anything.</summary>
     public const string ScrubFindings = "scrub";
 
-    /// <summary>The age of the requests that the log no longer tracks. The key is absent if it still tracks all of them.</summary>
+    /// <summary>
+    /// The age of the requests that the log no longer tracks. The key is absent if it still tracks all of them.
+    /// </summary>
     public const string TrimmedAges = "forgotten";
 
     private const string MissingPrefix = "missing.";

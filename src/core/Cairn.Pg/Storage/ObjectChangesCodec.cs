@@ -10,7 +10,9 @@ internal static class ObjectChangesCodec
     private const byte Xattrs = 2;
     private const byte Omap = 4;
 
-    /// <summary>Reserved flag: the change's effect on the object's snapshots follows. Object and snapshots form one unit.</summary>
+    /// <summary>
+    /// Reserved flag: the change's effect on the object's snapshots follows. Object and snapshots form one unit.
+    /// </summary>
     private const byte Snapshots = 8;
 
     private const int MaxRanges = 1 << 16;
@@ -35,9 +37,13 @@ internal static class ObjectChangesCodec
         }
     }
 
-    public static LogEntry ReadOmapKeys(LogEntry entry, ref ByteReader reader) => entry.Changes is { IsAll: false, HasOmap: true }
-        ? entry with { Changes = entry.Changes.WithOmapKeys(ReadKeys(ref reader)) }
-        : entry;
+    public static LogEntry ReadOmapKeys(LogEntry entry, ref ByteReader reader) =>
+        entry.Changes is { IsAll: false, HasOmap: true }
+            ? entry with
+            {
+                Changes = entry.Changes.WithOmapKeys(ReadKeys(ref reader)),
+            }
+            : entry;
 
     public static void WriteKeys(ByteWriter writer, IReadOnlyList<string>? keys)
     {

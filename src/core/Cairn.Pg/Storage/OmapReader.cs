@@ -3,18 +3,23 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Pg.Storage;
 
-/// <summary>Reads an object's omap lazily. Values may be so large that a thousand of them would exhaust memory.</summary>
+/// <summary>
+/// Reads an object's omap lazily. Values may be so large that a thousand of them would exhaust memory.
+/// </summary>
 internal static class OmapReader
 {
     private const int MaxBatch = 128;
 
-    /// <summary>The target size of one batch's values. The next values may be larger, so the next batch is at most twice as long.</summary>
+    /// <summary>
+    /// The target size of one batch's values. The next values may be larger, so the next batch is at most twice as
+    /// long.
+    /// </summary>
     private const long BatchBytes = 64 << 10;
 
     /// <param name="after">The key to start after; null to start at the first.</param>
     public static IEnumerable<KeyValuePair<string, byte[]>> Read(PgContext pg, ObjectId id, string? after)
     {
-        for (int max = 1; ;)
+        for (int max = 1; ; )
         {
             var batch = pg.Catalog.GetOmapRange(pg.Id, id, after, max);
             foreach (KeyValuePair<string, byte[]> entry in batch)
@@ -28,7 +33,10 @@ internal static class OmapReader
             }
 
             after = batch[^1].Key;
-            max = batch.Sum(static e => (long)e.Value.Length) < BatchBytes ? Math.Min(2 * max, MaxBatch) : Math.Max(1, max / 2);
+            max =
+                batch.Sum(static e => (long)e.Value.Length) < BatchBytes
+                    ? Math.Min(2 * max, MaxBatch)
+                    : Math.Max(1, max / 2);
         }
     }
 }

@@ -15,7 +15,9 @@ namespace Cairn.Pg.Storage;
 /// <summary>Encodes the PG's data types, in the same format for the store and the wire.</summary>
 internal static class PgCodec
 {
-    /// <summary>Precedes the results of a request. It differs from any first byte that <see cref="ObjectChangesCodec"/> writes.</summary>
+    /// <summary>
+    /// Precedes the results of a request. It differs from any first byte that <see cref="ObjectChangesCodec"/> writes.
+    /// </summary>
     private const byte ResultsTag = 16;
 
     /// <summary>A sanity limit. No PG has a set with this many OSDs.</summary>
@@ -57,20 +59,25 @@ internal static class PgCodec
 
     public static void Write(ByteWriter writer, BackfillCursor cursor)
     {
-        writer.WriteByte(cursor.IsAtStart ? (byte)0 : cursor.IsComplete ? (byte)2 : (byte)1);
+        writer.WriteByte(
+            cursor.IsAtStart ? (byte)0
+            : cursor.IsComplete ? (byte)2
+            : (byte)1
+        );
         if (cursor.Last is { } last)
         {
             Write(writer, last);
         }
     }
 
-    public static BackfillCursor ReadCursor(ref ByteReader reader) => reader.ReadByte() switch
-    {
-        0 => BackfillCursor.Start,
-        1 => BackfillCursor.FromObject(ReadObjectId(ref reader)),
-        2 => BackfillCursor.Complete,
-        var kind => throw new MalformedDataException($"unknown backfill cursor type {kind}"),
-    };
+    public static BackfillCursor ReadCursor(ref ByteReader reader) =>
+        reader.ReadByte() switch
+        {
+            0 => BackfillCursor.Start,
+            1 => BackfillCursor.FromObject(ReadObjectId(ref reader)),
+            2 => BackfillCursor.Complete,
+            var kind => throw new MalformedDataException($"unknown backfill cursor type {kind}"),
+        };
 
     public static void Write(ByteWriter writer, ImmutableArray<OsdId> osds)
     {
@@ -96,9 +103,21 @@ internal static class PgCodec
 
     public static void Write(ByteWriter writer, PgHistory history)
     {
-        foreach (Epoch epoch in (ReadOnlySpan<Epoch>)[history.EpochCreated, history.LastEpochStarted, history.LastIntervalStarted,
-            history.LastEpochClean, history.LastIntervalClean, history.LastEpochSplit, history.LastEpochMiscounted,
-            history.SameIntervalSince, history.SameUpSince, history.SamePrimarySince])
+        foreach (
+            Epoch epoch in (ReadOnlySpan<Epoch>)
+                [
+                    history.EpochCreated,
+                    history.LastEpochStarted,
+                    history.LastIntervalStarted,
+                    history.LastEpochClean,
+                    history.LastIntervalClean,
+                    history.LastEpochSplit,
+                    history.LastEpochMiscounted,
+                    history.SameIntervalSince,
+                    history.SameUpSince,
+                    history.SamePrimarySince,
+                ]
+        )
         {
             writer.WriteVarUInt(epoch.Value);
         }
@@ -107,21 +126,22 @@ internal static class PgCodec
         writer.WriteVarInt(history.LastDeepScrubUnixMs);
     }
 
-    public static PgHistory ReadHistory(ref ByteReader reader) => new()
-    {
-        EpochCreated = ReadEpoch(ref reader),
-        LastEpochStarted = ReadEpoch(ref reader),
-        LastIntervalStarted = ReadEpoch(ref reader),
-        LastEpochClean = ReadEpoch(ref reader),
-        LastIntervalClean = ReadEpoch(ref reader),
-        LastEpochSplit = ReadEpoch(ref reader),
-        LastEpochMiscounted = ReadEpoch(ref reader),
-        SameIntervalSince = ReadEpoch(ref reader),
-        SameUpSince = ReadEpoch(ref reader),
-        SamePrimarySince = ReadEpoch(ref reader),
-        LastScrubUnixMs = reader.ReadVarInt(),
-        LastDeepScrubUnixMs = reader.ReadVarInt(),
-    };
+    public static PgHistory ReadHistory(ref ByteReader reader) =>
+        new()
+        {
+            EpochCreated = ReadEpoch(ref reader),
+            LastEpochStarted = ReadEpoch(ref reader),
+            LastIntervalStarted = ReadEpoch(ref reader),
+            LastEpochClean = ReadEpoch(ref reader),
+            LastIntervalClean = ReadEpoch(ref reader),
+            LastEpochSplit = ReadEpoch(ref reader),
+            LastEpochMiscounted = ReadEpoch(ref reader),
+            SameIntervalSince = ReadEpoch(ref reader),
+            SameUpSince = ReadEpoch(ref reader),
+            SamePrimarySince = ReadEpoch(ref reader),
+            LastScrubUnixMs = reader.ReadVarInt(),
+            LastDeepScrubUnixMs = reader.ReadVarInt(),
+        };
 
     public static void Write(ByteWriter writer, PgInfo info)
     {
@@ -138,19 +158,20 @@ internal static class PgCodec
         writer.WriteVarInt(info.Bytes);
     }
 
-    public static PgInfo ReadInfo(ref ByteReader reader) => new()
-    {
-        Pg = ReadPgId(ref reader),
-        LastUpdate = ReadEversion(ref reader),
-        LastComplete = ReadEversion(ref reader),
-        LogTail = ReadEversion(ref reader),
-        LastEpochStarted = ReadEpoch(ref reader),
-        LastIntervalStarted = ReadEpoch(ref reader),
-        LastBackfill = ReadCursor(ref reader),
-        History = ReadHistory(ref reader),
-        ObjectCount = reader.ReadVarInt(),
-        Bytes = reader.ReadVarInt(),
-    };
+    public static PgInfo ReadInfo(ref ByteReader reader) =>
+        new()
+        {
+            Pg = ReadPgId(ref reader),
+            LastUpdate = ReadEversion(ref reader),
+            LastComplete = ReadEversion(ref reader),
+            LogTail = ReadEversion(ref reader),
+            LastEpochStarted = ReadEpoch(ref reader),
+            LastIntervalStarted = ReadEpoch(ref reader),
+            LastBackfill = ReadCursor(ref reader),
+            History = ReadHistory(ref reader),
+            ObjectCount = reader.ReadVarInt(),
+            Bytes = reader.ReadVarInt(),
+        };
 
     public static PgId ReadPgId(ref ByteReader reader)
     {
@@ -272,7 +293,14 @@ internal static class PgCodec
         for (int left = reader.ReadCount(MaxOsds); left > 0; left--)
         {
             OsdId osd = new((int)reader.ReadVarInt());
-            copies.Add(new OsdScrubErrors(osd, new Guid(reader.ReadBytes()), (int)reader.ReadVarInt(), (int)reader.ReadVarInt()));
+            copies.Add(
+                new OsdScrubErrors(
+                    osd,
+                    new Guid(reader.ReadBytes()),
+                    (int)reader.ReadVarInt(),
+                    (int)reader.ReadVarInt()
+                )
+            );
         }
 
         return copies.ToImmutable();

@@ -14,10 +14,11 @@ namespace Cairn.Pg.Storage;
 
 /// <summary>Adds a PG's metadata to the transactions that modify its objects, and reads it back.</summary>
 /// <remarks>
-/// The head, tail and counts change with every write, so they are stored in the write's own log entry (<see cref="AddWriteEntry"/>). Any
-/// other change to the log (peering, backfill, splits) stores them in <see cref="MetaKeys.FastInfo"/>. The newer of the two applies: an
-/// entry that has these fields and is newer than that head was written after it, because any code that removes or inserts entries stores
-/// the resulting head in the same transaction.
+/// The head, tail and counts change with every write, so they are stored in the write's own log entry
+/// (<see cref="AddWriteEntry"/>). Any other change to the log (peering, backfill, splits) stores them in
+/// <see cref="MetaKeys.FastInfo"/>. The newer of the two applies: an entry that has these fields and is newer than that
+/// head was written after it, because any code that removes or inserts entries stores the resulting head in the same
+/// transaction.
 /// </remarks>
 internal static class PgStorage
 {
@@ -30,10 +31,16 @@ internal static class PgStorage
     private static ArrayBufferWriter<byte>? Scratch;
 
     /// <param name="pgNum">
-    /// The pool's pg_num in <paramref name="storedEpoch"/>. If that map has been trimmed when the PG is loaded, this shows which children
-    /// have been split from it since.
+    /// The pool's pg_num in <paramref name="storedEpoch"/>. If that map has been trimmed when the PG is loaded, this
+    /// shows which children have been split from it since.
     /// </param>
-    public static void AddInfo(StoreTransaction transaction, PgInfo info, Epoch storedEpoch, uint pgNum, PastIntervals past)
+    public static void AddInfo(
+        StoreTransaction transaction,
+        PgInfo info,
+        Epoch storedEpoch,
+        uint pgNum,
+        PastIntervals past
+    )
     {
         ArrayBufferWriter<byte> buffer = GetScratchBuffer();
         var writer = new ByteWriter(buffer);
@@ -83,7 +90,9 @@ internal static class PgStorage
         transaction.Add(new SetLog(dup.Version, buffer.WrittenSpan.ToArray()));
     }
 
-    /// <summary>Stores the ages of the requests that the log no longer tracks, and of those that it will drop later.</summary>
+    /// <summary>
+    /// Stores the ages of the requests that the log no longer tracks, and of those that it will drop later.
+    /// </summary>
     public static void AddRequestAges(StoreTransaction transaction, PgLog log)
     {
         if (!log.HasUntrackedRequests)
@@ -142,7 +151,12 @@ internal static class PgStorage
     }
 
     /// <param name="log">The log after the merge.</param>
-    public static void AddLogMergeResult(StoreTransaction transaction, PgLog log, LogMergeResult outcome, MissingSet missing)
+    public static void AddLogMergeResult(
+        StoreTransaction transaction,
+        PgLog log,
+        LogMergeResult outcome,
+        MissingSet missing
+    )
     {
         foreach (LogEntry entry in outcome.Divergent)
         {
@@ -199,7 +213,9 @@ internal static class PgStorage
         return IsSplitInterrupted(catalog, pg) ? null : ReadEpoch(bytes);
     }
 
-    /// <summary>Whether this is a child whose metadata was stored, but whose parent never completed the split.</summary>
+    /// <summary>
+    /// Whether this is a child whose metadata was stored, but whose parent never completed the split.
+    /// </summary>
     private static bool IsSplitInterrupted(IObjectCatalog catalog, PgId pg)
     {
         if (catalog.GetMeta(pg, MetaKeys.SplitOrigin) is not { } origin)
@@ -237,7 +253,9 @@ internal static class PgStorage
         byte[]? fast = catalog.GetMeta(pg, MetaKeys.FastInfo);
         byte[]? intervals = catalog.GetMeta(pg, MetaKeys.PastIntervals);
         Invariant.Require(
-            bytes is not null && fast is not null && intervals is not null, $"the stored metadata of pg {pg} must be complete");
+            bytes is not null && fast is not null && intervals is not null,
+            $"the stored metadata of pg {pg} must be complete"
+        );
         var reader = new ByteReader(bytes);
         ValidateFormatVersion(reader.ReadByte());
         Epoch epoch = PgCodec.ReadEpoch(ref reader);
@@ -271,7 +289,8 @@ internal static class PgStorage
             past,
             PgLog.From(ReadRequestAges(catalog, pg, log.ToSegment()), now),
             missing,
-            ReadScrubFindings(catalog, pg));
+            ReadScrubFindings(catalog, pg)
+        );
     }
 
     private static LogSegment ReadRequestAges(IObjectCatalog catalog, PgId pg, LogSegment log)
@@ -290,7 +309,10 @@ internal static class PgStorage
             ages.Add(new RequestAge(upTo, reader.ReadVarInt()));
         }
 
-        return log with { Ages = ages };
+        return log with
+        {
+            Ages = ages,
+        };
     }
 
     private static ScrubFindings ReadScrubFindings(IObjectCatalog catalog, PgId pg)
@@ -345,7 +367,9 @@ internal static class PgStorage
     {
         if (version != FormatVersion)
         {
-            throw new MalformedDataException($"unsupported PG info version {version}; this release supports version {FormatVersion}");
+            throw new MalformedDataException(
+                $"unsupported PG info version {version}; this release supports version {FormatVersion}"
+            );
         }
     }
 

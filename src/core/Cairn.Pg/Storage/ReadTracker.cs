@@ -7,7 +7,9 @@ namespace Cairn.Pg.Storage;
 /// <summary>Tracks the reads that were requested from the store, and their callbacks.</summary>
 internal sealed class ReadTracker(PgContext pg)
 {
-    /// <summary>An operation can have a thousand reads. Starting them in one step would keep the shard from doing anything else.</summary>
+    /// <summary>
+    /// An operation can have a thousand reads. Starting them in one step would keep the shard from doing anything else.
+    /// </summary>
     private const int MaxClientReads = 32;
 
     private readonly Dictionary<ulong, (Action<DataRead> Callback, bool IsForClient)> _waiting = [];

@@ -9,4 +9,11 @@ namespace Cairn.Pg.Storage;
 /// <param name="Epoch">The epoch of the newest map that the PG had acted on.</param>
 /// <param name="PgNum">The pool's pg_num in that map.</param>
 internal sealed record StoredPg(
-    PgInfo Info, Maps.Epoch Epoch, uint PgNum, PastIntervals Past, PgLog Log, MissingSet Missing, Scrub.ScrubFindings Findings = default);
+    PgInfo Info,
+    Maps.Epoch Epoch,
+    uint PgNum,
+    PastIntervals Past,
+    PgLog Log,
+    MissingSet Missing,
+    Scrub.ScrubFindings Findings = default
+);

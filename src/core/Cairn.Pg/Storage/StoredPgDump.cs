@@ -8,7 +8,12 @@ namespace Cairn.Pg.Storage;
 
 /// <summary>Describes a stored PG, for tools that inspect a store while no daemon has it open.</summary>
 /// <param name="StoredEpoch">The epoch of the newest map that the PG had acted on.</param>
-public sealed record StoredPgDump(PgInfo Info, Epoch StoredEpoch, IReadOnlyList<LogEntry> Log, IReadOnlyCollection<MissingItem> Missing)
+public sealed record StoredPgDump(
+    PgInfo Info,
+    Epoch StoredEpoch,
+    IReadOnlyList<LogEntry> Log,
+    IReadOnlyCollection<MissingItem> Missing
+)
 {
     /// <returns>Null if the collection does not belong to a PG, or is left over from an interrupted split.</returns>
     public static StoredPgDump? Read(IObjectCatalog catalog, PgId pg)
@@ -20,6 +25,10 @@ public sealed record StoredPgDump(PgInfo Info, Epoch StoredEpoch, IReadOnlyList<
 
         StoredPg stored = PgStorage.Read(catalog, pg);
         return new StoredPgDump(
-            stored.Info, stored.Epoch, [.. Enumerable.Range(0, stored.Log.Count).Select(i => stored.Log[i])], [.. stored.Missing.Items]);
+            stored.Info,
+            stored.Epoch,
+            [.. Enumerable.Range(0, stored.Log.Count).Select(i => stored.Log[i])],
+            [.. stored.Missing.Items]
+        );
     }
 }

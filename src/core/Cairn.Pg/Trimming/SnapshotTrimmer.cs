@@ -13,12 +13,20 @@ using Cairn.Pg.Writes;
 namespace Cairn.Pg.Trimming;
 
 /// <summary>
-/// Trims clones that no live snapshot refers to, and purges the objects of deleted namespaces, as directed by the map. It works in small
-/// batches of ordinary writes, with pauses that leave disk time for other work. One scan covers all pending removals, and skips the
-/// objects of live namespaces and snapshots. A new interval or primary restarts the scan, but completed removals are not repeated.
+/// Trims clones that no live snapshot refers to, and purges the objects of deleted namespaces, as directed by the map.
+/// It works in small batches of ordinary writes, with pauses that leave disk time for other work. One scan covers all
+/// pending removals, and skips the objects of live namespaces and snapshots. A new interval or primary restarts the
+/// scan, but completed removals are not repeated.
 /// </summary>
-/// <remarks>Modeled on Ceph's snapshot trimming, which also limits how many PGs trim concurrently (<c>osd_max_trimming_pgs</c>).</remarks>
-internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, WriteReplicator writeReplicator, RecoveryCoordinator coordinator)
+/// <remarks>
+/// Modeled on Ceph's snapshot trimming, which also limits how many PGs trim concurrently (<c>osd_max_trimming_pgs</c>).
+/// </remarks>
+internal sealed class SnapshotTrimmer(
+    PgContext pg,
+    ObjectLockTable locks,
+    WriteReplicator writeReplicator,
+    RecoveryCoordinator coordinator
+)
 {
     /// <summary>The maximum number of objects examined in one input, so that other PGs are not starved.</summary>
     private const int MaxScanned = 64;
@@ -29,24 +37,28 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
     /// <summary>The pause after a batch is this many times as long as the batch took.</summary>
     private const int PauseFactor = 3;
 
-    /// <summary>The maximum number of clones that one input examines and removes. An object may have a hundred thousand.</summary>
+    /// <summary>
+    /// The maximum number of clones that one input examines and removes. An object may have a hundred thousand.
+    /// </summary>
     private const int MaxClones = 1024;
 
     /// <summary>
-    /// The number of clones removed at a time. Client I/O queues behind the removal on every replica, so it must be short.
+    /// The number of clones removed at a time. Client I/O queues behind the removal on every replica, so it must be
+    /// short.
     /// </summary>
     private const int TrimBatchSize = 64;
 
     /// <summary>
-    /// Each removal starts by listing all clones of its object. If there are very many, it therefore removes their number divided by this,
-    /// up to <see cref="MaxClones"/>.
+    /// Each removal starts by listing all clones of its object. If there are very many, it therefore removes their
+    /// number divided by this, up to <see cref="MaxClones"/>.
     /// </summary>
     private const int TrimDivisor = 16;
 
     private const long RetryMs = 1000;
 
     /// <summary>
-    /// The retry delay as a multiple of the scan time. An unfound object may block removal for days, so rescanning must be cheap.
+    /// The retry delay as a multiple of the scan time. An unfound object may block removal for days, so rescanning must
+    /// be cheap.
     /// </summary>
     private const int RetryFactor = 20;
 
@@ -69,10 +81,13 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
     private bool _isReserving;
     private bool _isReserved;
 
-    /// <summary>The epoch up to which everything marked for removal has been removed from every replica of the PG.</summary>
+    /// <summary>
+    /// The epoch up to which everything marked for removal has been removed from every replica of the PG.
+    /// </summary>
     public Epoch TrimmedThrough { get; private set; }
 
-    private bool IsBatchCommitted => !_isQueued && (writeReplicator.InFlightCount == 0 || writeReplicator.Committed >= _awaited);
+    private bool IsBatchCommitted =>
+        !_isQueued && (writeReplicator.InFlightCount == 0 || writeReplicator.Committed >= _awaited);
 
     public void EndInterval()
     {
@@ -144,7 +159,9 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
         _isAtEnd = objects.Count < MaxScanned;
         // The catalog does not list missing objects, and they may have been recovered by the end of the scan.
         bool hasSnapshotTrims = pg.Map.SnapshotTrims.ContainsKey(pg.Id.Pool);
-        _hasSkipped |= pg.Missing.Items.Any(m => hasSnapshotTrims || pg.Map.IsNamespacePurging(m.Object.Pool, m.Object.Namespace));
+        _hasSkipped |= pg.Missing.Items.Any(m =>
+            hasSnapshotTrims || pg.Map.IsNamespacePurging(m.Object.Pool, m.Object.Namespace)
+        );
         HashSet<ObjectId> changed = []; // The catalog does not show this input's writes yet.
         int clones = 0;
         int trimmed = 0;
@@ -159,7 +176,11 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
             ObjectId? before = _cursor;
             (_cursor, ObjectId id) = (listed, listed.AtSnapshot(ObjectId.Head));
             bool isBeingDeleted = pg.Map.IsNamespacePurging(id.Pool, id.Namespace);
-            if (changed.Contains(id) || !(isBeingDeleted || IsObsolete(listed)) || !pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
+            if (
+                changed.Contains(id)
+                || !(isBeingDeleted || IsObsolete(listed))
+                || !pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
+            )
             {
                 continue;
             }
@@ -170,7 +191,8 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
                 continue; // Before snapshots were supported, a head did not link to its clones.
             }
 
-            // No client can see the trimmed clones, so trimming does not wait for the object to be idle. Some objects never are.
+            // No client can see the trimmed clones, so trimming does not wait for the object to be idle. Some objects
+            // never are.
             if (!isBeingDeleted && !locks.CanStartInternalWrite(id))
             {
                 (_isQueued, _isAtEnd) = (true, false);
@@ -209,7 +231,10 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
         {
             _hasSkipped = true;
         }
-        else if (pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && FindObsoleteClones(id, ref count) is { Length: > 0 } obsolete)
+        else if (
+            pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
+            && FindObsoleteClones(id, ref count) is { Length: > 0 } obsolete
+        )
         {
             _cursor = TrimSome(id, stat, obsolete, ref count) ? _cursor : before;
         }
@@ -227,12 +252,17 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
         return taken == obsolete.Length;
     }
 
-    /// <summary>Whether the object is a head or a clone of a live snapshot, in a namespace that is not being purged.</summary>
-    private bool IsInLiveGroup(ObjectId id) => !pg.Map.IsNamespacePurging(id.Pool, id.Namespace)
+    /// <summary>
+    /// Whether the object is a head or a clone of a live snapshot, in a namespace that is not being purged.
+    /// </summary>
+    private bool IsInLiveGroup(ObjectId id) =>
+        !pg.Map.IsNamespacePurging(id.Pool, id.Namespace)
         && (id.Snapshot == ObjectId.Head || pg.Map.GetSnapshots(id.Pool, id.Namespace).Contains(id.Snapshot));
 
     /// <summary>The clone of a removed snapshot may still serve older ones.</summary>
-    private bool IsObsolete(ObjectId id) => !IsInLiveGroup(id) && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
+    private bool IsObsolete(ObjectId id) =>
+        !IsInLiveGroup(id)
+        && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
         && !pg.Map.GetSnapshots(id.Pool, id.Namespace).HasAnyInRange(stat.Since, id.Snapshot);
 
     /// <summary>Finds the clones of an object that no live snapshot refers to.</summary>
@@ -245,13 +275,17 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
         return [.. older.Where(s => !live.HasAnyInRange(s.Stat.Since, s.Id.Snapshot)).Select(static s => s.Id)];
     }
 
-    private void Remove(ObjectId id, ObjectStat stat) => Submit(
-        new LogEntry(LogEntryKind.Delete, id, writeReplicator.NextVersion, stat.Version, default, pg.Now.UnixMs),
-        new StoreTransaction().Add(new RemoveObject(id)),
-        stat.IsWhiteout ? 0 : -1,
-        -(long)stat.Size);
+    private void Remove(ObjectId id, ObjectStat stat) =>
+        Submit(
+            new LogEntry(LogEntryKind.Delete, id, writeReplicator.NextVersion, stat.Version, default, pg.Now.UnixMs),
+            new StoreTransaction().Add(new RemoveObject(id)),
+            stat.IsWhiteout ? 0 : -1,
+            -(long)stat.Size
+        );
 
-    /// <summary>Removes the clones with a single log entry. A whiteout is removed together with its last clone.</summary>
+    /// <summary>
+    /// Removes the clones with a single log entry. A whiteout is removed together with its last clone.
+    /// </summary>
     private void TrimClones(ObjectId id, ObjectStat stat, ObjectId[] obsolete)
     {
         if (stat.IsWhiteout && ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Count() == obsolete.Length + 1)
@@ -260,14 +294,22 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
             return;
         }
 
-        var entry = new LogEntry(LogEntryKind.Modify, id, writeReplicator.NextVersion, stat.Version, default, pg.Now.UnixMs)
+        var entry = new LogEntry(
+            LogEntryKind.Modify,
+            id,
+            writeReplicator.NextVersion,
+            stat.Version,
+            default,
+            pg.Now.UnixMs
+        )
         {
             Changes = new ObjectChanges([], hasXattrs: !stat.IsWhiteout, hasOmap: false),
         };
         var changes = new StoreTransaction();
         for (int i = obsolete.Length - 1; i >= 0; i--)
         {
-            changes.Add(new RemoveObject(obsolete[i])); // Oldest first: each clone passes the data that it shares on to the next newer one.
+            // Oldest first: each clone passes the data that it shares on to the next newer one.
+            changes.Add(new RemoveObject(obsolete[i]));
         }
 
         if (!stat.IsWhiteout)
@@ -296,7 +338,8 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
 
     private void FinishScan()
     {
-        CancelReservation(); // The remaining objects may be unfound and waiting for an administrator. That must not block other PGs.
+        // The remaining objects may be unfound and waiting for an administrator. That must not block other PGs.
+        CancelReservation();
         if (!_hasSkipped)
         {
             TrimmedThrough = _scanEpoch;

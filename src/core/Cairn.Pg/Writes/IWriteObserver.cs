@@ -14,11 +14,14 @@ internal interface IWriteObserver
     /// <summary>Called after each round of commits, even an empty one, for work that waits on several writes.</summary>
     void OnCommitsProcessed();
 
-    /// <summary>Called when the interval ends before the write is committed. The next interval's log may or may not contain it.</summary>
+    /// <summary>
+    /// Called when the interval ends before the write is committed. The next interval's log may or may not contain it.
+    /// </summary>
     void OnInterrupted(InFlightWrite write);
 
     /// <summary>
-    /// Called when a replica has become full. Writes that are waiting for an object to be recovered there can now be rejected immediately.
+    /// Called when a replica has become full. Writes that are waiting for an object to be recovered there can now be
+    /// rejected immediately.
     /// </summary>
     void OnReplicaFull();
 }

@@ -24,8 +24,8 @@ internal sealed class InFlightWrite(RepOp message, List<(PeerId Copy, RepOp Shar
     public long SubmittedAtMs { get; } = submittedAtMs;
 
     /// <summary>
-    /// The replies to send once the write is committed: to the original request, to its resends, and to operations that observed its
-    /// effect.
+    /// The replies to send once the write is committed: to the original request, to its resends, and to operations that
+    /// observed its effect.
     /// </summary>
     public List<(long ConnectionToken, OsdOpReply Reply)> Replies { get; } = new(1);
 

@@ -12,13 +12,14 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Writes;
 
 /// <summary>
-/// Handles writes on a replica: logs and applies them in the primary's order, and acknowledges them when they are durable.
+/// Handles writes on a replica: logs and applies them in the primary's order, and acknowledges them when they are
+/// durable.
 /// </summary>
 internal sealed class ReplicaWriteHandler(PgContext pg)
 {
     /// <summary>
-    /// How many times a change of fullness is resent to the primary. The connection may break at that moment, and no other message may
-    /// follow.
+    /// How many times a change of fullness is resent to the primary. The connection may break at that moment, and no
+    /// other message may follow.
     /// </summary>
     private const int FullnessRepeats = 5;
 
@@ -37,7 +38,8 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
         {
             if (message.Entry.Version <= _durable)
             {
-                Reply(); // The write was resent because our reply was lost. If it is not durable yet, the reply follows later.
+                // The write was resent because our reply was lost. If it is not durable yet, the reply follows later.
+                Reply();
             }
 
             return;
@@ -49,11 +51,16 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
         }
 
         LogEntry entry = message.Entry.Changes is { IsAll: false, HasOmap: true } changes
-            ? message.Entry with { Changes = changes.WithOmapKeysOf(message.Transaction) }
+            ? message.Entry with
+            {
+                Changes = changes.WithOmapKeysOf(message.Transaction),
+            }
             : message.Entry;
         bool isDeferred = message.Have is not null || !pg.LastBackfill.Covers(entry.Object);
-        Invariant.Require(!message.LogOnly || isDeferred,
-            $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica");
+        Invariant.Require(
+            !message.LogOnly || isDeferred,
+            $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica"
+        );
         var transaction = new StoreTransaction();
         pg.Backend.BeginWrite(transaction);
         if (entry.Kind != LogEntryKind.LostRevert) // A revert refers to the primary's copy, which may differ from the local one.
@@ -86,7 +93,9 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
         Reply();
     }
 
-    /// <summary>Notifies the primary immediately that the store's fullness has changed, even without a write to acknowledge.</summary>
+    /// <summary>
+    /// Notifies the primary immediately that the store's fullness has changed, even without a write to acknowledge.
+    /// </summary>
     public void OnFullnessChanged()
     {
         _fullnessRepeats = FullnessRepeats;
@@ -105,8 +114,8 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
     }
 
     /// <summary>
-    /// Updates the missing set for a write. A change to a missing object arrives later with its recovery, unless an administrator marks the
-    /// object lost.
+    /// Updates the missing set for a write. A change to a missing object arrives later with its recovery, unless an
+    /// administrator marks the object lost.
     /// </summary>
     private void UpdateMissing(LogEntry entry, RepOp message, StoreTransaction transaction)
     {
@@ -141,7 +150,10 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
     {
         if (pg.State is ReplicaActive)
         {
-            pg.Send(pg.Interval.Primary, new RepOpReply(_durable, pg.Fullness == StoreFullness.Full) { Pg = pg.Id, Epoch = pg.Map.Epoch });
+            pg.Send(
+                pg.Interval.Primary,
+                new RepOpReply(_durable, pg.Fullness == StoreFullness.Full) { Pg = pg.Id, Epoch = pg.Map.Epoch }
+            );
         }
     }
 }

@@ -13,19 +13,21 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Writes;
 
 /// <summary>
-/// Replicates the primary's writes. Each is sent to every replica and submitted locally. Writes are committed in order, once they are
-/// durable on every replica.
+/// Replicates the primary's writes. Each is sent to every replica and submitted locally. Writes are committed in order,
+/// once they are durable on every replica.
 /// </summary>
-/// <remarks>Every replica makes writes durable in order, so its progress is a single version: the newest that it has.</remarks>
+/// <remarks>
+/// Every replica makes writes durable in order, so its progress is a single version: the newest that it has.
+/// </remarks>
 internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWriteObserver observer)
 {
     /// <summary>A long log is trimmed in steps, so that no single write waits for all of it.</summary>
     private const int MaxTrimBatches = 10;
 
     /// <summary>
-    /// The maximum size of a log that must fit in one message. A replica receives the log in one message, and reports its own log and
-    /// missing set in one. Each entry and each missing item is smaller on the wire than the entry is in memory. A longer message could
-    /// never be delivered.
+    /// The maximum size of a log that must fit in one message. A replica receives the log in one message, and reports
+    /// its own log and missing set in one. Each entry and each missing item is smaller on the wire than the entry is in
+    /// memory. A longer message could never be delivered.
     /// </summary>
     private const long MaxLogBytesSent = ObjectLimits.MaxMessageHeaderBytes / 2;
 
@@ -42,7 +44,9 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     /// <summary>See <see cref="DeferCleanUntilCommitted"/>.</summary>
     public bool IsAwaitedVersionCommitted => _inFlight.Count == 0 || Committed >= _awaited;
 
-    /// <summary>The input that submitted the newest write. The write is visible in the catalog from the next input on.</summary>
+    /// <summary>
+    /// The input that submitted the newest write. The write is visible in the catalog from the next input on.
+    /// </summary>
     public ulong LastWriteInput { get; private set; }
 
     public int InFlightCount => _inFlight.Count;
@@ -77,8 +81,13 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     /// <param name="localChanges">Changes for the primary only, which must be stored atomically with the entry.</param>
     /// <param name="shards">The changes of each shard, if they differ. They replace <paramref name="changes"/>.</param>
     public InFlightWrite Submit(
-        LogEntry entry, StoreTransaction changes, long objectDelta, long byteDelta, StoreTransaction? localChanges = null,
-        StoreTransaction[]? shards = null)
+        LogEntry entry,
+        StoreTransaction changes,
+        long objectDelta,
+        long byteDelta,
+        StoreTransaction? localChanges = null,
+        StoreTransaction[]? shards = null
+    )
     {
         Invariant.Require(pg.IsActive, $"pg {pg.Id} must be active before it accepts writes");
         Eversion previous = pg.Log.Head;
@@ -117,15 +126,20 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
 
     /// <summary>Submits a write that no client requested.</summary>
     public InFlightWrite SubmitInternal(
-        LogEntry entry, StoreTransaction changes, long objectDelta, long byteDelta, StoreTransaction? localChanges = null)
+        LogEntry entry,
+        StoreTransaction changes,
+        long objectDelta,
+        long byteDelta,
+        StoreTransaction? localChanges = null
+    )
     {
         locks.RecordWrite(entry);
         return Submit(entry, changes, objectDelta, byteDelta, localChanges);
     }
 
     /// <summary>
-    /// Keeps the PG from becoming clean until the entries up to this version, which discard missing objects, are committed. Until then they
-    /// may be rolled back, and the OSDs that have those objects would be needed again.
+    /// Keeps the PG from becoming clean until the entries up to this version, which discard missing objects, are
+    /// committed. Until then they may be rolled back, and the OSDs that have those objects would be needed again.
     /// </summary>
     public void DeferCleanUntilCommitted(Eversion version) => _awaited = version;
 
@@ -185,7 +199,9 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         return null;
     }
 
-    /// <summary>Resends the writes that a replica has not acknowledged in time, since either the write or the reply was lost.</summary>
+    /// <summary>
+    /// Resends the writes that a replica has not acknowledged in time, since either the write or the reply was lost.
+    /// </summary>
     public void OnTick()
     {
         if (_isCommitPostponed)
@@ -253,7 +269,10 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         foreach (PeerId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
-            RepOp repOp = GetRepOpForPeer(peer, shards is null ? write : write with { Transaction = shards[osd.Shard.Value] });
+            RepOp repOp = GetRepOpForPeer(
+                peer,
+                shards is null ? write : write with { Transaction = shards[osd.Shard.Value] }
+            );
             pg.Send(osd, repOp);
             if (repOp.Have is { } have)
             {
@@ -274,8 +293,8 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     }
 
     /// <summary>
-    /// Trims the log. It is kept short while the PG is clean, and otherwise as long as the memory budget allows. Only committed entries are
-    /// trimmed, because writes in flight may still have to be rolled back.
+    /// Trims the log. It is kept short while the PG is clean, and otherwise as long as the memory budget allows. Only
+    /// committed entries are trimmed, because writes in flight may still have to be rolled back.
     /// </summary>
     /// <returns>The newest version whose dup was dropped, or null.</returns>
     private Eversion? TrimPgLog()
@@ -300,13 +319,18 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
 
         excess = Math.Min(excess, MaxTrimBatches * options.LogTrimBatch);
         Eversion to = pg.Log.GetVersionAt(excess - 1);
-        return pg.Log.TrimTo(to < Committed ? to : Committed > pg.Log.Tail ? Committed : pg.Log.Tail, pg.Options.DupsTracked);
+        return pg.Log.TrimTo(
+            to < Committed ? to
+                : Committed > pg.Log.Tail ? Committed
+                : pg.Log.Tail,
+            pg.Options.DupsTracked
+        );
     }
 
     /// <summary>
-    /// Returns the part of a write that a replica receives. A replica that does not have the object yet only logs the change. If backfill
-    /// has not reached the object, nothing else is needed. If the object is missing on the replica, the change is added to what it is
-    /// missing and is pushed during recovery.
+    /// Returns the part of a write that a replica receives. A replica that does not have the object yet only logs the
+    /// change. If backfill has not reached the object, nothing else is needed. If the object is missing on the replica,
+    /// the change is added to what it is missing and is pushed during recovery.
     /// </summary>
     private static RepOp GetRepOpForPeer(Peer peer, RepOp write)
     {
@@ -317,7 +341,12 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         }
 
         return entry.Kind == LogEntryKind.Modify && peer.Missing!.TryGet(entry.Object, out MissingItem item)
-            ? write with { Transaction = new StoreTransaction(), LogOnly = true, Have = item.Have }
+            ? write with
+            {
+                Transaction = new StoreTransaction(),
+                LogOnly = true,
+                Have = item.Have,
+            }
             : write;
     }
 }

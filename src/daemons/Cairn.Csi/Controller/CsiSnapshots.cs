@@ -5,8 +5,8 @@ using Grpc.Core;
 namespace Cairn.Csi.Controller;
 
 /// <summary>
-/// Single and group snapshots. A group is the set of snapshots that have its name, so it needs no record of its own, and its ID is
-/// FSID/NAME.
+/// Single and group snapshots. A group is the set of snapshots that have its name, so it needs no record of its own,
+/// and its ID is FSID/NAME.
 /// </summary>
 internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions options)
 {
@@ -15,9 +15,16 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
 
     /// <summary>Creates one snapshot of the volumes, unless an earlier call has done so.</summary>
     public async Task<VolumeSnapshot[]> CreateAsync(
-        string name, IEnumerable<string> volumes, IDictionary<string, string> parameters, CancellationToken token)
+        string name,
+        IEnumerable<string> volumes,
+        IDictionary<string, string> parameters,
+        CancellationToken token
+    )
     {
-        CsiId[] sources = [.. volumes.DefaultIfEmpty("").Select(static v => ClusterVolumes.Parse(v, "a source volume ID")).Distinct()];
+        CsiId[] sources =
+        [
+            .. volumes.DefaultIfEmpty("").Select(static v => ClusterVolumes.Parse(v, "a source volume ID")).Distinct(),
+        ];
         if (VolumeParameters.GetOwn(parameters).FirstOrDefault().Key is { } unknown)
         {
             throw Invalid($"unknown parameter '{unknown}': snapshots have none");
@@ -34,9 +41,11 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
         foreach (CsiId source in sources)
         {
             VolumePool pool = await cluster.OpenPoolAsync(source, token);
-            targets.Add(options.Pools.Contains(pool.Name)
-                ? (pool, source.Reference)
-                : throw Refused($"pool '{pool.Name}' is not one of the driver's pools"));
+            targets.Add(
+                options.Pools.Contains(pool.Name)
+                    ? (pool, source.Reference)
+                    : throw Refused($"pool '{pool.Name}' is not one of the driver's pools")
+            );
         }
 
         try
@@ -45,7 +54,8 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
         }
         catch (VolumeExistsException e)
         {
-            throw Error(StatusCode.Aborted, e.Message); // An attempt that timed out has completed after all. The next one finds it.
+            // An attempt that timed out has completed after all. The next one finds it.
+            throw Error(StatusCode.Aborted, e.Message);
         }
     }
 
@@ -56,7 +66,10 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
         foreach (string pool in options.Pools)
         {
             found.AddRange(
-                await (await cluster.Admin.Volumes.OpenPoolAsync(pool, token)).Snapshots.ListNamedAsync(name, token).ToListAsync(token));
+                await (await cluster.Admin.Volumes.OpenPoolAsync(pool, token))
+                    .Snapshots.ListNamedAsync(name, token)
+                    .ToListAsync(token)
+            );
         }
 
         return [.. found];
@@ -66,23 +79,32 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
     public async Task<VolumeSnapshot[]> ListAsync(CsiId? id, CancellationToken token)
     {
         IReadOnlyList<VolumeSnapshot> all = [];
-        await cluster.IfExistsAsync(id, async (pool, found) => all = await pool.Snapshots.ListAsync(found.Reference, token), token);
+        await cluster.IfExistsAsync(
+            id,
+            async (pool, found) => all = await pool.Snapshots.ListAsync(found.Reference, token),
+            token
+        );
         return [.. all.Where(s => id!.Snapshot == 0 ? s.Name.Length > 0 : s.Id == id.Snapshot)];
     }
 
     public Task RemoveAsync(CsiId id, CancellationToken token) =>
-        cluster.IfExistsAsync(id, (pool, _) => pool.Provisioning.RemoveSnapshotAsync(id.Reference, $"{id.Snapshot}", token), token);
+        cluster.IfExistsAsync(
+            id,
+            (pool, _) => pool.Provisioning.RemoveSnapshotAsync(id.Reference, $"{id.Snapshot}", token),
+            token
+        );
 
     public string GetGroupId(VolumeSnapshot snapshot) =>
         snapshot.Name.StartsWith(GroupPrefix, StringComparison.Ordinal) ? $"{cluster.Admin.Fsid}/{snapshot.Name}" : "";
 
-    public Wire.Snapshot ToWire(VolumeSnapshot snapshot) => new()
-    {
-        SnapshotId = $"{cluster.GetId(snapshot.Volume)}",
-        SourceVolumeId = $"{cluster.GetId(snapshot.Volume) with { Snapshot = 0 }}",
-        GroupSnapshotId = GetGroupId(snapshot),
-        SizeBytes = ControllerService.GetCapacity(snapshot.Volume),
-        CreationTime = Timestamp.FromDateTimeOffset(snapshot.Created),
-        ReadyToUse = true,
-    };
+    public Wire.Snapshot ToWire(VolumeSnapshot snapshot) =>
+        new()
+        {
+            SnapshotId = $"{cluster.GetId(snapshot.Volume)}",
+            SourceVolumeId = $"{cluster.GetId(snapshot.Volume) with { Snapshot = 0 }}",
+            GroupSnapshotId = GetGroupId(snapshot),
+            SizeBytes = ControllerService.GetCapacity(snapshot.Volume),
+            CreationTime = Timestamp.FromDateTimeOffset(snapshot.Created),
+            ReadyToUse = true,
+        };
 }

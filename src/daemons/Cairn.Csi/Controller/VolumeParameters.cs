@@ -22,43 +22,69 @@ internal static class VolumeParameters
         : pools.Contains(pool) ? pool
         : throw Invalid($"pool '{pool}' is not one of the driver's pools ({string.Join(", ", pools)})");
 
-    public static bool IsEncrypted(IDictionary<string, string> parameters) => parameters.TryGetValue(EncryptedKey, out string? text)
-        && (bool.TryParse(text, out bool value) ? value
-            : throw Invalid($"invalid value '{text}' for {EncryptedKey}: expected true or false"));
+    public static bool IsEncrypted(IDictionary<string, string> parameters) =>
+        parameters.TryGetValue(EncryptedKey, out string? text)
+        && (
+            bool.TryParse(text, out bool value)
+                ? value
+                : throw Invalid($"invalid value '{text}' for {EncryptedKey}: expected true or false")
+        );
 
     /// <param name="mutable">The parameters that can be changed later. They take precedence.</param>
-    public static VolumeSettings GetLimits(IDictionary<string, string> parameters, IDictionary<string, string> mutable) =>
-        GetOwn(parameters).Where(static p => p.Key is not (PoolKey or EncryptedKey)).Concat(GetOwn(mutable)).Aggregate(
-            new VolumeSettings(),
-            static (settings, p) => p.Key switch
-            {
-                "iops" => settings with { OperationsPerSecond = ParseCount(p.Value) ?? throw CreateInvalidValueError(p, "1000") },
-                // Kubernetes writes mebibytes as Mi.
-                "bps" => settings with
+    public static VolumeSettings GetLimits(
+        IDictionary<string, string> parameters,
+        IDictionary<string, string> mutable
+    ) =>
+        GetOwn(parameters)
+            .Where(static p => p.Key is not (PoolKey or EncryptedKey))
+            .Concat(GetOwn(mutable))
+            .Aggregate(new VolumeSettings(), static (settings, p) => p.Key switch
                 {
-                    BytesPerSecond = QuantityParser.ParseBytes(p.Value.EndsWith('i') ? p.Value + "B" : p.Value)
-                        ?? throw CreateInvalidValueError(p, "100Mi"),
-                },
-                _ => throw Invalid($"unknown parameter '{p.Key}': expected iops or bps, or in a storage class, pool or encrypted"),
-            });
+                    "iops" => settings with
+                    {
+                        OperationsPerSecond = ParseCount(p.Value) ?? throw CreateInvalidValueError(p, "1000"),
+                    },
+                    // Kubernetes writes mebibytes as Mi.
+                    "bps" => settings with
+                    {
+                        BytesPerSecond = QuantityParser.ParseBytes(p.Value.EndsWith('i') ? p.Value + "B" : p.Value)
+                            ?? throw CreateInvalidValueError(p, "100Mi"),
+                    },
+                    _ => throw Invalid(
+                        $"unknown parameter '{p.Key}': expected iops or bps, or in a storage class, pool or encrypted"
+                    ),
+                });
 
-    public static IEnumerable<KeyValuePair<string, string>> GetOwn(IDictionary<string, string> parameters) => parameters
-        .Where(static p => !p.Key.StartsWith(SidecarPrefix, StringComparison.Ordinal)).OrderBy(static p => p.Key, StringComparer.Ordinal);
+    public static IEnumerable<KeyValuePair<string, string>> GetOwn(IDictionary<string, string> parameters) =>
+        parameters
+            .Where(static p => !p.Key.StartsWith(SidecarPrefix, StringComparison.Ordinal))
+            .OrderBy(static p => p.Key, StringComparer.Ordinal);
 
-    /// <summary>Returns the smallest possible size in the range, or a default if the range has no lower bound.</summary>
+    /// <summary>
+    /// Returns the smallest possible size in the range, or a default if the range has no lower bound.
+    /// </summary>
     public static long GetSize(CapacityRange? range, long minBytes)
     {
-        (long required, long limit) = (range?.RequiredBytes ?? 0, range?.LimitBytes is { } bytes and not 0 ? bytes : MaxBytes);
+        (long required, long limit) = (
+            range?.RequiredBytes ?? 0,
+            range?.LimitBytes is { } bytes and not 0 ? bytes : MaxBytes
+        );
         if (required < 0 || limit < 0)
         {
             throw Invalid("the capacity must not be negative");
         }
 
-        long wanted = Math.Max(required > 0 ? required : Math.Min(DefaultBytes, limit & -VolumePool.BlockBytes), minBytes);
+        long wanted = Math.Max(
+            required > 0 ? required : Math.Min(DefaultBytes, limit & -VolumePool.BlockBytes),
+            minBytes
+        );
         long size = (Math.Min(wanted, MaxBytes + 1) + VolumePool.BlockBytes - 1) & -VolumePool.BlockBytes;
         return size <= Math.Min(limit, MaxBytes)
             ? size
-            : throw Error(StatusCode.OutOfRange, $"the volume needs {wanted} bytes in blocks of 4 KiB, but is limited to {limit} bytes");
+            : throw Error(
+                StatusCode.OutOfRange,
+                $"the volume needs {wanted} bytes in blocks of 4 KiB, but is limited to {limit} bytes"
+            );
     }
 
     public static bool Contains(CapacityRange? range, long size) =>
@@ -68,5 +94,7 @@ internal static class VolumeParameters
         long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : null;
 
     private static RpcException CreateInvalidValueError(KeyValuePair<string, string> parameter, string example) =>
-        Invalid($"invalid value '{parameter.Value}' for {parameter.Key}: expected a limit such as {example}, or 0 for none");
+        Invalid(
+            $"invalid value '{parameter.Value}' for {parameter.Key}: expected a limit such as {example}, or 0 for none"
+        );
 }

@@ -10,9 +10,9 @@ using CertificateRequest = System.Security.Cryptography.X509Certificates.Certifi
 namespace Cairn.Csi.Enrollment;
 
 /// <summary>
-/// Gives each node a key of its own, without any secret that nodes share. The node plugin submits a CertificateSigningRequest, in which the
-/// API server records the service account and the node of the submitting pod. The controller takes the client's name from that record
-/// alone, so a node cannot obtain the identity of another.
+/// Gives each node a key of its own, without any secret that nodes share. The node plugin submits a
+/// CertificateSigningRequest, in which the API server records the service account and the node of the submitting pod.
+/// The controller takes the client's name from that record alone, so a node cannot obtain the identity of another.
 /// </summary>
 /// <param name="driver">The driver's name, which is part of the signer's name.</param>
 /// <param name="prefix">The prefix of the nodes' client IDs.</param>
@@ -26,12 +26,18 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
 
     private string Signer => $"{driver}/node";
 
-    /// <summary>A client ID cannot contain dots, and a node name cannot contain underscores or consecutive dots.</summary>
-    public static string GetClientName(string prefix, string node) => "client." + ((prefix + node.Replace('.', '_')) switch
-    {
-        { Length: <= MaxIdLength } id => id,
-        var id => $"{id[..(MaxIdLength - 34)]}__{CsiId.Hash(node)}",
-    });
+    /// <summary>
+    /// A client ID cannot contain dots, and a node name cannot contain underscores or consecutive dots.
+    /// </summary>
+    public static string GetClientName(string prefix, string node) =>
+        "client."
+        + (
+            (prefix + node.Replace('.', '_')) switch
+            {
+                { Length: <= MaxIdLength } id => id,
+                var id => $"{id[..(MaxIdLength - 34)]}__{CsiId.Hash(node)}",
+            }
+        );
 
     /// <summary>Generates this node's key, and waits for its certificate.</summary>
     /// <exception cref="IOException">The request was denied or not answered.</exception>
@@ -42,7 +48,12 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
         JsonNode request = new JsonObject
         {
             ["metadata"] = new JsonObject { ["generateName"] = "cairn-node-" },
-            ["spec"] = new JsonObject { ["signerName"] = Signer, ["request"] = Encode(pem), ["usages"] = new JsonArray("client auth") },
+            ["spec"] = new JsonObject
+            {
+                ["signerName"] = Signer,
+                ["request"] = Encode(pem),
+                ["usages"] = new JsonArray("client auth"),
+            },
         };
         string name = (string)(await api.SendAsync(HttpMethod.Post, "", request, token))["metadata"]!["name"]!;
         for (int poll = 0; poll < MaxPolls; poll++)
@@ -55,32 +66,51 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
                 return;
             }
 
-            if (status?["conditions"]?.AsArray().FirstOrDefault(static c => (string?)c!["type"] != "Approved") is { } denial)
+            if (
+                status?["conditions"]?.AsArray().FirstOrDefault(static c => (string?)c!["type"] != "Approved") is
+                { } denial
+            )
             {
                 throw new IOException($"the certificate signing request {name} was denied: {denial["message"]}");
             }
         }
 
-        throw new IOException($"the certificate signing request {name} was not answered; check the log of the cairn-csi controller");
+        throw new IOException(
+            $"the certificate signing request {name} was not answered; check the log of the cairn-csi controller"
+        );
     }
 
     /// <summary>Answers requests until it is stopped.</summary>
     /// <param name="account">The user name of the node plugin's service account.</param>
     public async Task ServeAsync(CairnAdmin admin, string account, ILogger logger, CancellationToken stopping)
     {
-        for (TimeSpan delay = TimeSpan.Zero; !stopping.IsCancellationRequested;)
+        for (TimeSpan delay = TimeSpan.Zero; !stopping.IsCancellationRequested; )
         {
             try
             {
                 await Task.Delay(delay, time, stopping);
                 delay = 2 * PollInterval;
-                JsonNode list = await api.SendAsync(HttpMethod.Get, $"?fieldSelector=spec.signerName={Signer}", null, stopping);
+                JsonNode list = await api.SendAsync(
+                    HttpMethod.Get,
+                    $"?fieldSelector=spec.signerName={Signer}",
+                    null,
+                    stopping
+                );
 
-                // Only a node's newest request still has a pod that waits for it. Answering an older one would revoke that pod's key.
-                foreach (JsonNode request in list["items"]!.AsArray().OfType<JsonNode>()
-                    .OrderByDescending(static r => (string?)r["metadata"]!["creationTimestamp"], StringComparer.Ordinal)
-                    .DistinctBy(static r => ((string?)r["spec"]!["username"], GetNode(r)))
-                    .Where(static r => r["status"]?["conditions"] is null).ToArray())
+                // Only a node's newest request still has a pod that waits for it. Answering an older one would revoke
+                // that pod's key.
+                foreach (
+                    JsonNode request in list["items"]!
+                        .AsArray()
+                        .OfType<JsonNode>()
+                        .OrderByDescending(
+                            static r => (string?)r["metadata"]!["creationTimestamp"],
+                            StringComparer.Ordinal
+                        )
+                        .DistinctBy(static r => ((string?)r["spec"]!["username"], GetNode(r)))
+                        .Where(static r => r["status"]?["conditions"] is null)
+                        .ToArray()
+                )
                 {
                     await AnswerAsync(admin, request, account, logger, stopping);
                 }
@@ -104,16 +134,36 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
     private static string Decode(JsonNode bytes) => Encoding.UTF8.GetString(Convert.FromBase64String((string)bytes!));
 
     private static void AddCondition(JsonNode request, string type, string message) =>
-        ((request["status"] ??= new JsonObject())["conditions"] ??= new JsonArray()).AsArray().Add(
-            (JsonNode)new JsonObject { ["type"] = type, ["status"] = "True", ["reason"] = "CairnController", ["message"] = message });
+        ((request["status"] ??= new JsonObject())["conditions"] ??= new JsonArray())
+            .AsArray()
+            .Add(
+                (JsonNode)
+                    new JsonObject
+                    {
+                        ["type"] = type,
+                        ["status"] = "True",
+                        ["reason"] = "CairnController",
+                        ["message"] = message,
+                    }
+            );
 
-    private async Task AnswerAsync(CairnAdmin admin, JsonNode request, string account, ILogger logger, CancellationToken token)
+    private async Task AnswerAsync(
+        CairnAdmin admin,
+        JsonNode request,
+        string account,
+        ILogger logger,
+        CancellationToken token
+    )
     {
         string name = (string)request["metadata"]!["name"]!;
         string? node = (string?)request["spec"]!["username"] == account ? GetNode(request) : null;
         AddCondition(
-            request, node is null ? "Denied" : "Approved",
-            node is null ? $"the requester is not a pod of {account}, or Kubernetes is older than 1.30" : $"for node {node}");
+            request,
+            node is null ? "Denied" : "Approved",
+            node is null
+                ? $"the requester is not a pod of {account}, or Kubernetes is older than 1.30"
+                : $"for node {node}"
+        );
 
         // The update fails if another controller has been faster, so only one of them issues a certificate.
         request = await api.SendAsync(HttpMethod.Put, $"/{name}/approval", request, token);
@@ -126,7 +176,9 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
         {
             string pem = Decode(request["spec"]!["request"]!);
             PublicKey key = CertificateRequest.LoadSigningRequestPem(pem, HashAlgorithmName.SHA256).PublicKey;
-            request["status"]!["certificate"] = Encode(await admin.Auth.IssueVolumeHostAsync(GetClientName(prefix, node), key, token));
+            request["status"]!["certificate"] = Encode(
+                await admin.Auth.IssueVolumeHostAsync(GetClientName(prefix, node), key, token)
+            );
             logger.NodeEnrolled(GetClientName(prefix, node));
         }
         catch (Exception e) when (e is CryptographicException or NotSupportedException || CsiCommandLine.IsExpected(e))

@@ -7,23 +7,40 @@ namespace Cairn.Csi.Node;
 /// <summary>Creates, mounts and grows the file systems on attached volumes. It never repairs one.</summary>
 internal sealed class FileSystems(string defaultType, ILogger logger)
 {
-    /// <summary>The offset of sb_inprogress in the superblock of XFS. mkfs.xfs writes the superblock first, and clears this last.</summary>
+    /// <summary>
+    /// The offset of sb_inprogress in the superblock of XFS. mkfs.xfs writes the superblock first, and clears this
+    /// last.
+    /// </summary>
     private const int XfsInProgressOffset = 126;
 
     /// <summary>Creates a file system if the volume holds no data.</summary>
     /// <remarks>
-    /// A probe that finds no file system proves nothing: a read may have failed, or the superblock may be damaged. Only the cluster can
-    /// prove that the volume is empty. From then on it is flagged until mkfs has completed, so that an interrupted mkfs can be repeated.
+    /// A probe that finds no file system proves nothing: a read may have failed, or the superblock may be damaged. Only
+    /// the cluster can prove that the volume is empty. From then on it is flagged until mkfs has completed, so that an
+    /// interrupted mkfs can be repeated.
     /// </remarks>
     /// <param name="wanted">The type of the file system, or an empty string for any.</param>
     /// <returns>The type of the file system on the device.</returns>
     public async Task<string> EnsureFormattedAsync(
-        VolumePool pool, VolumeInfo volume, VolumeAttachment device, string wanted, CancellationToken token)
+        VolumePool pool,
+        VolumeInfo volume,
+        VolumeAttachment device,
+        string wanted,
+        CancellationToken token
+    )
     {
         // Unlike blkid, this fails if the block with the superblocks cannot be read.
-        string inProgress = await Tool.RunAsync(["od", "-An", "-tu1", $"-j{XfsInProgressOffset}", "-N1", device.Device], token);
-        string? found = await Tool.TryRunAsync(["blkid", "-p", "-ovalue", "-sTYPE", "-sPTTYPE", device.Device], notFound: 2, token);
-        // The unwritten parts of an encrypted volume read as noise, in which blkid finds an Atari partition table now and then.
+        string inProgress = await Tool.RunAsync(
+            ["od", "-An", "-tu1", $"-j{XfsInProgressOffset}", "-N1", device.Device],
+            token
+        );
+        string? found = await Tool.TryRunAsync(
+            ["blkid", "-p", "-ovalue", "-sTYPE", "-sPTTYPE", device.Device],
+            notFound: 2,
+            token
+        );
+        // The unwritten parts of an encrypted volume read as noise, in which blkid finds an Atari partition table now
+        // and then.
         found = device.Encrypted is not null && found == "atari" ? null : found;
         bool isIncomplete = found is null || (found == "xfs" && inProgress != "0" && volume.IsFormatting);
         if (isIncomplete && device.IsReadOnly)
@@ -52,14 +69,26 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
 
         return found is "ext4" or "xfs" && (wanted.Length == 0 || wanted == found)
             ? found
-            : throw Refused($"volume {volume} contains '{found}' instead of {(wanted.Length > 0 ? wanted : "ext4 or xfs")}");
+            : throw Refused(
+                $"volume {volume} contains '{found}' instead of {(wanted.Length > 0 ? wanted : "ext4 or xfs")}"
+            );
     }
 
     public static async Task MountAsync(
-        VolumeAttachment device, string type, string path, IEnumerable<string> flags, CancellationToken token)
+        VolumeAttachment device,
+        string type,
+        string path,
+        IEnumerable<string> flags,
+        CancellationToken token
+    )
     {
         // A clone of an XFS file system has the same UUID as its source, which may be mounted on this node too.
-        string[] options = [device.IsReadOnly ? "ro" : "rw", .. type == "xfs" ? ["nouuid"] : Array.Empty<string>(), .. flags];
+        string[] options =
+        [
+            device.IsReadOnly ? "ro" : "rw",
+            .. type == "xfs" ? ["nouuid"] : Array.Empty<string>(),
+            .. flags,
+        ];
         try
         {
             await Tool.RunAsync(["mount", "-t", type, "-o", string.Join(',', options), device.Device, path], token);
@@ -68,7 +97,8 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
         {
             throw Refused(
                 $"{e.Message} If volume {device.Volume} was not unmounted cleanly, its journal must be replayed: mount it read-write once, "
-                + "or add the mount option norecovery, which may hide its latest changes");
+                    + "or add the mount option norecovery, which may hide its latest changes"
+            );
         }
     }
 
@@ -79,11 +109,18 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
     private static async Task RequireEmptyAsync(VolumePool pool, VolumeInfo volume, long start, CancellationToken token)
     {
         await using Volume content = await pool.OpenAsync(volume, readOnly: true, token);
-        if (await content.MapAsync(start, content.Size - start, token).AnyAsync(static e => e.IsData, token).AsTask().WaitAsync(token))
+        if (
+            await content
+                .MapAsync(start, content.Size - start, token)
+                .AnyAsync(static e => e.IsData, token)
+                .AsTask()
+                .WaitAsync(token)
+        )
         {
             throw Refused(
                 $"no file system was found on volume {volume}, but it contains data, so it was not formatted; "
-                + $"if this persists, stop the pod and examine the volume on a host with 'cairn volume attach {volume}'");
+                    + $"if this persists, stop the pod and examine the volume on a host with 'cairn volume attach {volume}'"
+            );
         }
     }
 }

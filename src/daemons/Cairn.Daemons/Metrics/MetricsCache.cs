@@ -1,7 +1,8 @@
 namespace Cairn.Daemons.Metrics;
 
 /// <summary>
-/// Caches a reply for one second and computes only one at a time, so that unauthenticated callers cannot keep the daemon busy.
+/// Caches a reply for one second and computes only one at a time, so that unauthenticated callers cannot keep the
+/// daemon busy.
 /// </summary>
 internal sealed class MetricsCache(Func<CancellationToken, Task<MetricsReply>> render, TimeProvider time)
 {

@@ -13,18 +13,21 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Daemons.Metrics;
 
 /// <summary>
-/// Serves metrics over plain HTTP without authentication, as Prometheus expects. It has its own server, because the daemon must keep
-/// running if this one cannot listen. In that case it logs the reason and retries.
+/// Serves metrics over plain HTTP without authentication, as Prometheus expects. It has its own server, because the
+/// daemon must keep running if this one cannot listen. In that case it logs the reason and retries.
 /// </summary>
 /// <param name="host">The host name or address at which others reach this daemon.</param>
-/// <param name="getAddress">Returns the address to listen on, or null to disable the endpoint. The result may change at any time.</param>
+/// <param name="getAddress">
+/// Returns the address to listen on, or null to disable the endpoint. The result may change at any time.
+/// </param>
 /// <param name="pages">The pages by path, such as <c>/metrics</c>.</param>
 public sealed class MetricsEndpoint(
     string host,
     Func<HostPort?> getAddress,
     IReadOnlyDictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages,
     TimeProvider time,
-    ILogger logger)
+    ILogger logger
+)
 {
     private const int MaxConnections = 64;
 
@@ -33,8 +36,11 @@ public sealed class MetricsEndpoint(
     /// <summary>A client that is still reading after this time can retry.</summary>
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(1);
 
-    private readonly Dictionary<string, MetricsCache> _pages =
-        pages.ToDictionary(static p => p.Key, p => new MetricsCache(p.Value, time), StringComparer.Ordinal);
+    private readonly Dictionary<string, MetricsCache> _pages = pages.ToDictionary(
+        static p => p.Key,
+        p => new MetricsCache(p.Value, time),
+        StringComparer.Ordinal
+    );
     private CancellationToken _stopping;
     private WebApplication? _server;
 
@@ -44,7 +50,9 @@ public sealed class MetricsEndpoint(
     /// <summary>The reason why the endpoint cannot listen, or an empty string if there is no problem.</summary>
     public string Problem { get; private set; } = "";
 
-    /// <summary>Returns the address on which a daemon should serve metrics, according to <c>metrics</c> and <c>metrics_addr</c>.</summary>
+    /// <summary>
+    /// Returns the address on which a daemon should serve metrics, according to <c>metrics</c> and <c>metrics_addr</c>.
+    /// </summary>
     /// <param name="grpc">The daemon's gRPC address.</param>
     /// <param name="port">The daemon's default metrics port.</param>
     public static HostPort? GetConfiguredAddress(CairnConfig config, HostPort grpc, int port) =>
@@ -53,19 +61,23 @@ public sealed class MetricsEndpoint(
         : GetDefaultAddress(grpc, port);
 
     /// <summary>
-    /// Returns the default address. On loopback it uses any free port, because all daemons share that address, possibly with other
-    /// clusters.
+    /// Returns the default address. On loopback it uses any free port, because all daemons share that address, possibly
+    /// with other clusters.
     /// </summary>
     public static HostPort GetDefaultAddress(HostPort grpc, int port)
     {
-        bool isLoopback = grpc.Host == "localhost" || (IPAddress.TryParse(grpc.Host, out IPAddress? ip) && IPAddress.IsLoopback(ip));
+        bool isLoopback =
+            grpc.Host == "localhost" || (IPAddress.TryParse(grpc.Host, out IPAddress? ip) && IPAddress.IsLoopback(ip));
         return grpc with { Port = isLoopback || port > ushort.MaxValue ? 0 : port };
     }
 
     /// <summary>Replaces a wildcard address, which cannot be connected to, with the host.</summary>
     public static HostPort GetAdvertisedAddress(HostPort bound, string host) =>
         IPAddress.TryParse(bound.Host, out IPAddress? ip) && (ip.Equals(IPAddress.Any) || ip.Equals(IPAddress.IPv6Any))
-            ? bound with { Host = host }
+            ? bound with
+            {
+                Host = host,
+            }
             : bound;
 
     /// <summary>Listens on the configured address until canceled.</summary>
@@ -85,8 +97,7 @@ public sealed class MetricsEndpoint(
                     Problem = next is { } address ? await StartListeningAsync(address, stop) : "";
                     current = next;
                 }
-            }
-            while (await timer.WaitForNextTickAsync(stop));
+            } while (await timer.WaitForNextTickAsync(stop));
         }
         finally
         {
@@ -132,22 +143,28 @@ public sealed class MetricsEndpoint(
 
     private WebApplication BuildServer(IPEndPoint address)
     {
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
+            new WebApplicationOptions { ApplicationName = "cairn" }
+        );
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
-            kestrel.Limits.MaxConcurrentConnections = 2 * MaxConnections; // A connection that was aborted still counts for a moment.
+
+            // A connection that was aborted still counts for a moment.
+            kestrel.Limits.MaxConcurrentConnections = 2 * MaxConnections;
             kestrel.Limits.MaxRequestBodySize = 0;
             kestrel.Listen(address, static listen =>
             {
                 listen.Protocols = HttpProtocols.Http1;
                 AnonymousConnectionPool connections = new(MaxConnections);
-                listen.Use(next => async connection =>
-                {
-                    using IDisposable slot = connections.Add(connection.RemoteEndPoint, connection.Abort);
-                    await next(connection);
-                });
+                listen.Use(next =>
+                    async connection =>
+                    {
+                        using IDisposable slot = connections.Add(connection.RemoteEndPoint, connection.Abort);
+                        await next(connection);
+                    }
+                );
             });
         });
         builder.Services.AddSingleton<IHostLifetime, NoopHostLifetime>();
@@ -158,10 +175,15 @@ public sealed class MetricsEndpoint(
 
     private async Task HandleRequestAsync(HttpContext context)
     {
-        MetricsReply reply = !HttpMethods.IsGet(context.Request.Method)
-            ? MetricsReply.FromError(StatusCodes.Status405MethodNotAllowed, "method not allowed; use GET")
-            : _pages.TryGetValue(context.Request.Path.Value ?? "", out MetricsCache? page) ? await page.GetAsync(_stopping)
-            : MetricsReply.FromError(StatusCodes.Status404NotFound, $"not found; available paths: {string.Join(" and ", _pages.Keys)}");
+        MetricsReply reply =
+            !HttpMethods.IsGet(context.Request.Method)
+                ? MetricsReply.FromError(StatusCodes.Status405MethodNotAllowed, "method not allowed; use GET")
+            : _pages.TryGetValue(context.Request.Path.Value ?? "", out MetricsCache? page)
+                ? await page.GetAsync(_stopping)
+            : MetricsReply.FromError(
+                StatusCodes.Status404NotFound,
+                $"not found; available paths: {string.Join(" and ", _pages.Keys)}"
+            );
         context.Response.StatusCode = reply.Status;
         context.Response.ContentType = reply.ContentType;
         context.Response.ContentLength = reply.Body.Length;

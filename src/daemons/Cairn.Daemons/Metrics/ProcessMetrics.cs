@@ -17,7 +17,8 @@ public static class ProcessMetrics
             .Add(1, ("ceph_daemon", daemon), ("version", ReleaseVersion.Text));
         page.AddGauge("process_start_time_seconds", "Start time of the process since the Unix epoch, in seconds.")
             .Add(new DateTimeOffset(self.StartTime).ToUnixTimeMilliseconds() / 1000.0);
-        page.AddCounter("process_cpu_seconds_total", "Total user and system CPU time spent, in seconds.").Add(usage.CpuUs / 1e6);
+        page.AddCounter("process_cpu_seconds_total", "Total user and system CPU time spent, in seconds.")
+            .Add(usage.CpuUs / 1e6);
         page.AddGauge("process_resident_memory_bytes", "Resident memory size, in bytes.").Add(usage.MemoryBytes);
     }
 }

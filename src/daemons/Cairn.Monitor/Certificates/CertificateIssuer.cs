@@ -22,13 +22,18 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Cairn.Monitor.Certificates;
 
 /// <summary>
-/// Issues certificates, if this monitor can read the CA's key. The key is a local file and is not part of the replicated state, so it is
-/// never included in monitor backups or sent over the network. The file is read for each certificate, so it can be added or removed at any
-/// time.
+/// Issues certificates, if this monitor can read the CA's key. The key is a local file and is not part of the
+/// replicated state, so it is never included in monitor backups or sent over the network. The file is read for each
+/// certificate, so it can be added or removed at any time.
 /// </summary>
 internal sealed class CertificateIssuer(
-    CairnConfig config, MonitorSettings settings, EntityIdentity identity, StateFeed feed, MonitorMembership members, TimeProvider time)
-    : CertificateService.CertificateServiceBase
+    CairnConfig config,
+    MonitorSettings settings,
+    EntityIdentity identity,
+    StateFeed feed,
+    MonitorMembership members,
+    TimeProvider time
+) : CertificateService.CertificateServiceBase
 {
     private const string CurveOid = "1.2.840.10045.3.1.7";
 
@@ -58,20 +63,24 @@ internal sealed class CertificateIssuer(
             {
                 LacksCaKey = true;
             }
-        }
-        while (await timer.WaitForNextTickAsync(stop));
+        } while (await timer.WaitForNextTickAsync(stop));
     }
 
     public override async Task<CertificateReply> Renew(RenewRequest request, ServerCallContext context)
     {
-        using X509Certificate2 old = ParseRequestField(
-            "certificate", () => X509CertificateLoader.LoadCertificate(request.Certificate.Span));
-        if (!identity.TrustedCas.IsIssuerOf(old, ignoreValidityPeriod: true, out _) || !Credential.TryRead(old, out Credential holder))
+        using X509Certificate2 old = ParseRequestField("certificate", () =>
+            X509CertificateLoader.LoadCertificate(request.Certificate.Span)
+        );
+        if (
+            !identity.TrustedCas.IsIssuerOf(old, ignoreValidityPeriod: true, out _)
+            || !Credential.TryRead(old, out Credential holder)
+        )
         {
             throw CreateDeniedException(
                 ErrorCode.CertificateUntrusted,
                 "the monitors do not trust this host's certificate, because it was not issued by the cluster's current CA; if the CA has "
-                + "been rotated, rejoin with a token from 'cairn auth token'");
+                    + "been rotated, rejoin with a token from 'cairn auth token'"
+            );
         }
 
         if (holder.GetRevocationReason(feed.State.Map) is { } revocation)
@@ -79,12 +88,15 @@ internal sealed class CertificateIssuer(
             throw CreateDeniedException(ErrorCode.CertificateRejected, revocation);
         }
 
-        // The new certificate has the same generation, so it is harmless if this monitor has not seen a revocation yet. However, a
-        // generation that was never issued must have been forged with an old CA's key, and no revocation would cover it.
+        // The new certificate has the same generation, so it is harmless if this monitor has not seen a revocation yet.
+        // However, a generation that was never issued must have been forged with an old CA's key, and no revocation
+        // would cover it.
         if (holder.Generation > (feed.State.Map?.GetNextCertGeneration(holder.Name.ToString()) ?? 0))
         {
-            throw CreateRpcException(StatusCode.Unavailable,
-                $"mon.{settings.Name} has no record of certificate generation {holder.Generation} for {holder.Name}");
+            throw CreateRpcException(
+                StatusCode.Unavailable,
+                $"mon.{settings.Name} has no record of certificate generation {holder.Generation} for {holder.Name}"
+            );
         }
 
         (ClusterCa ca, TrustedCas trustedCas) = OpenCaForRequest();
@@ -104,15 +116,23 @@ internal sealed class CertificateIssuer(
         (ClusterCa ca, TrustedCas trustedCas) = OpenCaForRequest();
         using (ca)
         {
-            CertificateRecord certificate = Describe(ca, new Credential(default, KeyId: Credential.GetKeyId(key)), context);
+            CertificateRecord certificate = Describe(
+                ca,
+                new Credential(default, KeyId: Credential.GetKeyId(key)),
+                context
+            );
             CommandResult result = await RedeemTokenAsync(request, claim, certificate, context.CancellationToken);
             // A client may have used this ID for another command. Only the result of redeeming a token names an entity.
-            if (result.Status != CommandStatus.Ok || result.RedeemedEntity != claim.Entity
-                || !EntityName.TryParse(claim.Entity, out EntityName name))
+            if (
+                result.Status != CommandStatus.Ok
+                || result.RedeemedEntity != claim.Entity
+                || !EntityName.TryParse(claim.Entity, out EntityName name)
+            )
             {
                 throw CreateDeniedException(
                     result.Code == ErrorCode.InUse ? ErrorCode.InUse : ErrorCode.TokenInvalid,
-                    result.Status == CommandStatus.Ok ? "unknown token" : result.Message);
+                    result.Status == CommandStatus.Ok ? "unknown token" : result.Message
+                );
             }
 
             return CreateReply(ca.Sign(new Credential(name, result.Generation), key, claim.Hosts, time), trustedCas);
@@ -120,7 +140,8 @@ internal sealed class CertificateIssuer(
     }
 
     /// <summary>
-    /// Renews this monitor's own certificate. It signs the certificate locally if it can, because no other monitor may be up.
+    /// Renews this monitor's own certificate. It signs the certificate locally if it can, because no other monitor may
+    /// be up.
     /// </summary>
     /// <exception cref="MonitorException">Neither this monitor nor another could renew it.</exception>
     public async Task RenewOwnCertificateAsync(CancellationToken cancellationToken)
@@ -135,14 +156,23 @@ internal sealed class CertificateIssuer(
         }
         catch (IdentityException)
         {
-            await CertificateClient.RenewAsync(identity, members.KnownPeers.Select(static m => m.Address), cancellationToken);
+            await CertificateClient.RenewAsync(
+                identity,
+                members.KnownPeers.Select(static m => m.Address),
+                cancellationToken
+            );
         }
     }
 
     /// <summary>Returns the reason why the cluster must not use these CAs, or null if they are acceptable.</summary>
-    public static (ErrorCode Code, string Message)? ValidateTrustedCas(AuthSetTrustedCas command, OsdMap map, EntityIdentity own)
+    public static (ErrorCode Code, string Message)? ValidateTrustedCas(
+        AuthSetTrustedCas command,
+        OsdMap map,
+        EntityIdentity own
+    )
     {
-        // The state machine checks the version again, so the list that is checked here is the one that will be replaced.
+        // The state machine checks the version again, so the list that is checked here is the one that will be
+        // replaced.
         Maps.Wire.TrustedCaList requested = command.TrustedCas;
         Maps.Wire.TrustedCaList? existing = map.Revocations.TrustedCas;
         if (requested.Version != (existing?.Version ?? 0) + 1)
@@ -154,13 +184,18 @@ internal sealed class CertificateIssuer(
         {
             TrustedCas before = existing is null ? own.TrustedCas : TrustedCas.From(existing);
             TrustedCas after = TrustedCas.From(requested);
-            return after.Encode().Except(before.Encode()).Any() && !ClusterCa.IsSignedBy(before.Current, requested, command.Signature)
-                ? (ErrorCode.CertificateUntrusted,
-                    "the new CA was not signed with the key of the current CA; run 'cairn auth rotate-ca' of this release on a host that "
-                    + "has the CA key")
+            return after.Encode().Except(before.Encode()).Any()
+                && !ClusterCa.IsSignedBy(before.Current, requested, command.Signature)
+                    ? (
+                        ErrorCode.CertificateUntrusted,
+                        "the new CA was not signed with the key of the current CA; run 'cairn auth rotate-ca' of this release on a host that "
+                            + "has the CA key"
+                    )
                 : after.IsIssuerOf(own.Certificate, ignoreValidityPeriod: false, out _) ? null
-                : (ErrorCode.CertificateInvalid,
-                    $"{own.Name} would no longer be trusted, because its certificate was issued by '{own.Certificate.Issuer}'");
+                : (
+                    ErrorCode.CertificateInvalid,
+                    $"{own.Name} would no longer be trusted, because its certificate was issued by '{own.Certificate.Issuer}'"
+                );
         }
         catch (CryptographicException e)
         {
@@ -169,14 +204,19 @@ internal sealed class CertificateIssuer(
     }
 
     private async Task<CommandResult> RedeemTokenAsync(
-        RedeemRequest request, Claim claim, CertificateRecord certificate, CancellationToken cancellationToken)
+        RedeemRequest request,
+        Claim claim,
+        CertificateRecord certificate,
+        CancellationToken cancellationToken
+    )
     {
         using TimeoutSource timeout = new(MapTimeout, time, cancellationToken);
         try
         {
             MonitorState state = await feed.WaitForEpochAsync(new Epoch(Math.Max(request.Epoch, 1)), timeout.Token);
             ByteString hash = ByteString.CopyFrom(SHA256.HashData(request.Claim.Span));
-            // The same token with the same key is the same command, so a caller whose reply was lost gets the same result again.
+            // The same token with the same key is the same command, so a caller whose reply was lost gets the same
+            // result again.
             ByteString id = ByteString.CopyFrom(SHA256.HashData([.. hash.Span, .. request.PublicKey.Span]), 0, 16);
             if (state.Commands.Find(WireGuid.Read(id)) is { } cachedResult)
             {
@@ -184,19 +224,37 @@ internal sealed class CertificateIssuer(
             }
 
             // Unauthenticated peers must not be able to fill the log.
-            if (!state.Map!.Revocations.JoinTokens.Any(i => i.TokenHash == hash && i.Entity == claim.Entity && i.Hosts.Equals(claim.Hosts)))
+            if (
+                !state.Map!.Revocations.JoinTokens.Any(i =>
+                    i.TokenHash == hash && i.Entity == claim.Entity && i.Hosts.Equals(claim.Hosts)
+                )
+            )
             {
                 throw CreateDeniedException(
                     ErrorCode.TokenInvalid,
-                    "the token has already been used, has expired, or was revoked; create a new one with 'cairn auth token'");
+                    "the token has already been used, has expired, or was revoked; create a new one with 'cairn auth token'"
+                );
             }
 
-            AuthRedeemToken redeem = new() { TokenHash = hash, Entity = claim.Entity, Hosts = { claim.Hosts }, Certificate = certificate };
-            return await SubmitAsync(new Command { Id = id, AuthRedeemToken = redeem }, settings.ClientTimeout, cancellationToken);
+            AuthRedeemToken redeem = new()
+            {
+                TokenHash = hash,
+                Entity = claim.Entity,
+                Hosts = { claim.Hosts },
+                Certificate = certificate,
+            };
+            return await SubmitAsync(
+                new Command { Id = id, AuthRedeemToken = redeem },
+                settings.ClientTimeout,
+                cancellationToken
+            );
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            throw CreateRpcException(StatusCode.Unavailable, $"mon.{settings.Name} has not yet received the map that contains the token");
+            throw CreateRpcException(
+                StatusCode.Unavailable,
+                $"mon.{settings.Name} has not yet received the map that contains the token"
+            );
         }
         catch (MonitorException e)
         {
@@ -205,17 +263,25 @@ internal sealed class CertificateIssuer(
     }
 
     /// <summary>
-    /// Updates the list of certificates, at most once a day for each certificate and CA, because anyone who has seen one can renew it.
+    /// Updates the list of certificates, at most once a day for each certificate and CA, because anyone who has seen
+    /// one can renew it.
     /// </summary>
     private async Task TryRecordRenewalAsync(CertificateRecord renewed, CancellationToken cancellationToken)
     {
         MonitorState state = feed.State;
         CertificateRecord known = state.Certificates.Find(renewed.Entity, renewed.KeyId) ?? new CertificateRecord();
-        if (renewed.IssuerKeyId != known.IssuerKeyId || renewed.IssuedUnixMs > known.IssuedUnixMs + TimeSpan.MillisecondsPerDay)
+        if (
+            renewed.IssuerKeyId != known.IssuerKeyId
+            || renewed.IssuedUnixMs > known.IssuedUnixMs + TimeSpan.MillisecondsPerDay
+        )
         {
             try
             {
-                await SubmitAsync(new Command { AuthRenew = new AuthRenew { Certificate = renewed } }, RecordTimeout, cancellationToken);
+                await SubmitAsync(
+                    new Command { AuthRenew = new AuthRenew { Certificate = renewed } },
+                    RecordTimeout,
+                    cancellationToken
+                );
             }
             catch (MonitorException)
             {
@@ -224,10 +290,19 @@ internal sealed class CertificateIssuer(
         }
     }
 
-    private async Task<CommandResult> SubmitAsync(Command command, TimeSpan timeout, CancellationToken cancellationToken)
+    private async Task<CommandResult> SubmitAsync(
+        Command command,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
-        await using MonitorSession session =
-            new([.. members.Members.Select(static m => m.Address)], identity, settings.Fsid, timeout, NullLogger.Instance);
+        await using MonitorSession session = new(
+            [.. members.Members.Select(static m => m.Address)],
+            identity,
+            settings.Fsid,
+            timeout,
+            NullLogger.Instance
+        );
         return await session.SubmitCommandAsync(command, cancellationToken);
     }
 
@@ -254,7 +329,8 @@ internal sealed class CertificateIssuer(
             throw CreateRpcException(
                 StatusCode.Unavailable,
                 $"mon.{settings.Name} cannot read the current CA key; copy the latest ca.key to the TLS directory of its host and "
-                + $"run 'cairn-bootstrap-mon --id {settings.Name}' there");
+                    + $"run 'cairn-bootstrap-mon --id {settings.Name}' there"
+            );
         }
     }
 
@@ -273,7 +349,8 @@ internal sealed class CertificateIssuer(
         {
             return parse();
         }
-        catch (Exception e) when (e is CryptographicException or InvalidProtocolBufferException or PlatformNotSupportedException)
+        catch (Exception e)
+            when (e is CryptographicException or InvalidProtocolBufferException or PlatformNotSupportedException)
         {
             throw CreateRpcException(StatusCode.InvalidArgument, $"cannot parse the {what}: {e.Message}");
         }

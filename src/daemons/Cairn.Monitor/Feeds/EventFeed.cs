@@ -43,11 +43,18 @@ internal sealed class EventFeed
         }
     }
 
-    /// <summary>Returns a channel that delivers recent events and then new ones. The caller must unsubscribe when done.</summary>
+    /// <summary>
+    /// Returns a channel that delivers recent events and then new ones. The caller must unsubscribe when done.
+    /// </summary>
     public Channel<ClusterEvent> Subscribe(int replayCount)
     {
         Channel<ClusterEvent> watcher = Channel.CreateBounded<ClusterEvent>(
-            new BoundedChannelOptions(MaxQueued + MaxRetained) { FullMode = BoundedChannelFullMode.DropOldest, SingleReader = true });
+            new BoundedChannelOptions(MaxQueued + MaxRetained)
+            {
+                FullMode = BoundedChannelFullMode.DropOldest,
+                SingleReader = true,
+            }
+        );
         lock (_gate)
         {
             foreach (ClusterEvent item in _recent.Skip(_recent.Count - Math.Min(replayCount, _recent.Count)))

@@ -3,7 +3,9 @@ using Cairn.Monitor.State;
 
 namespace Cairn.Monitor.Feeds;
 
-/// <summary>Holds the latest state that this monitor has applied, and wakes the tasks that wait for the next epoch.</summary>
+/// <summary>
+/// Holds the latest state that this monitor has applied, and wakes the tasks that wait for the next epoch.
+/// </summary>
 internal sealed class StateFeed
 {
     private readonly Lock _gate = new();

@@ -1,6 +1,8 @@
 namespace Cairn.Monitor.Hosting;
 
-/// <summary>Prevents a second process from using the data directory. Two Raft logs in one directory would corrupt each other.</summary>
+/// <summary>
+/// Prevents a second process from using the data directory. Two Raft logs in one directory would corrupt each other.
+/// </summary>
 internal sealed class DataDirectoryLock : IDisposable
 {
     public const string Name = "lock";
@@ -15,7 +17,9 @@ internal sealed class DataDirectoryLock : IDisposable
         try
         {
             string path = Path.Combine(directory, Name);
-            return new DataDirectoryLock(new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None));
+            return new DataDirectoryLock(
+                new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None)
+            );
         }
         catch (IOException e)
         {

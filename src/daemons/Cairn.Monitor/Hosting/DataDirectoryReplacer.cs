@@ -3,7 +3,8 @@ using Cairn.Security;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// Replaces the contents of a monitor's data directory. All work is done inside the directory, which may be a mount point.
+/// Replaces the contents of a monitor's data directory. All work is done inside the directory, which may be a mount
+/// point.
 /// </summary>
 internal static class DataDirectoryReplacer
 {
@@ -12,12 +13,16 @@ internal static class DataDirectoryReplacer
     /// <summary>Replaces the contents of the directory with those of <paramref name="staged"/>.</summary>
     /// <param name="directory">The monitor's data directory.</param>
     /// <param name="staged">A path from <see cref="GetScratchPath"/>.</param>
-    /// <param name="backupTime">The timestamp for the name of the subdirectory that keeps the old contents, or null to delete them.</param>
+    /// <param name="backupTime">
+    /// The timestamp for the name of the subdirectory that keeps the old contents, or null to delete them.
+    /// </param>
     /// <returns>The path of that subdirectory, or null if there is none.</returns>
     public static string? Replace(string directory, string staged, DateTimeOffset? backupTime)
     {
         string[] existing = [.. GetEntries(directory)];
-        string? old = backupTime is { } now ? Path.Combine(directory, $"{OldPrefix}{now.UtcDateTime:yyyyMMdd-HHmmss}") : null;
+        string? old = backupTime is { } now
+            ? Path.Combine(directory, $"{OldPrefix}{now.UtcDateTime:yyyyMMdd-HHmmss}")
+            : null;
         string oldContentsPath = old ?? GetScratchPath(directory, "left");
         Directory.CreateDirectory(oldContentsPath);
         MoveEntries(existing, oldContentsPath, isIncoming: false);
@@ -31,7 +36,9 @@ internal static class DataDirectoryReplacer
         return old;
     }
 
-    /// <summary>Returns the entries that make up the monitor's state. A replacement leaves all others in place.</summary>
+    /// <summary>
+    /// Returns the entries that make up the monitor's state. A replacement leaves all others in place.
+    /// </summary>
     public static IEnumerable<string> GetEntries(string directory) =>
         Directory.Exists(directory) ? Directory.GetFileSystemEntries(directory).Where(IsState) : [];
 
@@ -66,7 +73,8 @@ internal static class DataDirectoryReplacer
     }
 
     /// <summary>
-    /// Moves entries. The fsid file is moved out first and moved in last, so that a monitor never starts from an incomplete directory.
+    /// Moves entries. The fsid file is moved out first and moved in last, so that a monitor never starts from an
+    /// incomplete directory.
     /// </summary>
     private static void MoveEntries(IEnumerable<string> paths, string to, bool isIncoming)
     {

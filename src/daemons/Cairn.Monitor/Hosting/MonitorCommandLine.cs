@@ -12,46 +12,87 @@ using Cairn.Security;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// The command line of cairn-mon. <c>cairn-mon --id a --conf FILE</c> runs a monitor, and the other commands create its data directory.
+/// The command line of cairn-mon. <c>cairn-mon --id a --conf FILE</c> runs a monitor, and the other commands create its
+/// data directory.
 /// </summary>
 internal static class MonitorCommandLine
 {
     public static RootCommand Build()
     {
-        Option<string> id = new("--id", "-i") { Description = "Monitor name, such as 'a' for [mon.a].", Required = true, Recursive = true };
+        Option<string> id = new("--id", "-i")
+        {
+            Description = "Monitor name, such as 'a' for [mon.a].",
+            Required = true,
+            Recursive = true,
+        };
         Option<string> conf = new("--conf", "-c")
         {
             Description = "Configuration file.",
             DefaultValueFactory = _ => "/etc/cairn/cairn.conf",
             Recursive = true,
         };
-        Option<string[]> set = new("--set") { Description = "Override a configuration option (NAME=VALUE).", Recursive = true };
+        Option<string[]> set = new("--set")
+        {
+            Description = "Override a configuration option (NAME=VALUE).",
+            Recursive = true,
+        };
 
         Option<bool> newCluster = new("--new-cluster")
         {
-            Description = "Create a new cluster. Without this option, the monitor waits to receive the map from the existing monitors.",
+            Description =
+                "Create a new cluster. Without this option, the monitor waits to receive the map from the existing monitors.",
         };
         Command mkfs = new("mkfs", "Create the data directory of a new monitor.") { newCluster };
-        mkfs.SetAction((parsed, _) => RunWithErrorHandlingAsync(() =>
+        mkfs.SetAction(
+            (parsed, _) =>
+                RunWithErrorHandlingAsync(() =>
+                {
+                    MonitorSettings settings = MonitorSettings.From(LoadConfig(parsed));
+                    MonitorDirectory.Create(
+                        settings.DataDirectory,
+                        settings.Fsid,
+                        settings.Name,
+                        parsed.GetValue(newCluster)
+                    );
+                    return Task.CompletedTask;
+                })
+        );
+        Argument<string> hosts = new("addresses")
         {
-            MonitorSettings settings = MonitorSettings.From(LoadConfig(parsed));
-            MonitorDirectory.Create(settings.DataDirectory, settings.Fsid, settings.Name, parsed.GetValue(newCluster));
-            return Task.CompletedTask;
-        }));
-        Argument<string> hosts = new("addresses") { Description = "The new hosts of the monitors, such as a=10.9.0.1,b=10.9.0.2." };
-        Command setAddresses = new("set-addresses", "Give a stopped monitor the new addresses of all monitors after they have changed.")
+            Description = "The new hosts of the monitors, such as a=10.9.0.1,b=10.9.0.2.",
+        };
+        Command setAddresses = new(
+            "set-addresses",
+            "Give a stopped monitor the new addresses of all monitors after they have changed."
+        )
         {
             hosts,
         };
-        setAddresses.SetAction((parsed, stop) => RunWithErrorHandlingAsync(async () =>
-        {
-            MonitorRelocation saved =
-                await MonitorRelocation.SaveAsync(MonitorSettings.From(LoadConfig(parsed)), parsed.GetRequiredValue(hosts), stop);
-            string list = string.Join(", ", saved.Monitors.Members.Select(static m => $"{m.Name}={m.Address}"));
-            Console.WriteLine($"stored the addresses {list}; run this command for the other monitors too, and then start them all");
-        }));
+        setAddresses.SetAction(
+            (parsed, stop) =>
+                RunWithErrorHandlingAsync(async () =>
+                {
+                    MonitorRelocation saved = await MonitorRelocation.SaveAsync(
+                        MonitorSettings.From(LoadConfig(parsed)),
+                        parsed.GetRequiredValue(hosts),
+                        stop
+                    );
+                    string list = string.Join(", ", saved.Monitors.Members.Select(static m => $"{m.Name}={m.Address}"));
+                    Console.WriteLine(
+                        $"stored the addresses {list}; run this command for the other monitors too, and then start them all"
+                    );
+                })
+        );
         Command run = new("run", "Run the monitor (default command).");
-        RootCommand root = new("Run the Cairn monitor daemon, which maintains the cluster map.") { id, conf, set, mkfs, run, setAddresses };
+        RootCommand root = new("Run the Cairn monitor daemon, which maintains the cluster map.")
+        {
+            id,
+            conf,
+            set,
+            mkfs,
+            run,
+            setAddresses,
+        };
         foreach (Command recoveryCommand in MonitorRecoveryCommands.Create(LoadConfig, RunWithErrorHandlingAsync))
         {
             root.Subcommands.Add(recoveryCommand);
@@ -77,7 +118,10 @@ internal static class MonitorCommandLine
             int equals = option.IndexOf('=', StringComparison.Ordinal);
             if (equals <= 0)
             {
-                throw new ConfigException(ErrorCode.ConfigSyntax, $"invalid --set value '{option}': expected NAME=VALUE");
+                throw new ConfigException(
+                    ErrorCode.ConfigSyntax,
+                    $"invalid --set value '{option}': expected NAME=VALUE"
+                );
             }
 
             overrides[option[..equals]] = option[(equals + 1)..];
@@ -86,7 +130,8 @@ internal static class MonitorCommandLine
         return KnownOptions.LoadConfig(conf, EntityName.Monitor(id).ToString(), overrides);
     }
 
-    // Prints a problem that an administrator can fix as a one-line message. Anything else is a bug and prints its stack trace.
+    // Prints a problem that an administrator can fix as a one-line message. Anything else is a bug and prints its stack
+    // trace.
     private static async Task<int> RunWithErrorHandlingAsync(Func<Task> action)
     {
         try
@@ -107,9 +152,15 @@ internal static class MonitorCommandLine
     }
 
     /// <summary>
-    /// Whether the exception describes a problem with the host or the cluster, so that its message is all that an administrator needs.
+    /// Whether the exception describes a problem with the host or the cluster, so that its message is all that an
+    /// administrator needs.
     /// </summary>
     public static bool IsOperationalError(Exception e) =>
-        e is MonitorStartupException or ConfigException or IdentityException or IOException or SocketException
-            or UnauthorizedAccessException;
+        e
+            is MonitorStartupException
+                or ConfigException
+                or IdentityException
+                or IOException
+                or SocketException
+                or UnauthorizedAccessException;
 }

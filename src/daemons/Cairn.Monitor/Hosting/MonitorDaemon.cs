@@ -37,7 +37,8 @@ internal sealed class MonitorDaemon(
     CrashReporter crashes,
     TimeProvider time,
     IHostApplicationLifetime lifetime,
-    ILoggerFactory logs) : IHostedService, IAsyncDisposable
+    ILoggerFactory logs
+) : IHostedService, IAsyncDisposable
 {
     private readonly ILogger _logger = logs.CreateLogger("Cairn.Monitor");
     private readonly CancellationTokenSource _stop = new();
@@ -67,12 +68,32 @@ internal sealed class MonitorDaemon(
         Proposer proposer = CreateProposer(node, featureLevels, historyGuard, clock);
         ClusterBootstrapGuard bootstrap = new(gateway, members, settings, feed, _logger);
         gateway.Advice = () => bootstrap.Advice;
-        VolumeDirectoryTask directories = new(node, proposer, feed, CreateClient, () => historyGuard.LostHistory is not null, time);
+        VolumeDirectoryTask directories = new(
+            node,
+            proposer,
+            feed,
+            CreateClient,
+            () => historyGuard.LostHistory is not null,
+            time
+        );
         VolumeRpcHandler volumes = new(node, proposer, feed, directories, time);
         OperationRunner operations = new(leaderState, identity, time);
         LeaderTaskRunner leaderTasks = new(
-            node, proposer, feed, leaderState, featureLevels, bootstrap, volumes, operations, settingsProvider, clock, _logger);
-        node.Cluster.LeaderChanged += (_, _) => leaderTasks.Wake(); // A new leader reports no status until it has started its tasks.
+            node,
+            proposer,
+            feed,
+            leaderState,
+            featureLevels,
+            bootstrap,
+            volumes,
+            operations,
+            settingsProvider,
+            clock,
+            _logger
+        );
+
+        // A new leader reports no status until it has started its tasks.
+        node.Cluster.LeaderChanged += (_, _) => leaderTasks.Wake();
         BalancerTask balancer = new(node, proposer, feed, leaderState, settingsProvider, time, _logger);
         AutoscalerTask autoscaler = new(node, proposer, feed, leaderState, settingsProvider, time, _logger);
         LeaderTracker leaders = new(node, events, time, _logger);
@@ -81,7 +102,17 @@ internal sealed class MonitorDaemon(
         MonitorMetricsHandler? metricsHandler = null;
         MetricsEndpoint metrics = CreateMetricsEndpoint(() => metricsHandler!);
         MonitorStatCollector statCollector = new(settings, identity, disk, metrics, clientLimiter.RejectionLog, issuer);
-        MonStatRpcHandler monitors = new(node, feed, settings, members, leaders, clock, statCollector, historyGuard, identity);
+        MonStatRpcHandler monitors = new(
+            node,
+            feed,
+            settings,
+            members,
+            leaders,
+            clock,
+            statCollector,
+            historyGuard,
+            identity
+        );
         ClockSkewTracker clocks = new(node, gateway, members, time);
         MonitorStatPoller statPoller = new(node, gateway, members, settingsProvider, statCollector, time);
         ExitReportRegistry exitReports = new(feed, members, time);
@@ -89,11 +120,35 @@ internal sealed class MonitorDaemon(
         HealthHistory history = new();
         MonitorJoinTask joins = new(node, proposer, members, gateway, feed, settings, time, _logger);
         HealthReportBuilder health = new(
-            node, leaderState, historyGuard, settingsProvider, members, featureLevels, joins, statPoller, clocks, exitReports,
-            serviceProblems, history, volumes, operations, time);
+            node,
+            leaderState,
+            historyGuard,
+            settingsProvider,
+            members,
+            featureLevels,
+            joins,
+            statPoller,
+            clocks,
+            exitReports,
+            serviceProblems,
+            history,
+            volumes,
+            operations,
+            time
+        );
         StatusRpcHandler status = new(node, feed, leaderState, settingsProvider, monitors, health, volumes);
         metricsHandler = new MonitorMetricsHandler(
-            node, feed, leaderState, settingsProvider, health, status, statCollector, gateway, members, time);
+            node,
+            feed,
+            leaderState,
+            settingsProvider,
+            health,
+            status,
+            statCollector,
+            gateway,
+            members,
+            time
+        );
         SafetyRpcHandler safety = new(status, monitors, statPoller, feed, leaderState, operations, settingsProvider);
         CrashRpcHandler crashRpcHandler = new(node, proposer, gateway, time);
         HealthRecorder recorder = new(proposer, feed, clock);
@@ -102,27 +157,61 @@ internal sealed class MonitorDaemon(
         MembershipRpcHandler membershipRpcHandler = new(node, proposer, gateway, members, settings, time);
         Rpc = new MonitorRpcService(
             gateway,
-            new CommandRpcHandler(proposer, feed, settingsProvider, status, safety, membershipRpcHandler, volumes, identity, _logger),
+            new CommandRpcHandler(
+                proposer,
+                feed,
+                settingsProvider,
+                status,
+                safety,
+                membershipRpcHandler,
+                volumes,
+                identity,
+                _logger
+            ),
             new OsdRpcHandler(proposer, feed, leaderState, historyGuard, leaderTasks, settings, time),
             new MapRpcHandler(feed, settings),
-            status, monitors, safety, exitReports, serviceProblems, crashRpcHandler, membershipRpcHandler,
+            status,
+            monitors,
+            safety,
+            exitReports,
+            serviceProblems,
+            crashRpcHandler,
+            membershipRpcHandler,
             new VersionRpcHandler(members, gateway, settings, feed),
-            new BackupRpcHandler(node, feed, time), new SecretRpcHandler(node, feed), volumes,
-            feed, events, leaders, lifetime);
+            new BackupRpcHandler(node, feed, time),
+            new SecretRpcHandler(node, feed),
+            volumes,
+            feed,
+            events,
+            leaders,
+            lifetime
+        );
         _work =
         [
-            disk.RunAsync, node.WatchForLogFailureAsync, node.CloseLeaderConnectionsAsync,
+            disk.RunAsync,
+            node.WatchForLogFailureAsync,
+            node.CloseLeaderConnectionsAsync,
             new RaftMembershipUpdater(node, members, feed, time, _logger).RunAsync,
             new NewMonitorGuard(node, gateway, members, bootstrap, settings, time, _logger).RunAsync,
             bootstrap.RunAsync,
             new MembershipProber(node, members, gateway, settings, time, _logger, ExitWithoutRestart).RunAsync,
             joins.RunAsync,
             new DivergentLogHandler(node, feed, gateway, leaders, settings, time, _logger).RunAsync,
-            featureLevels.RunAsync, clocks.RunAsync, proposer.RunAsync, leaderTasks.RunAsync, balancer.RunAsync, autoscaler.RunAsync,
-            statPoller.RunAsync, healthWatcher.RunAsync, mutes.RunAsync, metrics.RunAsync, directories.RunAsync,
+            featureLevels.RunAsync,
+            clocks.RunAsync,
+            proposer.RunAsync,
+            leaderTasks.RunAsync,
+            balancer.RunAsync,
+            autoscaler.RunAsync,
+            statPoller.RunAsync,
+            healthWatcher.RunAsync,
+            mutes.RunAsync,
+            metrics.RunAsync,
+            directories.RunAsync,
             new StripeCleanupTask(node, CreateClient, () => settingsProvider.Options.Config, time, _logger).RunAsync,
             new CertificateRenewer(identity, issuer.RenewOwnCertificateAsync, _logger).RunAsync,
-            TrackRevocationsAsync, issuer.WatchCaKeyAsync,
+            TrackRevocationsAsync,
+            issuer.WatchCaKeyAsync,
             stop => crashes.SendAsync(crashRpcHandler.SendToLeaderAsync, stop),
         ];
     }
@@ -132,8 +221,16 @@ internal sealed class MonitorDaemon(
         _started = true;
         await _node!.StartAsync(cancellationToken);
         _loops = [.. _work.Select(RunBackgroundTaskAsync)];
-        lifetime.ApplicationStarted.Register(() => MonitorLog.Started(
-            _logger, settings.Name, settings.Fsid, settings.Self.Address.ToString(), settings.Members.Count, feed.State.Epoch.ToString()));
+        lifetime.ApplicationStarted.Register(() =>
+            MonitorLog.Started(
+                _logger,
+                settings.Name,
+                settings.Fsid,
+                settings.Self.Address.ToString(),
+                settings.Members.Count,
+                feed.State.Epoch.ToString()
+            )
+        );
     }
 
     public async Task StopAsync(CancellationToken cancellationToken)
@@ -156,12 +253,20 @@ internal sealed class MonitorDaemon(
     }
 
     private CairnClient CreateClient() =>
-        new(CairnClientOptions.ForMonitor(settingsProvider.Config, identity, settings.Self.Address) with { LoggerFactory = logs });
+        new(
+            CairnClientOptions.ForMonitor(settingsProvider.Config, identity, settings.Self.Address) with
+            {
+                LoggerFactory = logs,
+            }
+        );
 
     private Task<RaftNode> CreateRaftNodeAsync(CancellationToken cancellationToken)
     {
         MonitorStateMachine machine = new(
-            Directory.CreateDirectory(MonitorStateMachine.GetSnapshotDirectory(settings.DataDirectory)), OnApplied, OnApplyFailed)
+            Directory.CreateDirectory(MonitorStateMachine.GetSnapshotDirectory(settings.DataDirectory)),
+            OnApplied,
+            OnApplyFailed
+        )
         {
             SupportedFeatureLevel = settings.SupportedFeatureLevel,
         };
@@ -171,7 +276,8 @@ internal sealed class MonitorDaemon(
                 settings.DataDirectory,
                 settings.Members,
                 settings.ElectionTimeoutMs,
-                MonitorDirectory.IsNewMonitor(settings.DataDirectory))
+                MonitorDirectory.IsNewMonitor(settings.DataDirectory)
+            )
             {
                 Relocate = settings.Relocation.Apply,
                 IsPeer = peer => peer.Name.Type == EntityType.Monitor && members.GetRejectionReason(peer) is null,
@@ -179,11 +285,16 @@ internal sealed class MonitorDaemon(
             identity,
             machine,
             logs,
-            cancellationToken);
+            cancellationToken
+        );
     }
 
     private Proposer CreateProposer(
-        RaftNode node, FeatureLevelNegotiator featureLevels, MapHistoryGuard historyGuard, ClusterClock clock) =>
+        RaftNode node,
+        FeatureLevelNegotiator featureLevels,
+        MapHistoryGuard historyGuard,
+        ClusterClock clock
+    ) =>
         new(
             node.Cluster,
             () => node.LeaderTerm,
@@ -192,7 +303,8 @@ internal sealed class MonitorDaemon(
             () => featureLevels.NegotiatedLevel,
             settings.ClientTimeout,
             clock,
-            _logger)
+            _logger
+        )
         {
             GetRefusalReasonAsync = historyGuard.GetRefusalReasonAsync,
             ResolvesRefusal = historyGuard.IsHistoryLossAcceptedBy,
@@ -204,19 +316,27 @@ internal sealed class MonitorDaemon(
     private MetricsEndpoint CreateMetricsEndpoint(Func<MonitorMetricsHandler> getHandler) =>
         new(
             settings.Self.Address.Host,
-            () => MetricsEndpoint.GetConfiguredAddress(settingsProvider.Options.Config, settings.Self.Address, MonitorMetricsHandler.Port),
+            () =>
+                MetricsEndpoint.GetConfiguredAddress(
+                    settingsProvider.Options.Config,
+                    settings.Self.Address,
+                    MonitorMetricsHandler.Port
+                ),
             new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>>
             {
                 ["/metrics"] = _ => Task.FromResult(getHandler().Collect()),
                 ["/sd"] = stop => getHandler().ListScrapeTargetsAsync(stop),
             },
             time,
-            _logger);
+            _logger
+        );
 
-    /// <summary>Keeps this monitor's own connections consistent with the revocations and CAs in the latest map.</summary>
+    /// <summary>
+    /// Keeps this monitor's own connections consistent with the revocations and CAs in the latest map.
+    /// </summary>
     private async Task TrackRevocationsAsync(CancellationToken stop)
     {
-        for (OsdMap? map = null; ;)
+        for (OsdMap? map = null; ; )
         {
             map = (await feed.WaitForEpochAsync(map?.Epoch.Next ?? new Epoch(1), stop)).Map!;
             identity.ApplyMap(map);
@@ -267,15 +387,17 @@ internal sealed class MonitorDaemon(
                 MonitorLog.ClusterEvent(_logger, item.Message);
             }
 
-            events.Publish(new ClusterEvent
-            {
-                UnixMs = item.UnixMs,
-                Kind = (EventKind)item.Kind,
-                Severity = item.Severity,
-                Message = item.Message,
-                Epoch = item.Epoch.Value,
-                Osd = item.Osd.Value,
-            });
+            events.Publish(
+                new ClusterEvent
+                {
+                    UnixMs = item.UnixMs,
+                    Kind = (EventKind)item.Kind,
+                    Severity = item.Severity,
+                    Message = item.Message,
+                    Epoch = item.Epoch.Value,
+                    Osd = item.Osd.Value,
+                }
+            );
         }
     }
 
@@ -310,7 +432,8 @@ internal sealed class MonitorDaemon(
     {
         Environment.ExitCode = Environment.ExitCode == 0 ? exitCode : Environment.ExitCode;
 
-        // Stopping the host while it starts would end the process with an exception and another exit code. After that, this runs at once.
+        // Stopping the host while it starts would end the process with an exception and another exit code. After that,
+        // this runs at once.
         lifetime.ApplicationStarted.Register(lifetime.StopApplication);
     }
 }

@@ -3,8 +3,8 @@ using Cairn.Common;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// A monitor's data directory. It contains the Raft log and snapshots, and records its owner so that it cannot be mistaken for another
-/// monitor's.
+/// A monitor's data directory. It contains the Raft log and snapshots, and records its owner so that it cannot be
+/// mistaken for another monitor's.
 /// </summary>
 internal static class MonitorDirectory
 {
@@ -30,19 +30,28 @@ internal static class MonitorDirectory
         try
         {
             bool isInitialized = isNewCluster && IsNewMonitor(path) && File.Exists(Path.Combine(path, FsidFile));
-            IEnumerable<string?> files = Directory.Exists(path) ? Directory.EnumerateFileSystemEntries(path).Select(Path.GetFileName) : [];
+            IEnumerable<string?> files = Directory.Exists(path)
+                ? Directory.EnumerateFileSystemEntries(path).Select(Path.GetFileName)
+                : [];
             // An interrupted attempt leaves only these files, and can simply be repeated.
-            if (!isInitialized && files.Any(static f => f is not (NameFile or NewFile or NewClusterFile or LostAndFound)))
+            if (
+                !isInitialized
+                && files.Any(static f => f is not (NameFile or NewFile or NewClusterFile or LostAndFound))
+            )
             {
                 throw new MonitorStartupException(
-                    ErrorCode.NotEmpty, $"cannot create a monitor in {path}: the directory is not empty; nothing was changed");
+                    ErrorCode.NotEmpty,
+                    $"cannot create a monitor in {path}: the directory is not empty; nothing was changed"
+                );
             }
 
             Directory.CreateDirectory(path);
             if (isNewCluster)
             {
-                WriteDurably(Path.Combine(path, NewClusterFile),
-                    "This file allows the monitor to create the first map of a new cluster. It is removed automatically.");
+                WriteDurably(
+                    Path.Combine(path, NewClusterFile),
+                    "This file allows the monitor to create the first map of a new cluster. It is removed automatically."
+                );
             }
 
             if (isInitialized)
@@ -53,7 +62,8 @@ internal static class MonitorDirectory
             WriteDurably(
                 Path.Combine(path, NewFile),
                 "This file prevents the monitor from standing for election until it has caught up with the cluster. "
-                + "It is removed automatically.");
+                    + "It is removed automatically."
+            );
             WriteIdentity(path, fsid, name);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -71,7 +81,9 @@ internal static class MonitorDirectory
         return DataDirectoryReplacer.Replace(path, staged, now)!;
     }
 
-    /// <summary>Records the directory's owner. This must be done last, because a directory with an fsid is considered complete.</summary>
+    /// <summary>
+    /// Records the directory's owner. This must be done last, because a directory with an fsid is considered complete.
+    /// </summary>
     public static void WriteIdentity(string path, Guid fsid, string name)
     {
         WriteDurably(Path.Combine(path, NameFile), EntityName.Monitor(name).ToString());
@@ -95,20 +107,26 @@ internal static class MonitorDirectory
                 throw new MonitorStartupException(
                     ErrorCode.StoreNotFound,
                     $"{path} is not a monitor data directory; check that its disk is mounted, "
-                    + $"or run 'cairn-mon mkfs --id {name}' if this is a new monitor");
+                        + $"or run 'cairn-mon mkfs --id {name}' if this is a new monitor"
+                );
             }
 
             string foundFsid = File.ReadAllText(fsidPath).Trim();
             if (foundFsid != fsid.ToString())
             {
                 throw new MonitorStartupException(
-                    ErrorCode.WrongCluster, $"{path} belongs to cluster {foundFsid}, but the configuration specifies cluster {fsid}");
+                    ErrorCode.WrongCluster,
+                    $"{path} belongs to cluster {foundFsid}, but the configuration specifies cluster {fsid}"
+                );
             }
 
             string foundName = File.ReadAllText(Path.Combine(path, NameFile)).Trim();
             if (foundName != EntityName.Monitor(name).ToString())
             {
-                throw new MonitorStartupException(ErrorCode.StoreMismatch, $"{path} belongs to {foundName}, not to mon.{name}");
+                throw new MonitorStartupException(
+                    ErrorCode.StoreMismatch,
+                    $"{path} belongs to {foundName}, not to mon.{name}"
+                );
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -117,14 +135,18 @@ internal static class MonitorDirectory
         }
     }
 
-    /// <summary>Returns the path of the file that marks a monitor as not having received the cluster's state yet.</summary>
+    /// <summary>
+    /// Returns the path of the file that marks a monitor as not having received the cluster's state yet.
+    /// </summary>
     public static string GetNewMonitorMarkerPath(string path) => Path.Combine(path, NewFile);
 
     public static bool IsNewMonitor(string path) => File.Exists(GetNewMonitorMarkerPath(path));
 
     public static void ClearNewMonitorMarker(string path) => File.Delete(GetNewMonitorMarkerPath(path));
 
-    /// <summary>Whether an administrator has declared the cluster new. If not, a missing map means that it was lost.</summary>
+    /// <summary>
+    /// Whether an administrator has declared the cluster new. If not, a missing map means that it was lost.
+    /// </summary>
     public static bool CanBootstrap(string path) => File.Exists(Path.Combine(path, NewClusterFile));
 
     public static void ClearNewClusterMarker(string path) => File.Delete(Path.Combine(path, NewClusterFile));

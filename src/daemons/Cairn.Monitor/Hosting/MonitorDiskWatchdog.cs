@@ -3,8 +3,8 @@ using Cairn.Daemons;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// Stops a monitor whose disk is hung or full. With a hung disk, it would still respond to its peers: as the leader it would stay in office
-/// but commit nothing, and elections would wait for a vote that it cannot persist.
+/// Stops a monitor whose disk is hung or full. With a hung disk, it would still respond to its peers: as the leader it
+/// would stay in office but commit nothing, and elections would wait for a vote that it cannot persist.
 /// </summary>
 internal sealed class MonitorDiskWatchdog(MonitorSettings settings, Func<string, Task> reportExit, TimeProvider time)
 {
@@ -31,8 +31,9 @@ internal sealed class MonitorDiskWatchdog(MonitorSettings settings, Func<string,
                 HungDiskHandler.KillProcess(
                     "cairn-mon",
                     $"the disk containing {settings.DataDirectory} has not responded for {settings.DiskTimeout.TotalSeconds:0.#} s; "
-                    + "exiting so that another monitor can become the leader",
-                    reportExit);
+                        + "exiting so that another monitor can become the leader",
+                    reportExit
+                );
             }
             catch (IOException e) when (e.HResult is TooManyFiles or TooManyFilesInSystem)
             {
@@ -51,7 +52,8 @@ internal sealed class MonitorDiskWatchdog(MonitorSettings settings, Func<string,
             // The log is memory-mapped, so the kernel kills the process if it runs out of space.
             throw new LowDiskSpaceException(
                 $"only {avail >> 20} MiB available in {settings.DataDirectory}, "
-                + $"which is below mon_data_avail_min ({settings.MinAvailableBytes >> 20} MiB)");
+                    + $"which is below mon_data_avail_min ({settings.MinAvailableBytes >> 20} MiB)"
+            );
         }
 
         using FileStream probe = new(Path.Combine(settings.DataDirectory, "probe"), FileMode.Create, FileAccess.Write);

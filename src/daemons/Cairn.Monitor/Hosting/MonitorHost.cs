@@ -31,10 +31,15 @@ internal static class MonitorHost
         MonitorSettings settings = MonitorSettings.From(config);
         if (MonitorDirectory.CanBootstrap(settings.DataDirectory))
         {
-            MonitorPeer.RequireDistinctAddresses(settings.Members); // Once the cluster exists, the file's sections may be outdated.
+            // Once the cluster exists, the file's sections may be outdated.
+            MonitorPeer.RequireDistinctAddresses(settings.Members);
         }
 
-        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Monitor(settings.Name), settings.DataDirectory);
+        using EntityIdentity identity = EntityIdentity.Load(
+            config.TlsDirectory,
+            EntityName.Monitor(settings.Name),
+            settings.DataDirectory
+        );
         try
         {
             await RunAsync(config, settings, identity, cancellationToken);
@@ -42,8 +47,14 @@ internal static class MonitorHost
         catch (Exception e) when (e is not (OperationCanceledException or DataDirectoryInUseException))
         {
             await ExitReasonReporter.ReportAsync(
-                settings.Members.Where(m => m.Name != settings.Name).Select(m => m.Address), identity, e.Message);
-            if (!MonitorCommandLine.IsOperationalError(e) && e.GetBaseException() is not UnsupportedFeatureLevelException)
+                settings.Members.Where(m => m.Name != settings.Name).Select(m => m.Address),
+                identity,
+                e.Message
+            );
+            if (
+                !MonitorCommandLine.IsOperationalError(e)
+                && e.GetBaseException() is not UnsupportedFeatureLevelException
+            )
             {
                 CrashReporter.Write(settings.DataDirectory, identity.Name, e, identity.Time);
             }
@@ -53,7 +64,11 @@ internal static class MonitorHost
     }
 
     private static async Task RunAsync(
-        CairnConfig config, MonitorSettings settings, EntityIdentity identity, CancellationToken cancellationToken)
+        CairnConfig config,
+        MonitorSettings settings,
+        EntityIdentity identity,
+        CancellationToken cancellationToken
+    )
     {
         ProcessIsolation.SetNonDumpable();
         MonitorDirectory.ValidateIdentity(settings.DataDirectory, settings.Fsid, settings.Name);
@@ -76,12 +91,16 @@ internal static class MonitorHost
                 services.GetRequiredService<MonitorMembership>().GetRejectionReason,
                 nameof(MonitorRpcService.Probe),
                 nameof(CertificateIssuer.Renew),
-                nameof(CertificateIssuer.Redeem))
+                nameof(CertificateIssuer.Redeem)
+            )
             {
-                // The service rejects it too, but first records that the process is alive and that its volumes are blocked.
-                IsExemptClientRequest = static request => request is Maps.Commands.Command { Volume.Heartbeat: not null },
+                // The service rejects it too, but first records that the process is alive and that its volumes are
+                // blocked.
+                IsExemptClientRequest = static request =>
+                    request is Maps.Commands.Command { Volume.Heartbeat: not null },
             },
-            allowAnonymous: true);
+            allowAnonymous: true
+        );
         DaemonHost.SetMinimumLevel(config);
         MonitorDaemon? daemon = null;
         builder.Logging.AddFilter("DotNext", level => IsRaftMessageLogged(level, daemon));
@@ -108,10 +127,19 @@ internal static class MonitorHost
         StateFeed feed = app.Services.GetRequiredService<StateFeed>();
         app.RestrictAnonymousAccess("cairn.certificates.CertificateService");
         clientLimiter.HasCapabilities = peer =>
-            RpcAuthorizer.GetDenialReason(new RpcCaller(peer), feed.State.Map, Access.Read, static caps => caps.CanReadMaps) is null;
+            RpcAuthorizer.GetDenialReason(new RpcCaller(peer), feed.State.Map, Access.Read, static caps =>
+                caps.CanReadMaps
+            )
+                is null;
         // CRUSH maps and statistics need large requests.
-        clientLimiter.AllowsLargeRequests = peer => RpcAuthorizer.GetDenialReason(
-            new RpcCaller(peer), feed.State.Map, Access.Read | Access.Write, static caps => caps.Has(Role.Operator | Role.Gateway)) is null;
+        clientLimiter.AllowsLargeRequests = peer =>
+            RpcAuthorizer.GetDenialReason(
+                new RpcCaller(peer),
+                feed.State.Map,
+                Access.Read | Access.Write,
+                static caps => caps.Has(Role.Operator | Role.Gateway)
+            )
+                is null;
         app.Use(clientLimiter.ServeAsync);
         app.Use(LargeReplyLimiter.ServeAsync);
         app.MapGrpcService<MonitorRpcService>();
@@ -120,10 +148,11 @@ internal static class MonitorHost
     }
 
     /// <summary>
-    /// DotNext logs a warning for every failed heartbeat to a monitor that is down, and a stack trace for every heartbeat from a leader
-    /// whose log has diverged. A health check reports either once.
+    /// DotNext logs a warning for every failed heartbeat to a monitor that is down, and a stack trace for every
+    /// heartbeat from a leader whose log has diverged. A health check reports either once.
     /// </summary>
-    private static bool IsRaftMessageLogged(LogLevel level, MonitorDaemon? daemon) => DaemonHost.MinimumLevel <= LogLevel.Debug
-        ? level >= DaemonHost.MinimumLevel
-        : level >= LogLevel.Error && daemon is not { HasDiverged: true };
+    private static bool IsRaftMessageLogged(LogLevel level, MonitorDaemon? daemon) =>
+        DaemonHost.MinimumLevel <= LogLevel.Debug
+            ? level >= DaemonHost.MinimumLevel
+            : level >= LogLevel.Error && daemon is not { HasDiverged: true };
 }

@@ -29,9 +29,12 @@ internal sealed record MonitorSettings(
     uint SupportedFeatureLevel,
     TimeSpan OlderVersionDelay,
     AutoscaleSettings Autoscale,
-    BalancerSettings Balancer)
+    BalancerSettings Balancer
+)
 {
-    /// <summary><c>mon_host</c>: the addresses at which other monitors may be found, regardless of the file's monitor sections.</summary>
+    /// <summary>
+    /// <c>mon_host</c>: the addresses at which other monitors may be found, regardless of the file's monitor sections.
+    /// </summary>
     public IReadOnlyList<HostPort> Hosts { get; private init; } = [];
 
     /// <summary><c>ms_mode</c>.</summary>
@@ -40,20 +43,26 @@ internal sealed record MonitorSettings(
     /// <summary>The addresses that override those in the monitor map.</summary>
     public MonitorRelocation Relocation { get; init; } = MonitorRelocation.None;
 
-    public Limits Limits { get; } = new()
-    {
-        PgsPerOsdMax = MaxPgsPerOsd,
-        FlapDownsMax = (uint)Liveness.MaxFlapCount,
-        FlapPeriodMs = (ulong)Liveness.FlapPeriodMs,
-        FlapDelayMs = (ulong)Liveness.FlapDelayMs,
-        LogBytesMax = (ulong)MaxLogBytes,
-        LogAgeMaxMs = (ulong)MaxLogAgeMs,
-    };
+    public Limits Limits { get; } =
+        new()
+        {
+            PgsPerOsdMax = MaxPgsPerOsd,
+            FlapDownsMax = (uint)Liveness.MaxFlapCount,
+            FlapPeriodMs = (ulong)Liveness.FlapPeriodMs,
+            FlapDelayMs = (ulong)Liveness.FlapDelayMs,
+            LogBytesMax = (ulong)MaxLogBytes,
+            LogAgeMaxMs = (ulong)MaxLogAgeMs,
+        };
 
-    /// <exception cref="ConfigException">An option is missing or invalid, or no section describes this monitor.</exception>
+    /// <exception cref="ConfigException">
+    /// An option is missing or invalid, or no section describes this monitor.
+    /// </exception>
     public static MonitorSettings From(CairnConfig config)
     {
-        MonitorPeer[] members = [.. config.InitialMembers.Select(m => new MonitorPeer(m.Name, m.Address, m.RaftAddress))];
+        MonitorPeer[] members =
+        [
+            .. config.InitialMembers.Select(m => new MonitorPeer(m.Name, m.Address, m.RaftAddress)),
+        ];
         MonitorPeer self = Array.Find(members, m => m.Name == config.Entity.Id)
             ?? throw new ConfigException(ErrorCode.OptionMissing, $"{config.Path} has no [{config.Entity}] section");
         return new MonitorSettings(
@@ -85,19 +94,23 @@ internal sealed record MonitorSettings(
                 config.GetInt("osd_pool_default_size"),
                 config.GetInt("osd_pool_default_min_size"),
                 (uint)config.GetInt64("osd_pool_default_pg_num"),
-                config.GetText("osd_pool_default_pg_autoscale_mode") == "on"),
+                config.GetText("osd_pool_default_pg_autoscale_mode") == "on"
+            ),
             (uint)config.GetInt64("mon_max_pg_per_osd"),
             config.GetBytes("mon_cluster_log_size"),
             GetMilliseconds(config, "mon_cluster_log_age"),
             config.GetBool("mon_debug_test_feature_level") ? FeatureLevel.TestOnly : FeatureLevel.Latest,
             config.GetDuration("mon_warn_older_version_delay"),
             AutoscaleSettings.From(config),
-            BalancerSettings.From(config))
+            BalancerSettings.From(config)
+        )
         {
             Hosts = config.IsSet("mon_host") ? config.MonitorHosts : [],
-            Mode = config.GetText("ms_mode") == "secure" ? Maps.Wire.ConnectionMode.Secure : Maps.Wire.ConnectionMode.Crc,
+            Mode =
+                config.GetText("ms_mode") == "secure" ? Maps.Wire.ConnectionMode.Secure : Maps.Wire.ConnectionMode.Crc,
         };
     }
 
-    private static long GetMilliseconds(CairnConfig config, string option) => (long)config.GetDuration(option).TotalMilliseconds;
+    private static long GetMilliseconds(CairnConfig config, string option) =>
+        (long)config.GetDuration(option).TotalMilliseconds;
 }

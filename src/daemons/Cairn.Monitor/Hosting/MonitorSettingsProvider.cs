@@ -9,13 +9,21 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// This monitor's settings with the current central configuration applied. Its addresses and data directory keep their startup values.
+/// This monitor's settings with the current central configuration applied. Its addresses and data directory keep their
+/// startup values.
 /// </summary>
 internal sealed class MonitorSettingsProvider(
-    CairnConfig config, MonitorSettings initial, StateFeed feed, ILogger<MonitorSettingsProvider> logger)
+    CairnConfig config,
+    MonitorSettings initial,
+    StateFeed feed,
+    ILogger<MonitorSettingsProvider> logger
+)
 {
     private volatile CachedSettings _cachedSettings = new(
-        ImmutableSortedDictionary<ConfigKey, string>.Empty, new EffectiveConfig(config), initial);
+        ImmutableSortedDictionary<ConfigKey, string>.Empty,
+        new EffectiveConfig(config),
+        initial
+    );
 
     /// <summary>The configuration at startup, without the central options.</summary>
     public CairnConfig Config => config;
@@ -33,20 +41,29 @@ internal sealed class MonitorSettingsProvider(
             ImmutableSortedDictionary<ConfigKey, string> central = feed.State.Config;
             if (!ReferenceEquals(central, cachedSettings.Central))
             {
-                _cachedSettings = cachedSettings = ApplyCentralConfig(cachedSettings, central) ?? cachedSettings with { Central = central };
+                _cachedSettings = cachedSettings = ApplyCentralConfig(cachedSettings, central)
+                    ?? cachedSettings with
+                    {
+                        Central = central,
+                    };
             }
 
             return cachedSettings;
         }
     }
 
-    private CachedSettings? ApplyCentralConfig(CachedSettings before, ImmutableSortedDictionary<ConfigKey, string> central)
+    private CachedSettings? ApplyCentralConfig(
+        CachedSettings before,
+        ImmutableSortedDictionary<ConfigKey, string> central
+    )
     {
         try
         {
             EffectiveConfig options = before.Options.WithUpdatedOptions(
-                CentralOptionResolver.GetOptionsForEntity(central, config.Entity.ToString()).Select(
-                    static o => KeyValuePair.Create(o.Key.Name, o.Value)));
+                CentralOptionResolver
+                    .GetOptionsForEntity(central, config.Entity.ToString())
+                    .Select(static o => KeyValuePair.Create(o.Key.Name, o.Value))
+            );
             DaemonHost.SetMinimumLevel(options.Config);
             foreach (string name in options.UnknownOptions)
             {
@@ -64,5 +81,8 @@ internal sealed class MonitorSettingsProvider(
     }
 
     private sealed record CachedSettings(
-        ImmutableSortedDictionary<ConfigKey, string> Central, EffectiveConfig Options, MonitorSettings Settings);
+        ImmutableSortedDictionary<ConfigKey, string> Central,
+        EffectiveConfig Options,
+        MonitorSettings Settings
+    );
 }

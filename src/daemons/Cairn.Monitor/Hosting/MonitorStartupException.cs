@@ -7,4 +7,5 @@ internal class MonitorStartupException(ErrorCode code, string message) : Excepti
 }
 
 /// <summary>The data directory is locked because the monitor is already running.</summary>
-internal sealed class DataDirectoryInUseException(string message) : MonitorStartupException(ErrorCode.StoreInUse, message);
+internal sealed class DataDirectoryInUseException(string message)
+    : MonitorStartupException(ErrorCode.StoreInUse, message);

@@ -8,26 +8,32 @@ using Cairn.Security;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// Collects the statistics that this monitor reports about itself for health checks. <see cref="MonitorDiskWatchdog"/> checks the disk in
-/// the background, so callers never wait for it.
+/// Collects the statistics that this monitor reports about itself for health checks. <see cref="MonitorDiskWatchdog"/>
+/// checks the disk in the background, so callers never wait for it.
 /// </summary>
 internal sealed class MonitorStatCollector(
-    MonitorSettings settings, EntityIdentity identity, MonitorDiskWatchdog disk, MetricsEndpoint metrics, RejectionLog rejectionLog,
-    CertificateIssuer issuer)
+    MonitorSettings settings,
+    EntityIdentity identity,
+    MonitorDiskWatchdog disk,
+    MetricsEndpoint metrics,
+    RejectionLog rejectionLog,
+    CertificateIssuer issuer
+)
 {
-    public MonitorStat Collect() => new()
-    {
-        Host = Environment.MachineName,
-        DataDirectory = settings.DataDirectory,
-        DataTotalBytes = (ulong)disk.Space.Total,
-        DataAvailableBytes = (ulong)disk.Space.Available,
-        DataAvailableMinBytes = (ulong)settings.MinAvailableBytes,
-        CertificateExpiryUnixMs = identity.ExpiresUnixMs,
-        CaExpiryUnixMs = identity.CaExpiresUnixMs,
-        LacksCaKey = issuer.LacksCaKey,
-        RejectionReasons = { rejectionLog.Reasons },
-        Version = ReleaseVersion.Text,
-        MetricsAddress = metrics.Address,
-        MetricsProblem = metrics.Problem,
-    };
+    public MonitorStat Collect() =>
+        new()
+        {
+            Host = Environment.MachineName,
+            DataDirectory = settings.DataDirectory,
+            DataTotalBytes = (ulong)disk.Space.Total,
+            DataAvailableBytes = (ulong)disk.Space.Available,
+            DataAvailableMinBytes = (ulong)settings.MinAvailableBytes,
+            CertificateExpiryUnixMs = identity.ExpiresUnixMs,
+            CaExpiryUnixMs = identity.CaExpiresUnixMs,
+            LacksCaKey = issuer.LacksCaKey,
+            RejectionReasons = { rejectionLog.Reasons },
+            Version = ReleaseVersion.Text,
+            MetricsAddress = metrics.Address,
+            MetricsProblem = metrics.Problem,
+        };
 }

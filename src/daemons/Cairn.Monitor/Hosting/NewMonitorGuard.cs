@@ -7,9 +7,10 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
-/// Prevents a new monitor from becoming the leader until it has caught up, and from voting for a monitor that may be behind. Otherwise, if
-/// two of three monitors lost their disks, they would outvote the only one that has the map and reinitialize the cluster. A single one
-/// could help elect a leader that lacks entries which only the failed leader and the lost disk had.
+/// Prevents a new monitor from becoming the leader until it has caught up, and from voting for a monitor that may be
+/// behind. Otherwise, if two of three monitors lost their disks, they would outvote the only one that has the map and
+/// reinitialize the cluster. A single one could help elect a leader that lacks entries which only the failed leader and
+/// the lost disk had.
 /// </summary>
 internal sealed class NewMonitorGuard(
     RaftNode node,
@@ -18,11 +19,14 @@ internal sealed class NewMonitorGuard(
     ClusterBootstrapGuard clusterBootstrapGuard,
     MonitorSettings settings,
     TimeProvider time,
-    ILogger logger)
+    ILogger logger
+)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>The poll interval for a monitor that is not a member yet. It may have to wait until an administrator adds it.</summary>
+    /// <summary>
+    /// The poll interval for a monitor that is not a member yet. It may have to wait until an administrator adds it.
+    /// </summary>
     private static readonly TimeSpan NonMemberPollInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>The delay before warning about unreachable monitors, which may just be starting later.</summary>
@@ -61,7 +65,8 @@ internal sealed class NewMonitorGuard(
 
     /// <param name="committed">The index that the leader reported earlier, if any.</param>
     /// <returns>
-    /// The index of the last committed log entry, 0 if the cluster does not exist yet, or null if it cannot be determined.
+    /// The index of the last committed log entry, 0 if the cluster does not exist yet, or null if it cannot be
+    /// determined.
     /// </returns>
     private async Task<long?> QueryCommitIndexAsync(long? committed, CancellationToken stop)
     {
@@ -71,13 +76,17 @@ internal sealed class NewMonitorGuard(
         }
 
         return committed
-            ?? (await gateway.TryProbeAsync(leader, confirm: true, stop) is { Committed: > 0 } reply ? (long)reply.Committed : null);
+            ?? (
+                await gateway.TryProbeAsync(leader, confirm: true, stop) is { Committed: > 0 } reply
+                    ? (long)reply.Committed
+                    : null
+            );
     }
 
     /// <summary>
-    /// Decides which candidates to vote for. If the others have a quorum without this monitor, it abstains. Otherwise, as when a second
-    /// monitor joins the first, it votes for those with the newest log. It first waits for enough replies that one of them must have every
-    /// acknowledged entry.
+    /// Decides which candidates to vote for. If the others have a quorum without this monitor, it abstains. Otherwise,
+    /// as when a second monitor joins the first, it votes for those with the newest log. It first waits for enough
+    /// replies that one of them must have every acknowledged entry.
     /// </summary>
     private async Task<long?> ProbePeersAndRestrictVotesAsync(CancellationToken stop)
     {
@@ -90,10 +99,14 @@ internal sealed class NewMonitorGuard(
         if (received.Length > 0 && (received.Length == others.Length || established.Length >= all - (all / 2)))
         {
             (ulong, ulong) newest = received.Max(GetLastLogPosition);
-            // A monitor that is behind may always be the first candidate. Abstaining occasionally gives the newest one a chance.
-            bool isNeeded = established.Length <= all / 2
+            // A monitor that is behind may always be the first candidate. Abstaining occasionally gives the newest one
+            // a chance.
+            bool isNeeded =
+                established.Length <= all / 2
                 && (established.All(r => GetLastLogPosition(r) == newest) || Random.Shared.Next(2) == 0);
-            node.RestrictVotesTo(others.Where((_, i) => isNeeded && replies[i] is { } reply && GetLastLogPosition(reply) == newest));
+            node.RestrictVotesTo(
+                others.Where((_, i) => isNeeded && replies[i] is { } reply && GetLastLogPosition(reply) == newest)
+            );
         }
 
         if (received.Length < others.Length)
@@ -101,15 +114,26 @@ internal sealed class NewMonitorGuard(
             if (!_hasWarned && time.GetElapsedTime(_since) > WarningDelay)
             {
                 _hasWarned = true;
-                string unreachable = string.Join(", ", others.Where((_, i) => replies[i] is null).Select(static o => $"mon.{o.Name}"));
-                MonitorLog.WaitingForPeers(logger, unreachable, MonitorDirectory.GetNewMonitorMarkerPath(settings.DataDirectory));
+                string unreachable = string.Join(
+                    ", ",
+                    others.Where((_, i) => replies[i] is null).Select(static o => $"mon.{o.Name}")
+                );
+                MonitorLog.WaitingForPeers(
+                    logger,
+                    unreachable,
+                    MonitorDirectory.GetNewMonitorMarkerPath(settings.DataDirectory)
+                );
             }
 
             return null;
         }
 
-        return node.LastEntryIndex == 0 && received.All(static r => r is { LastEntry: 0, Epoch: 0 })
-            && clusterBootstrapGuard.IsBootstrapAllowed(received) ? 0 : null;
+        return
+            node.LastEntryIndex == 0
+            && received.All(static r => r is { LastEntry: 0, Epoch: 0 })
+            && clusterBootstrapGuard.IsBootstrapAllowed(received)
+            ? 0
+            : null;
     }
 
     private static (ulong Term, ulong Index) GetLastLogPosition(ProbeReply reply) => (reply.LastTerm, reply.LastEntry);

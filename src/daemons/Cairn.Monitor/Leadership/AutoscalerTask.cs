@@ -13,26 +13,51 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Leadership;
 
-/// <summary>The leader's PG autoscaler. It runs periodically and takes the step that <see cref="PgAutoscaler"/> finds due.</summary>
+/// <summary>
+/// The leader's PG autoscaler. It runs periodically and takes the step that <see cref="PgAutoscaler"/> finds due.
+/// </summary>
 internal sealed class AutoscalerTask(
-    RaftNode node, Proposer proposer, StateFeed feed, LeaderState leaderState, MonitorSettingsProvider settingsProvider, TimeProvider time,
-    ILogger logger)
+    RaftNode node,
+    Proposer proposer,
+    StateFeed feed,
+    LeaderState leaderState,
+    MonitorSettingsProvider settingsProvider,
+    TimeProvider time,
+    ILogger logger
+)
 {
     /// <summary>Returns what the autoscaler would currently do with each pool.</summary>
-    public static ImmutableArray<PoolScalingPlan> GetPlans(OsdMap map, LeaderState leaderState, MonitorSettings settings) =>
+    public static ImmutableArray<PoolScalingPlan> GetPlans(
+        OsdMap map,
+        LeaderState leaderState,
+        MonitorSettings settings
+    ) =>
         PgAutoscaler.CreatePlans(
-        map, leaderState.GetPgViews(map, settings.PgStaleAfterMs), leaderState.ReadStats((stats, _) => stats.GetFullestOsd(map)),
-        settings.Autoscale.Options);
+            map,
+            leaderState.GetPgViews(map, settings.PgStaleAfterMs),
+            leaderState.ReadStats((stats, _) => stats.GetFullestOsd(map)),
+            settings.Autoscale.Options
+        );
 
     public Task RunAsync(CancellationToken stop) =>
-        LeaderTaskLoop.RunAsync(() => settingsProvider.Current.Autoscale.Interval, ProposeNextStepAsync, time, logger, stop);
+        LeaderTaskLoop.RunAsync(
+            () => settingsProvider.Current.Autoscale.Interval,
+            ProposeNextStepAsync,
+            time,
+            logger,
+            stop
+        );
 
     private async Task ProposeNextStepAsync(CancellationToken stop)
     {
-        if (!node.IsLeader || leaderState.Term != node.Term
+        if (
+            !node.IsLeader
+            || leaderState.Term != node.Term
             || feed.State.Map is not { } map
             || !map.Pools.Values.Any(PoolOptions.IsAutoscaled)
-            || GetPlans(map, leaderState, settingsProvider.Current).FirstOrDefault(static p => p.IsDue) is not { } duePlan)
+            || GetPlans(map, leaderState, settingsProvider.Current).FirstOrDefault(static p => p.IsDue)
+                is not { } duePlan
+        )
         {
             return;
         }

@@ -13,12 +13,18 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Leadership;
 
 /// <summary>
-/// The leader's balancer. It runs periodically and moves a few PGs each time. It has its own loop because evaluating a large map takes
-/// seconds.
+/// The leader's balancer. It runs periodically and moves a few PGs each time. It has its own loop because evaluating a
+/// large map takes seconds.
 /// </summary>
 internal sealed class BalancerTask(
-    RaftNode node, Proposer proposer, StateFeed feed, LeaderState leaderState, MonitorSettingsProvider settingsProvider, TimeProvider time,
-    ILogger logger)
+    RaftNode node,
+    Proposer proposer,
+    StateFeed feed,
+    LeaderState leaderState,
+    MonitorSettingsProvider settingsProvider,
+    TimeProvider time,
+    ILogger logger
+)
 {
     public Task RunAsync(CancellationToken stop) =>
         LeaderTaskLoop.RunAsync(() => settingsProvider.Current.Balancer.Interval, BalanceAsync, time, logger, stop);
@@ -39,7 +45,10 @@ internal sealed class BalancerTask(
             return;
         }
 
-        Change change = new() { Command = new Command { Id = WireGuid.Write(Guid.NewGuid()), UpmapPlan = plan.ToCommand(map) } };
+        Change change = new()
+        {
+            Command = new Command { Id = WireGuid.Write(Guid.NewGuid()), UpmapPlan = plan.ToCommand(map) },
+        };
         ChangeResult result = SafetyPolicy.CheckMove(feed.State, change) ?? await proposer.ProposeAsync(change, stop);
         if (result.Status == CommandStatus.Ok)
         {

@@ -13,12 +13,18 @@ using Cairn.Monitor.State.Stats;
 namespace Cairn.Monitor.Leadership;
 
 /// <summary>
-/// Polls the other monitors for their supported feature levels while this monitor is the leader. The log must not contain anything that one
-/// of them cannot apply. A monitor that is down counts with its last reply, and one that has never replied to this leader is assumed to
-/// support only the current level.
+/// Polls the other monitors for their supported feature levels while this monitor is the leader. The log must not
+/// contain anything that one of them cannot apply. A monitor that is down counts with its last reply, and one that has
+/// never replied to this leader is assumed to support only the current level.
 /// </summary>
 internal sealed class FeatureLevelNegotiator(
-    RaftNode node, LeaderGateway gateway, MonitorMembership members, MonitorSettings settings, StateFeed feed, TimeProvider time)
+    RaftNode node,
+    LeaderGateway gateway,
+    MonitorMembership members,
+    MonitorSettings settings,
+    StateFeed feed,
+    TimeProvider time
+)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
@@ -33,14 +39,18 @@ internal sealed class FeatureLevelNegotiator(
             ImmutableDictionary<string, ProbeReply> replies = GetReplies(node.LeaderTerm);
             return FeatureLevel.Negotiate(
                 feed.State.ActiveFeatureLevel,
-                members.Members.Select(
-                    m => m.Name == settings.Name ? settings.SupportedFeatureLevel : replies.GetValueOrDefault(m.Name)?.FeatureLevel ?? 0));
+                members.Members.Select(m =>
+                    m.Name == settings.Name
+                        ? settings.SupportedFeatureLevel
+                        : replies.GetValueOrDefault(m.Name)?.FeatureLevel ?? 0
+                )
+            );
         }
     }
 
     /// <summary>
-    /// The members that all monitors' configuration files list, for use before the state has any. Null if the files differ or not all
-    /// monitors have replied.
+    /// The members that all monitors' configuration files list, for use before the state has any. Null if the files
+    /// differ or not all monitors have replied.
     /// </summary>
     public MonitorMap? InitialMonitors
     {
@@ -48,20 +58,26 @@ internal sealed class FeatureLevelNegotiator(
         {
             MonitorMap own = MonitorMap.Create(settings.Members.Select(static m => m.ToEntry()));
             ImmutableDictionary<string, ProbeReply> replies = GetReplies(node.LeaderTerm);
-            return settings.Members.All(m => m.Name == settings.Name
-                || MonitorMap.FromWire(replies.GetValueOrDefault(m.Name)?.Monitors).Members.AsSpan().SequenceEqual(own.Members.AsSpan()))
+            return settings.Members.All(m =>
+                m.Name == settings.Name
+                || MonitorMap
+                    .FromWire(replies.GetValueOrDefault(m.Name)?.Monitors)
+                    .Members.AsSpan()
+                    .SequenceEqual(own.Members.AsSpan())
+            )
                 ? own
                 : null;
         }
     }
 
     /// <summary>
-    /// Returns one line for each version if daemons have run mixed versions for too long. It must be called periodically, because it
-    /// records when the mix began.
+    /// Returns one line for each version if daemons have run mixed versions for too long. It must be called
+    /// periodically, because it records when the mix began.
     /// </summary>
     public IReadOnlyList<string> GetMixedVersions(ClusterStats stats)
     {
-        var versions = GetReplies(node.LeaderTerm).Select(static m => (Name: $"mon.{m.Key}", m.Value.Version))
+        var versions = GetReplies(node.LeaderTerm)
+            .Select(static m => (Name: $"mon.{m.Key}", m.Value.Version))
             .Append((Name: $"mon.{settings.Name}", Version: ReleaseVersion.Text))
             .Concat(stats.Osds.Select(static o => (Name: $"osd.{o.Osd}", o.Version)))
             .GroupBy(static d => d.Version, static d => d.Name, StringComparer.Ordinal)
@@ -97,12 +113,21 @@ internal sealed class FeatureLevelNegotiator(
         ProbeReply?[] replies = await Task.WhenAll(others.Select(o => gateway.TryProbeAsync(o, confirm: false, stop)));
         foreach (ProbeReply reply in replies.OfType<ProbeReply>())
         {
-            // If one was promoted in the meantime, it is the leader of a cluster that this monitor no longer belongs to.
+            // If one was promoted in the meantime, it is the leader of a cluster that this monitor no longer belongs
+            // to.
             members.UpdateFromProbe(reply);
         }
 
-        _probeCache = new ProbeCache(term, GetReplies(term).SetItems(
-            others.Zip(replies).Where(static o => o.Second is not null).Select(static o => KeyValuePair.Create(o.First.Name, o.Second!))));
+        _probeCache = new ProbeCache(
+            term,
+            GetReplies(term)
+                .SetItems(
+                    others
+                        .Zip(replies)
+                        .Where(static o => o.Second is not null)
+                        .Select(static o => KeyValuePair.Create(o.First.Name, o.Second!))
+                )
+        );
     }
 
     // Replies from earlier terms are ignored, because a monitor may have been downgraded under another leader.

@@ -8,8 +8,8 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.Leadership;
 
 /// <summary>
-/// The statistics and failure reports that only the leader has, and that are lost on a leader change. A lock protects them, because calls
-/// come from many threads.
+/// The statistics and failure reports that only the leader has, and that are lost on a leader change. A lock protects
+/// them, because calls come from many threads.
 /// </summary>
 internal sealed class LeaderState(TimeProvider time)
 {
@@ -30,7 +30,8 @@ internal sealed class LeaderState(TimeProvider time)
     public long Term { get; private set; }
 
     /// <summary>
-    /// Identifies this period of leadership. It changes after each restart, even in the same term, so that OSDs report everything again.
+    /// Identifies this period of leadership. It changes after each restart, even in the same term, so that OSDs report
+    /// everything again.
     /// </summary>
     public ulong LeadershipId { get; private set; }
 
@@ -67,9 +68,9 @@ internal sealed class LeaderState(TimeProvider time)
     }
 
     /// <summary>
-    /// A clock that counts only the time during which this monitor could receive reports. The wall clock may jump by hours, and a monitor
-    /// may stall because it is suspended or its host is overloaded. OSDs whose reports are merely waiting to be read would then all appear
-    /// silent.
+    /// A clock that counts only the time during which this monitor could receive reports. The wall clock may jump by
+    /// hours, and a monitor may stall because it is suspended or its host is overloaded. OSDs whose reports are merely
+    /// waiting to be read would then all appear silent.
     /// </summary>
     private long NowMs
     {
@@ -82,7 +83,12 @@ internal sealed class LeaderState(TimeProvider time)
         }
     }
 
-    public void RecordStats(OsdMap map, OsdStat osd, IReadOnlyList<PgStat> pgStats, IReadOnlyList<ClientLoad>? load = null)
+    public void RecordStats(
+        OsdMap map,
+        OsdStat osd,
+        IReadOnlyList<PgStat> pgStats,
+        IReadOnlyList<ClientLoad>? load = null
+    )
     {
         lock (_gate)
         {
@@ -111,7 +117,8 @@ internal sealed class LeaderState(TimeProvider time)
     }
 
     /// <summary>
-    /// Reads the statistics under the lock. The function's second argument is the current time, by the clock that they use.
+    /// Reads the statistics under the lock. The function's second argument is the current time, by the clock that they
+    /// use.
     /// </summary>
     public T ReadStats<T>(Func<ClusterStats, long, T> read)
     {
@@ -136,7 +143,8 @@ internal sealed class LeaderState(TimeProvider time)
         }
     }
 
-    // Maps all PGs, under a separate lock. With many PGs this takes seconds after a CRUSH change, and reports must not wait for it.
+    // Maps all PGs, under a separate lock. With many PGs this takes seconds after a CRUSH change, and reports must not
+    // wait for it.
     private ClusterMapping GetMapping(OsdMap map)
     {
         lock (_mappingGate)

@@ -3,16 +3,24 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Leadership;
 
-/// <summary>Runs a leader task periodically. A step that cannot be committed is logged, and the loop continues.</summary>
+/// <summary>
+/// Runs a leader task periodically. A step that cannot be committed is logged, and the loop continues.
+/// </summary>
 internal static class LeaderTaskLoop
 {
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
 
     /// <param name="interval">
-    /// Returns the interval. It is called repeatedly, because the central configuration may shorten the interval during a wait.
+    /// Returns the interval. It is called repeatedly, because the central configuration may shorten the interval during
+    /// a wait.
     /// </param>
     public static async Task RunAsync(
-        Func<TimeSpan> interval, Func<CancellationToken, Task> step, TimeProvider time, ILogger logger, CancellationToken stop)
+        Func<TimeSpan> interval,
+        Func<CancellationToken, Task> step,
+        TimeProvider time,
+        ILogger logger,
+        CancellationToken stop
+    )
     {
         long lastRun = time.GetTimestamp();
         while (!stop.IsCancellationRequested)

@@ -17,7 +17,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Leadership;
 
-/// <summary>Runs the leader's background work: creating the cluster, marking OSDs down and out, and expiring timed state.</summary>
+/// <summary>
+/// Runs the leader's background work: creating the cluster, marking OSDs down and out, and expiring timed state.
+/// </summary>
 internal sealed class LeaderTaskRunner(
     RaftNode node,
     Proposer proposer,
@@ -29,21 +31,24 @@ internal sealed class LeaderTaskRunner(
     OperationRunner operations,
     MonitorSettingsProvider settings,
     ClusterClock clock,
-    ILogger logger)
+    ILogger logger
+)
 {
     // This also bounds how late a silent OSD is noticed. Failure reports are evaluated as they arrive.
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
 
-    // The first iterations are short, because clients are waiting for a new leader to start, or for the first leader to create the cluster.
+    // The first iterations are short, because clients are waiting for a new leader to start, or for the first leader to
+    // create the cluster.
     private static readonly TimeSpan InitialInterval = TimeSpan.FromMilliseconds(20);
 
-    // Maps are trimmed in batches. Each trimmed epoch costs one application of its incremental, and nothing else is applied in the
-    // meantime. After weeks of recovery there are thousands.
+    // Maps are trimmed in batches. Each trimmed epoch costs one application of its incremental, and nothing else is
+    // applied in the meantime. After weeks of recovery there are thousands.
     private const uint TrimBatchEpochs = 200;
 
     private const long ClockUpdateIntervalMs = 60_000;
 
-    // Due snapshots are created immediately. If something prevents that, they stay due and are retried at this interval.
+    // Due snapshots are created immediately. If something prevents that, they stay due and are retried at this
+    // interval.
     private const long SnapshotRetryIntervalMs = 5_000;
 
     private readonly SemaphoreSlim _wake = new(0, 1);
@@ -70,7 +75,11 @@ internal sealed class LeaderTaskRunner(
         while (!stop.IsCancellationRequested)
         {
             await _wake.WaitAsync(
-                feed.State.Map is null || (node.LeaderTerm != 0 && leaderState.Term != node.LeaderTerm) ? InitialInterval : Interval, stop);
+                feed.State.Map is null || (node.LeaderTerm != 0 && leaderState.Term != node.LeaderTerm)
+                    ? InitialInterval
+                    : Interval,
+                stop
+            );
             try
             {
                 await RunOnceAsync(stop);
@@ -118,11 +127,19 @@ internal sealed class LeaderTaskRunner(
                 return;
             }
 
-            await featureLevels.ProbeAllAsync(stop); // This lets a new cluster use the latest feature level from the start.
+            // This lets a new cluster use the latest feature level from the start.
+            await featureLevels.ProbeAllAsync(stop);
             await proposer.ProposeAsync(
-                new Change { Genesis = new Genesis { Fsid = WireGuid.Write(settings.Current.Fsid),
-                    Monitors = featureLevels.InitialMonitors?.ToWire() } },
-                stop);
+                new Change
+                {
+                    Genesis = new Genesis
+                    {
+                        Fsid = WireGuid.Write(settings.Current.Fsid),
+                        Monitors = featureLevels.InitialMonitors?.ToWire(),
+                    },
+                },
+                stop
+            );
             return;
         }
 
@@ -134,37 +151,57 @@ internal sealed class LeaderTaskRunner(
         long now = clock.NowMs;
         leaderState.PruneStats(map);
         List<Change> changes =
-            [.. leaderState.EvaluateFailures(map, settings.Current.Liveness).Select(v => new Change { OsdMarkDown = v })];
+        [
+            .. leaderState.EvaluateFailures(map, settings.Current.Liveness).Select(v => new Change { OsdMarkDown = v }),
+        ];
         changes.AddRange(
-            AutoOutPolicy.Evaluate(state, settings.Current.Liveness, now, leaderState.LeaderForMs).Select(
-                v => new Change { OsdMarkOut = v }));
+            AutoOutPolicy
+                .Evaluate(state, settings.Current.Liveness, now, leaderState.LeaderForMs)
+                .Select(v => new Change { OsdMarkOut = v })
+        );
         if (NeedsClockUpdate(state, map, now) || featureLevels.NegotiatedLevel > state.ActiveFeatureLevel)
         {
             changes.Add(new Change { Expire = new Expire() });
         }
 
-        if (map.Monitors.Version == 0
-            && featureLevels.InitialMonitors is { } found)
+        if (map.Monitors.Version == 0 && featureLevels.InitialMonitors is { } found)
         {
             changes.Add(new Change { MonitorMapInit = new MonitorMapInit { Monitors = found.ToWire() } });
         }
 
-        changes.AddRange(PgpNumPolicy.Evaluate(map, () => GetPgViews(map)).Select(set => new Change
-        {
-            Command = new Command { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = set },
-        }));
-        changes.AddRange(leaderState.ReadStats((stats, _) => OsdFeatureLevelDetector.FindChanges(state, map, stats))
-            .Select(update => new Change { OsdFeatureLevel = update }));
+        changes.AddRange(
+            PgpNumPolicy
+                .Evaluate(map, () => GetPgViews(map))
+                .Select(set => new Change
+                {
+                    Command = new Command { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = set },
+                })
+        );
+        changes.AddRange(
+            leaderState
+                .ReadStats((stats, _) => OsdFeatureLevelDetector.FindChanges(state, map, stats))
+                .Select(update => new Change { OsdFeatureLevel = update })
+        );
         changes.AddRange(OsdFeatureLevelDetector.FindRequiredLevel(state, map) is { } level ? [level] : []);
-        changes.AddRange(QuotaEvaluator.Evaluate(map, () => GetPgViews(map)).Select(full => new Change { PoolFull = full }));
         changes.AddRange(
-            PurgeCompletionDetector.Evaluate(map, () => GetPgViews(map)).Select(purged => new Change { NamespacesRemoved = purged }));
+            QuotaEvaluator.Evaluate(map, () => GetPgViews(map)).Select(full => new Change { PoolFull = full })
+        );
         changes.AddRange(
-            TrimCompletionDetector.Evaluate(map, () => GetPgViews(map)).Select(trimmed => new Change { SnapshotsTrimmed = trimmed }));
+            PurgeCompletionDetector
+                .Evaluate(map, () => GetPgViews(map))
+                .Select(purged => new Change { NamespacesRemoved = purged })
+        );
+        changes.AddRange(
+            TrimCompletionDetector
+                .Evaluate(map, () => GetPgViews(map))
+                .Select(trimmed => new Change { SnapshotsTrimmed = trimmed })
+        );
         changes.AddRange(volumes.Evaluate(state));
         changes.AddRange(operations.Evaluate(state, () => GetPgViews(map)));
-        if (SnapshotScheduleEvaluator.FindDueSchedules(map, state.Volumes, clock.WallMs).Any()
-            && now - _snapshotsDueAt >= SnapshotRetryIntervalMs)
+        if (
+            SnapshotScheduleEvaluator.FindDueSchedules(map, state.Volumes, clock.WallMs).Any()
+            && now - _snapshotsDueAt >= SnapshotRetryIntervalMs
+        )
         {
             _snapshotsDueAt = now;
             changes.Add(new Change { SnapshotsDue = new SnapshotsDue() });
@@ -178,8 +215,8 @@ internal sealed class LeaderTaskRunner(
         return changes;
     }
 
-    // Whether to write the time to the log. That is needed when something expires. It is also done periodically while an expiry is pending,
-    // because time that was not logged is lost if the monitors stop.
+    // Whether to write the time to the log. That is needed when something expires. It is also done periodically while
+    // an expiry is pending, because time that was not logged is lost if the monitors stop.
     private static bool NeedsClockUpdate(MonitorState state, OsdMap map, long now)
     {
         long[] expiries =
@@ -188,10 +225,13 @@ internal sealed class LeaderTaskRunner(
             .. state.Volumes.Pools.Values.Where(static p => !p.Trash.IsEmpty).Select(static p => p.Trash.Min.PurgeAtMs),
             .. state.Volumes.Released.Take(1).Select(static _ => long.MaxValue), // Any entry removes those that are no longer needed.
             .. state.Mutes.Values.Select(static m => m.UntilUnixMs).Where(static until => until > 0),
-            .. map.Namespaces.Values.Select(static n => n.Removal).Where(static r => r is { IsBeingDeleted: false }).Select(
-                static r => r!.PurgeAtMs),
+            .. map
+                .Namespaces.Values.Select(static n => n.Removal)
+                .Where(static r => r is { IsBeingDeleted: false })
+                .Select(static r => r!.PurgeAtMs),
         ];
-        return expiries.Any(until => until <= now) || (expiries.Length > 0 && now - state.ClockMs >= ClockUpdateIntervalMs);
+        return expiries.Any(until => until <= now)
+            || (expiries.Length > 0 && now - state.ClockMs >= ClockUpdateIntervalMs);
     }
 
     // A PG that is not clean needs all maps since it was last clean, to determine which OSDs may have its writes.
@@ -204,8 +244,11 @@ internal sealed class LeaderTaskRunner(
         }
 
         uint needed = GetPgViews(map)
-            .Select(v => v.Stat is { LastEpochClean: > 0 } stat ? stat.LastEpochClean
-                : v.Stat is { CreatedEpoch: > 0 } created ? created.CreatedEpoch : 0)
+            .Select(v =>
+                v.Stat is { LastEpochClean: > 0 } stat ? stat.LastEpochClean
+                : v.Stat is { CreatedEpoch: > 0 } created ? created.CreatedEpoch
+                : 0
+            )
             .DefaultIfEmpty(map.Epoch.Value)
             .Min();
         uint batchEnd = state.History.Oldest.Value + TrimBatchEpochs;

@@ -18,18 +18,25 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Leadership;
 
 /// <summary>
-/// Verifies that the leader's map history matches the cluster's, because its disk may have been restored from an older backup. OSDs include
-/// their newest map in their reports. The leader also queries some of them before its first change after startup.
+/// Verifies that the leader's map history matches the cluster's, because its disk may have been restored from an older
+/// backup. OSDs include their newest map in their reports. The leader also queries some of them before its first change
+/// after startup.
 /// </summary>
 internal sealed class MapHistoryGuard(
-    RaftNode node, StateFeed feed, EntityIdentity identity, MonitorSettingsProvider settings, TimeProvider time, ILogger logger)
+    RaftNode node,
+    StateFeed feed,
+    EntityIdentity identity,
+    MonitorSettingsProvider settings,
+    TimeProvider time,
+    ILogger logger
+)
 {
     /// <summary>The number of OSDs to query, enough that one of them has the newest map.</summary>
     private const int MaxQueriedOsds = 7;
 
     /// <summary>
-    /// How long to wait for OSDs that started together with this monitor and may not be listening yet. The wait is bounded because they may
-    /// be dead.
+    /// How long to wait for OSDs that started together with this monitor and may not be listening yet. The wait is
+    /// bounded because they may be dead.
     /// </summary>
     private static readonly TimeSpan QueryTimeout = TimeSpan.FromSeconds(3);
 
@@ -49,7 +56,9 @@ internal sealed class MapHistoryGuard(
         {
             lock (_gate)
             {
-                return feed.State.Map is { } map ? _detector.Evaluate(map, settings.Current.Liveness.ReporterSubtreeType, NowMs) : null;
+                return feed.State.Map is { } map
+                    ? _detector.Evaluate(map, settings.Current.Liveness.ReporterSubtreeType, NowMs)
+                    : null;
             }
         }
     }
@@ -127,7 +136,9 @@ internal sealed class MapHistoryGuard(
     /// <inheritdoc cref="LostHistory.IsDiscardedBy"/>
     public bool IsHistoryLossAcceptedBy(Change change) => LostHistory?.IsDiscardedBy(change) == true;
 
-    /// <summary>Queries OSDs for their newest map. Completes when at least half of them have replied or reported, or on timeout.</summary>
+    /// <summary>
+    /// Queries OSDs for their newest map. Completes when at least half of them have replied or reported, or on timeout.
+    /// </summary>
     private async Task QueryNewestMapAsync()
     {
         OsdId[] up = feed.State.Map is { } map
@@ -136,7 +147,11 @@ internal sealed class MapHistoryGuard(
         OsdId[] queried = [.. up.Where((_, i) => i % ((up.Length + MaxQueriedOsds - 1) / MaxQueriedOsds) == 0)];
         using CancellationTokenSource deadline = new(QueryTimeout, time);
         Task[] queries =
-            [.. queried.Select(osd => QueryNewestMapAsync(osd, HostPort.Parse(feed.State.Map!.GetOsd(osd)!.AdminAddress), deadline.Token))];
+        [
+            .. queried.Select(osd =>
+                QueryNewestMapAsync(osd, HostPort.Parse(feed.State.Map!.GetOsd(osd)!.AdminAddress), deadline.Token)
+            ),
+        ];
         while (CountReportingOsds(queried) * 2 < queried.Length && !deadline.IsCancellationRequested)
         {
             await Task.WhenAny(Task.Delay(RetryDelay, time, deadline.Token));
@@ -162,8 +177,10 @@ internal sealed class MapHistoryGuard(
         {
             try
             {
-                GetNewestMapReply reply =
-                    await client.GetNewestMapAsync(new GetNewestMapRequest { IdOnly = true }, cancellationToken: deadline);
+                GetNewestMapReply reply = await client.GetNewestMapAsync(
+                    new GetNewestMapRequest { IdOnly = true },
+                    cancellationToken: deadline
+                );
                 await RecordOsdMapAsync(osd, new MapVersion(new Epoch(reply.Epoch), reply.Digest), deadline);
                 return;
             }

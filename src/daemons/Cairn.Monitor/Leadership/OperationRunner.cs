@@ -18,7 +18,9 @@ using Grpc.Net.Client;
 
 namespace Cairn.Monitor.Leadership;
 
-/// <summary>Carries out what <see cref="OperationPolicy"/> decides, on the leader. All of its state can be lost at any time.</summary>
+/// <summary>
+/// Carries out what <see cref="OperationPolicy"/> decides, on the leader. All of its state can be lost at any time.
+/// </summary>
 internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity identity, TimeProvider time)
 {
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
@@ -40,44 +42,70 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         ClusterObservation? seen = null;
         foreach (OperationRecord operation in state.Operations.Active)
         {
-            seen ??= new ClusterObservation(getPgs(), leaderState.ReadStats(static (stats, _) => stats.Osds.ToArray()), []);
-            OperationPlan plan =
-                OperationPolicy.Plan(state, operation, seen, osd => _stopping.TryGetValue(osd, out string? e) && e is null);
+            seen ??= new ClusterObservation(
+                getPgs(),
+                leaderState.ReadStats(static (stats, _) => stats.Osds.ToArray()),
+                []
+            );
+            OperationPlan plan = OperationPolicy.Plan(state, operation, seen, osd =>
+                _stopping.TryGetValue(osd, out string? e) && e is null
+            );
             foreach (OsdId osd in plan.OsdsToStop.Where(osd => _stopping.TryAdd(osd, null)))
             {
                 _ = StopAsync(osd, state.Map!.GetOsd(osd)!.AdminAddress);
             }
 
-            string? failure = plan.OsdsToStop.Select(_stopping.GetValueOrDefault).FirstOrDefault(static e => e is not null);
-            (double, OperationPhase, long) mark =
-                (plan.Progress, operation.Phase, seen.Pgs.Sum(static v => (long)(v.Stat?.RecoveredBytes ?? 0)));
-            long since = _latest.GetValueOrDefault(operation.Id) is { } last && last.Mark == mark ? last.Since : time.GetTimestamp();
+            string? failure = plan
+                .OsdsToStop.Select(_stopping.GetValueOrDefault)
+                .FirstOrDefault(static e => e is not null);
+            (double, OperationPhase, long) mark = (
+                plan.Progress,
+                operation.Phase,
+                seen.Pgs.Sum(static v => (long)(v.Stat?.RecoveredBytes ?? 0))
+            );
+            long since =
+                _latest.GetValueOrDefault(operation.Id) is { } last && last.Mark == mark
+                    ? last.Since
+                    : time.GetTimestamp();
             bool isStalled = operation.Kind != OperationKind.RotateCa && time.GetElapsedTime(since) > StallTime;
-            latest[operation.Id] = new Observed(plan with { Blocker = failure ?? plan.Blocker }, mark, since, isStalled);
+            latest[operation.Id] = new Observed(
+                plan with
+                {
+                    Blocker = failure ?? plan.Blocker,
+                },
+                mark,
+                since,
+                isStalled
+            );
         }
 
         _latest = latest;
         return latest.Values.Select(static o => o.Plan.Step).OfType<Change>();
     }
 
-    public ListOperationsReply List(MonitorState state) => new()
-    {
-        Operations =
+    public ListOperationsReply List(MonitorState state) =>
+        new()
         {
-            from r in state.Operations.Records.Values
-            let plan = r.Phase < OperationPhase.Completed ? _latest.GetValueOrDefault(r.Id)?.Plan : null
-            select new OperationStatus
+            Operations =
             {
-                Record = r, Progress = plan?.Progress ?? (r.Phase == OperationPhase.Completed ? 1 : 0), Message =
-                    plan?.Blocker ?? r.Outcome,
+                from r in state.Operations.Records.Values
+                let plan = r.Phase < OperationPhase.Completed ? _latest.GetValueOrDefault(r.Id)?.Plan : null
+                select new OperationStatus
+                {
+                    Record = r,
+                    Progress = plan?.Progress ?? (r.Phase == OperationPhase.Completed ? 1 : 0),
+                    Message = plan?.Blocker ?? r.Outcome,
+                },
             },
-        },
-    };
+        };
 
     public IReadOnlyList<(ulong Id, string Blocker)> GetStalled() =>
         [.. _latest.Where(static o => o.Value.IsStalled).Select(static o => (o.Key, o.Value.Plan.Blocker))];
 
-    /// <summary>An OSD is marked down before it closes its store, and responds until then. Only afterwards can its disk be wiped.</summary>
+    /// <summary>
+    /// An OSD is marked down before it closes its store, and responds until then. Only afterwards can its disk be
+    /// wiped.
+    /// </summary>
     private async Task StopAsync(OsdId osd, string address)
     {
         bool isAccepted = false;
@@ -85,16 +113,24 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         {
             using GrpcChannel channel = GrpcChannelFactory.Create(HostPort.Parse(address), identity, EntityType.Osd);
             OsdAdmin.OsdAdminClient admin = new(channel);
-            for (long start = time.GetTimestamp(); time.GetElapsedTime(start) < StallTime; await Task.Delay(PollInterval, time))
+            for (
+                long start = time.GetTimestamp();
+                time.GetElapsedTime(start) < StallTime;
+                await Task.Delay(PollInterval, time)
+            )
             {
-                await admin.StopOsdAsync(new StopOsdRequest { Osd = osd.Value }, deadline: time.GetDeadline(CallTimeout));
+                await admin.StopOsdAsync(
+                    new StopOsdRequest { Osd = osd.Value },
+                    deadline: time.GetDeadline(CallTimeout)
+                );
                 isAccepted = true;
             }
         }
         catch (RpcException e)
         {
-            _stopping[osd] =
-                isAccepted ? null : $"cannot stop {osd} ({e.Status.Detail}); run 'systemctl stop cairn-osd@{osd.Value}' on its host";
+            _stopping[osd] = isAccepted
+                ? null
+                : $"cannot stop {osd} ({e.Status.Detail}); run 'systemctl stop cairn-osd@{osd.Value}' on its host";
             await Task.Delay(isAccepted ? TimeSpan.Zero : RetryInterval, time);
         }
         finally

@@ -7,20 +7,28 @@ using Cairn.Monitor.State.Liveness;
 namespace Cairn.Monitor.Leadership;
 
 /// <summary>
-/// Verifies an OSD's report that another OSD's process has exited. A host refuses a connection within one round trip, so this confirmation
-/// barely delays failover. If the leader cannot reach the host, reports from two hosts are required instead.
+/// Verifies an OSD's report that another OSD's process has exited. A host refuses a connection within one round trip,
+/// so this confirmation barely delays failover. If the leader cannot reach the host, reports from two hosts are
+/// required instead.
 /// </summary>
 internal sealed class OsdExitVerifier(LeaderState leaderState, Action wake, TimeProvider time)
 {
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>The OSDs that are being probed. Each gets one connection at a time, no matter how many reports arrive.</summary>
+    /// <summary>
+    /// The OSDs that are being probed. Each gets one connection at a time, no matter how many reports arrive.
+    /// </summary>
     private readonly ConcurrentDictionary<OsdId, bool> _inProgress = new();
 
     public async Task VerifyAsync(OsdMap map, FailureReport report)
     {
-        if (!map.IsUp(report.Reporter) || map.GetOsd(report.Osd) is not { Up: true } osd || osd.UpFrom != report.UpFrom
-            || !HostPort.TryParse(osd.HeartbeatAddress, out HostPort address) || !_inProgress.TryAdd(report.Osd, true))
+        if (
+            !map.IsUp(report.Reporter)
+            || map.GetOsd(report.Osd) is not { Up: true } osd
+            || osd.UpFrom != report.UpFrom
+            || !HostPort.TryParse(osd.HeartbeatAddress, out HostPort address)
+            || !_inProgress.TryAdd(report.Osd, true)
+        )
         {
             return;
         }

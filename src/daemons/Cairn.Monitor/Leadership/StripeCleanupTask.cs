@@ -8,11 +8,16 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Leadership;
 
 /// <summary>
-/// Removes the stripe units that dead writers of striped objects have left. Only the leader does, but only to save work: the writers' locks
-/// make it safe for anyone.
+/// Removes the stripe units that dead writers of striped objects have left. Only the leader does, but only to save
+/// work: the writers' locks make it safe for anyone.
 /// </summary>
 internal sealed class StripeCleanupTask(
-    RaftNode node, Func<CairnClient> createClient, Func<CairnConfig> config, TimeProvider time, ILogger logger)
+    RaftNode node,
+    Func<CairnClient> createClient,
+    Func<CairnConfig> config,
+    TimeProvider time,
+    ILogger logger
+)
 {
     private static readonly TimeSpan Tick = TimeSpan.FromSeconds(1);
 
@@ -21,7 +26,7 @@ internal sealed class StripeCleanupTask(
 
     public async Task RunAsync(CancellationToken stop)
     {
-        for (long last = time.GetTimestamp(); !stop.IsCancellationRequested;)
+        for (long last = time.GetTimestamp(); !stop.IsCancellationRequested; )
         {
             if (node.IsLeader && time.GetElapsedTime(last) >= config().GetDuration("mon_stripe_cleanup_interval"))
             {
@@ -40,10 +45,14 @@ internal sealed class StripeCleanupTask(
         await client.ConnectAsync(cancellationToken);
         await Task.WhenAll(
             from pool in client.Map.Pools.Values
-            select RunLoggedAsync(
-                $"pool '{pool.Name}'",
-                () => StripeCollector.CollectAsync(
-                    client.OpenPool(pool.Id), intent => MonitorLog.StripesRemoved(logger, intent, pool.Name), cancellationToken)));
+            select RunLoggedAsync($"pool '{pool.Name}'", () =>
+                StripeCollector.CollectAsync(
+                    client.OpenPool(pool.Id),
+                    intent => MonitorLog.StripesRemoved(logger, intent, pool.Name),
+                    cancellationToken
+                )
+            )
+        );
     }
 
     private async Task RunLoggedAsync(string what, Func<Task> run)
@@ -54,7 +63,8 @@ internal sealed class StripeCleanupTask(
         }
         catch (Exception e)
         {
-            MonitorLog.StripeCleanupFailed(logger, what, e.Message); // Clients write the intents, so nothing in them may stop a monitor.
+            // Clients write the intents, so nothing in them may stop a monitor.
+            MonitorLog.StripeCleanupFailed(logger, what, e.Message);
         }
     }
 }

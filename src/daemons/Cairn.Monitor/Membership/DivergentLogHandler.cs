@@ -12,10 +12,10 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Membership;
 
 /// <summary>
-/// Handles a leader whose log conflicts with acknowledged entries. This happens when monitors resumed from an older backup and the newest
-/// data later returns, so that the two logs have diverged. The history that the OSDs have wins. If they have a map of the leader's that
-/// this monitor lacks, this monitor resets its state, as if it had lost its disk. Otherwise it keeps its data and does not follow that
-/// leader.
+/// Handles a leader whose log conflicts with acknowledged entries. This happens when monitors resumed from an older
+/// backup and the newest data later returns, so that the two logs have diverged. The history that the OSDs have wins.
+/// If they have a map of the leader's that this monitor lacks, this monitor resets its state, as if it had lost its
+/// disk. Otherwise it keeps its data and does not follow that leader.
 /// </summary>
 internal sealed class DivergentLogHandler(
     RaftNode node,
@@ -24,7 +24,8 @@ internal sealed class DivergentLogHandler(
     LeaderTracker leaders,
     MonitorSettings settings,
     TimeProvider time,
-    ILogger logger)
+    ILogger logger
+)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
@@ -46,9 +47,12 @@ internal sealed class DivergentLogHandler(
 
     private void ResolveDivergence(MonitorPeer leader, ProbeReply? reply)
     {
-        // Check which monitor replied: the request is forwarded to the current leader, which by now may be another monitor, or this one.
-        if (reply?.Name == leader.Name
-            && HistoryLossDetector.HasDiverged(feed.State, reply.HistoryLoss, reply.LatestConfirmedMap.ToMapVersion()))
+        // Check which monitor replied: the request is forwarded to the current leader, which by now may be another
+        // monitor, or this one.
+        if (
+            reply?.Name == leader.Name
+            && HistoryLossDetector.HasDiverged(feed.State, reply.HistoryLoss, reply.LatestConfirmedMap.ToMapVersion())
+        )
         {
             string old = MonitorDirectory.Reset(settings.DataDirectory, settings.Fsid, settings.Name, time.GetUtcNow());
             MonitorLog.StateReset(logger, leader.Name, old);
@@ -58,10 +62,14 @@ internal sealed class DivergentLogHandler(
 
         if (_logThrottle.ShouldLog(time))
         {
-            MonitorLog.RaftLogDiverged(logger, leader.Name, reply?.HistoryLoss is { Length: > 0 } lost
-                ? $"Not resetting this monitor, because the leader's map history is incomplete: {lost}"
-                : "Cannot determine from the OSDs' maps which history is correct. To re-add this monitor as a new member, stop it, "
-                    + "remove its data directory, and run 'cairn host add HOST --monitor'");
+            MonitorLog.RaftLogDiverged(
+                logger,
+                leader.Name,
+                reply?.HistoryLoss is { Length: > 0 } lost
+                    ? $"Not resetting this monitor, because the leader's map history is incomplete: {lost}"
+                    : "Cannot determine from the OSDs' maps which history is correct. To re-add this monitor as a new member, stop it, "
+                        + "remove its data directory, and run 'cairn host add HOST --monitor'"
+            );
         }
     }
 }

@@ -10,8 +10,9 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Membership;
 
 /// <summary>
-/// Handles a monitor that has no leader, by querying the others for the current membership. A joining monitor fetches their applied state,
-/// so that it is useful as soon as it becomes a member. A monitor that was removed or replaced, or whose join was canceled, exits.
+/// Handles a monitor that has no leader, by querying the others for the current membership. A joining monitor fetches
+/// their applied state, so that it is useful as soon as it becomes a member. A monitor that was removed or replaced, or
+/// whose join was canceled, exits.
 /// </summary>
 internal sealed class MembershipProber(
     RaftNode node,
@@ -20,7 +21,8 @@ internal sealed class MembershipProber(
     MonitorSettings settings,
     TimeProvider time,
     ILogger logger,
-    Action<ErrorCode, string> exit)
+    Action<ErrorCode, string> exit
+)
 {
     /// <summary>The maximum number of entries that a joining monitor can be behind when it is admitted.</summary>
     public const ulong MaxLag = 1000;
@@ -59,15 +61,18 @@ internal sealed class MembershipProber(
         }
 
         // While a monitor moves, it is briefly only listed as joining.
-        MonitorEntry? elsewhere = newest.FindMember(settings.Name) ?? (node.IsNew ? null : newest.FindJoining(settings.Name));
+        MonitorEntry? elsewhere = newest.FindMember(settings.Name)
+            ?? (node.IsNew ? null : newest.FindJoining(settings.Name));
         MonitorEntry? stored = members.Local.FindMember(settings.Name);
         _wasJoining |= node.IsNew && members.Local.FindJoining(settings.Name) == self;
         if (newest.FindJoining(settings.Name) == self)
         {
             _wasJoining = true;
             int leader = Array.FindIndex(replies, static r => r is { IsLeader: true });
-            if (leader >= 0 && replies[leader]!.Committed > (ulong)node.LastEntryIndex + MaxLag / 2
-                || (leader >= 0 && node.LastEntryIndex == 0))
+            if (
+                leader >= 0 && replies[leader]!.Committed > (ulong)node.LastEntryIndex + MaxLag / 2
+                || (leader >= 0 && node.LastEntryIndex == 0)
+            )
             {
                 await FetchStateAsync(peers[leader] with { Name = replies[leader]!.Name }, stop);
             }
@@ -77,26 +82,34 @@ internal sealed class MembershipProber(
             exit(
                 ErrorCode.MonitorRemoved,
                 $"mon.{settings.Name} is now at {elsewhere.Address}, so this monitor at {self.Address} is no longer part of the cluster; "
-                + $"disable its service and delete its data directory {settings.DataDirectory}");
+                    + $"disable its service and delete its data directory {settings.DataDirectory}"
+            );
         }
         else if (elsewhere is not null)
         {
-            WarnOnce($"the monitor map lists mon.{settings.Name} at {elsewhere.Address}, but it is listening on {self.Address}; "
-                + (replies.Any(static r => r is { HasLeader: true })
-                    ? $"run 'cairn mon replace {settings.Name} {self.Address}' to update the address"
-                    : $"there is no quorum that could update the map; {QuorumProbeResult.ChangedAddressesAdvice}"));
+            WarnOnce(
+                $"the monitor map lists mon.{settings.Name} at {elsewhere.Address}, but it is listening on {self.Address}; "
+                    + (
+                        replies.Any(static r => r is { HasLeader: true })
+                            ? $"run 'cairn mon replace {settings.Name} {self.Address}' to update the address"
+                            : $"there is no quorum that could update the map; {QuorumProbeResult.ChangedAddressesAdvice}"
+                    )
+            );
         }
         else if (!node.IsNew || _wasJoining)
         {
             exit(
                 ErrorCode.MonitorRemoved,
                 $"mon.{settings.Name} {(node.IsNew ? "is no longer joining" : "was removed from")} the cluster (current monitors: "
-                + $"{string.Join(", ", newest.Members.Select(static m => m.Name))}); delete its data directory {settings.DataDirectory}, "
-                + $"or re-add it with 'cairn auth issue mon.{settings.Name}' and 'cairn mon add {settings.Name} {self.Address}'");
+                    + $"{string.Join(", ", newest.Members.Select(static m => m.Name))}); delete its data directory {settings.DataDirectory}, "
+                    + $"or re-add it with 'cairn auth issue mon.{settings.Name}' and 'cairn mon add {settings.Name} {self.Address}'"
+            );
         }
         else
         {
-            WarnOnce($"mon.{settings.Name} is not in the monitor map; run 'cairn mon add {settings.Name} {self.Address}' to add it");
+            WarnOnce(
+                $"mon.{settings.Name} is not in the monitor map; run 'cairn mon add {settings.Name} {self.Address}' to add it"
+            );
         }
     }
 
@@ -104,7 +117,8 @@ internal sealed class MembershipProber(
     {
         try
         {
-            using AsyncServerStreamingCall<StatePart> call = gateway.GetClient(leader)
+            using AsyncServerStreamingCall<StatePart> call = gateway
+                .GetClient(leader)
                 .GetState(new GetStateRequest(), cancellationToken: stop);
             using MemoryStream snapshot = new();
             StatePart? first = null;

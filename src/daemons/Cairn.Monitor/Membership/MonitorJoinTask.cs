@@ -16,7 +16,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Membership;
 
-/// <summary>The leader task that admits joining monitors one at a time, once they are running, reachable, and nearly caught up.</summary>
+/// <summary>
+/// The leader task that admits joining monitors one at a time, once they are running, reachable, and nearly caught up.
+/// </summary>
 /// <remarks>It also commits the addresses of a <see cref="MonitorRelocation"/>.</remarks>
 internal sealed class MonitorJoinTask(
     RaftNode node,
@@ -26,7 +28,8 @@ internal sealed class MonitorJoinTask(
     StateFeed feed,
     MonitorSettings settings,
     TimeProvider time,
-    ILogger logger)
+    ILogger logger
+)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
@@ -34,7 +37,8 @@ internal sealed class MonitorJoinTask(
     private readonly LogThrottle _logThrottle = new();
 
     /// <summary>The reason why each joining monitor is not a member yet. Valid only on the leader.</summary>
-    public IReadOnlyDictionary<string, string> PendingReasons { get; private set; } = ImmutableSortedDictionary<string, string>.Empty;
+    public IReadOnlyDictionary<string, string> PendingReasons { get; private set; } =
+        ImmutableSortedDictionary<string, string>.Empty;
 
     public async Task RunAsync(CancellationToken stop)
     {
@@ -42,8 +46,8 @@ internal sealed class MonitorJoinTask(
         while (await timer.WaitForNextTickAsync(stop))
         {
             MonitorMap monitors = members.Local;
-            bool isRelocated = feed.State.Map?.Monitors is { } stored
-                && !ReferenceEquals(settings.Relocation.Apply(stored), stored);
+            bool isRelocated =
+                feed.State.Map?.Monitors is { } stored && !ReferenceEquals(settings.Relocation.Apply(stored), stored);
             if (!node.IsLeader || (monitors.Joining.IsEmpty && !isRelocated))
             {
                 continue;
@@ -60,7 +64,9 @@ internal sealed class MonitorJoinTask(
         }
     }
 
-    /// <summary>This does not wait for monitors that are down, because 'cairn mon replace' can correct their addresses later.</summary>
+    /// <summary>
+    /// This does not wait for monitors that are down, because 'cairn mon replace' can correct their addresses later.
+    /// </summary>
     private async Task CommitAddressesAsync(MonitorMap monitors, CancellationToken stop)
     {
         foreach (MonitorPeer peer in members.Others)
@@ -70,7 +76,9 @@ internal sealed class MonitorJoinTask(
                 if (_logThrottle.ShouldLog(time))
                 {
                     MonitorLog.MembershipWarning(
-                        logger, $"another monitor is at the new address of mon.{peer.Name}; run 'cairn-mon set-addresses' again");
+                        logger,
+                        $"another monitor is at the new address of mon.{peer.Name}; run 'cairn-mon set-addresses' again"
+                    );
                 }
 
                 return;
@@ -78,7 +86,10 @@ internal sealed class MonitorJoinTask(
         }
 
         MonitorMap next = MonitorMap.Create(monitors.Members, monitors.Version + 1);
-        await proposer.ProposeAsync(new Change { MonitorMapInit = new MonitorMapInit { Monitors = next.ToWire() } }, stop);
+        await proposer.ProposeAsync(
+            new Change { MonitorMapInit = new MonitorMapInit { Monitors = next.ToWire() } },
+            stop
+        );
     }
 
     private async Task AdmitAsync(MonitorMap monitors, CancellationToken stop)
@@ -86,7 +97,10 @@ internal sealed class MonitorJoinTask(
         Dictionary<string, string> pendingReasons = [];
         foreach (MonitorEntry joiner in monitors.Joining)
         {
-            if ((await GetNotReadyReasonAsync(MonitorPeer.From(joiner), stop) ?? ValidateQuorum(joiner, monitors)) is { } reason)
+            if (
+                (await GetNotReadyReasonAsync(MonitorPeer.From(joiner), stop) ?? ValidateQuorum(joiner, monitors)) is
+                { } reason
+            )
             {
                 pendingReasons[joiner.Name] = reason;
                 continue;
@@ -103,10 +117,13 @@ internal sealed class MonitorJoinTask(
     private async Task<string?> GetNotReadyReasonAsync(MonitorPeer joiner, CancellationToken stop) =>
         await gateway.TryProbeAsync(joiner, confirm: false, stop) is not { } reply
             ? $"it is not responding at that address; start it with 'cairn-bootstrap-mon --id {joiner.Name}'"
-        : reply.Name != joiner.Name ? $"a different monitor, mon.{PrintableText.Truncate(reply.Name, 64)}, is running at that address"
+        : reply.Name != joiner.Name
+            ? $"a different monitor, mon.{PrintableText.Truncate(reply.Name, 64)}, is running at that address"
         : WireGuid.Read(reply.Fsid) != settings.Fsid ? "a monitor from another cluster is running at that address"
-        : reply.FeatureLevel < feed.State.ActiveFeatureLevel ? "its release does not support the cluster's feature level; upgrade it"
-        : reply.LastEntry == 0 || reply.LastEntry + MembershipProber.MaxLag < (ulong)node.CommitIndex ? "it is still synchronizing"
+        : reply.FeatureLevel < feed.State.ActiveFeatureLevel
+            ? "its release does not support the cluster's feature level; upgrade it"
+        : reply.LastEntry == 0 || reply.LastEntry + MembershipProber.MaxLag < (ulong)node.CommitIndex
+            ? "it is still synchronizing"
         : !await IsRaftReachableAsync(joiner, stop)
             ? $"its Raft address {joiner.RaftAddress} is unreachable; check that no firewall blocks that port"
         : null;
@@ -128,10 +145,17 @@ internal sealed class MonitorJoinTask(
         }
 
         await proposer.ProposeAsync(
-            new Change { MonitorReady = new MonitorReady { Name = joiner.Name, Version = monitors.Version } }, stop);
+            new Change
+            {
+                MonitorReady = new MonitorReady { Name = joiner.Name, Version = monitors.Version },
+            },
+            stop
+        );
     }
 
-    /// <summary>Whether the monitor's Raft port is reachable. It is a separate port, which a firewall may block.</summary>
+    /// <summary>
+    /// Whether the monitor's Raft port is reachable. It is a separate port, which a firewall may block.
+    /// </summary>
     private async Task<bool> IsRaftReachableAsync(MonitorPeer joiner, CancellationToken stop)
     {
         using TimeoutSource limit = new(ConnectTimeout, time, stop);
@@ -142,7 +166,8 @@ internal sealed class MonitorJoinTask(
             await socket.ConnectAsync(address, limit.Token);
             return true;
         }
-        catch (Exception e) when (e is SocketException || (e is OperationCanceledException && !stop.IsCancellationRequested))
+        catch (Exception e)
+            when (e is SocketException || (e is OperationCanceledException && !stop.IsCancellationRequested))
         {
             return false;
         }

@@ -8,11 +8,16 @@ using Google.Protobuf;
 namespace Cairn.Monitor.Membership;
 
 /// <summary>
-/// The monitors' new addresses, which <c>cairn-mon set-addresses</c> stores in a data directory. They replace the addresses in the monitor
-/// map until the quorum has committed them. The members and their logs stay the same, so no acknowledged change can be lost.
+/// The monitors' new addresses, which <c>cairn-mon set-addresses</c> stores in a data directory. They replace the
+/// addresses in the monitor map until the quorum has committed them. The members and their logs stay the same, so no
+/// acknowledged change can be lost.
 /// </summary>
-/// <remarks>The file is never removed, because a restarting monitor may not know that the new map has been committed.</remarks>
-/// <param name="Monitors">The members with their new addresses, and the last version of the monitor map that they apply to.</param>
+/// <remarks>
+/// The file is never removed, because a restarting monitor may not know that the new map has been committed.
+/// </remarks>
+/// <param name="Monitors">
+/// The members with their new addresses, and the last version of the monitor map that they apply to.
+/// </param>
 internal sealed record MonitorRelocation(MonitorMap Monitors)
 {
     private const string FileName = "addresses";
@@ -25,18 +30,29 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
         string path = Path.Combine(directory, FileName);
         try
         {
-            return File.Exists(path) ? new(MonitorMap.FromWire(Maps.Wire.MonitorMap.Parser.ParseFrom(File.ReadAllBytes(path)))) : None;
+            return File.Exists(path)
+                ? new(MonitorMap.FromWire(Maps.Wire.MonitorMap.Parser.ParseFrom(File.ReadAllBytes(path))))
+                : None;
         }
         catch (InvalidProtocolBufferException e)
         {
-            throw new MonitorStartupException(ErrorCode.IoError, $"cannot read {path}: {e.Message}; run 'cairn-mon set-addresses' again");
+            throw new MonitorStartupException(
+                ErrorCode.IoError,
+                $"cannot read {path}: {e.Message}; run 'cairn-mon set-addresses' again"
+            );
         }
     }
 
     /// <summary>Stores new addresses in the data directory of a stopped monitor.</summary>
     /// <param name="hosts">A comma-separated list of NAME=HOST.</param>
-    /// <exception cref="MonitorStartupException">The list is invalid, or contradicts the monitor's configuration.</exception>
-    public static async Task<MonitorRelocation> SaveAsync(MonitorSettings settings, string hosts, CancellationToken cancellationToken)
+    /// <exception cref="MonitorStartupException">
+    /// The list is invalid, or contradicts the monitor's configuration.
+    /// </exception>
+    public static async Task<MonitorRelocation> SaveAsync(
+        MonitorSettings settings,
+        string hosts,
+        CancellationToken cancellationToken
+    )
     {
         string directory = Path.TrimEndingDirectorySeparator(Path.GetFullPath(settings.DataDirectory));
         MonitorDirectory.ValidateIdentity(directory, settings.Fsid, settings.Name);
@@ -60,30 +76,42 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
     public MonitorMap Apply(MonitorMap map) =>
         map.Version > Monitors.Version || map.Members.All(m => Relocate(m) == m)
             ? map
-            : map with { Members = [.. map.Members.Select(Relocate)] };
+            : map with
+            {
+                Members = [.. map.Members.Select(Relocate)],
+            };
 
     private static MonitorRelocation Create(MonitorMap current, string hosts, MonitorPeer self)
     {
         if (current.Version == 0)
         {
             throw new MonitorStartupException(
-                ErrorCode.StoreNotFound, $"mon.{self.Name} has no monitor map yet and uses the addresses in the configuration file");
+                ErrorCode.StoreNotFound,
+                $"mon.{self.Name} has no monitor map yet and uses the addresses in the configuration file"
+            );
         }
 
         Dictionary<string, MonitorPeer> peers = current.Members.ToDictionary(static m => m.Name, MonitorPeer.From);
         foreach (string item in hosts.Split(',', StringSplitOptions.TrimEntries))
         {
-            if (item.Split('=') is not [var name, var text] || !HostPort.TryParse($"[{text.Trim('[', ']')}]:1", out HostPort to)
-                || text.Trim('[', ']') is "0.0.0.0" or "::")
+            if (
+                item.Split('=') is not [var name, var text]
+                || !HostPort.TryParse($"[{text.Trim('[', ']')}]:1", out HostPort to)
+                || text.Trim('[', ']') is "0.0.0.0" or "::"
+            )
             {
                 throw new MonitorStartupException(
-                    ErrorCode.InvalidArgument, $"invalid address '{item}': expected NAME=HOST, without a port or a wildcard address");
+                    ErrorCode.InvalidArgument,
+                    $"invalid address '{item}': expected NAME=HOST, without a port or a wildcard address"
+                );
             }
 
             peers[name] = peers.TryGetValue(name, out MonitorPeer? old)
                 ? new MonitorPeer(name, old.Address with { Host = to.Host }, old.RaftAddress with { Host = to.Host })
                 : throw new MonitorStartupException(
-                    ErrorCode.MonitorNotFound, $"mon.{name} does not exist; the monitors are {string.Join(", ", peers.Keys)}");
+                    ErrorCode.MonitorNotFound,
+                    $"mon.{name} does not exist; the monitors are {string.Join(", ", peers.Keys)}"
+                );
         }
 
         MonitorPeer.RequireDistinctAddresses(peers.Values);
@@ -91,7 +119,8 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
             ? throw new MonitorStartupException(
                 ErrorCode.InvalidArgument,
                 $"the addresses of mon.{self.Name} would be {listed.Address} and {listed.RaftAddress}, but its configuration file has "
-                + $"{self.Address} (mon_addr) and {self.RaftAddress} (mon_raft_addr); correct the file or the list. Nothing was changed")
+                    + $"{self.Address} (mon_addr) and {self.RaftAddress} (mon_raft_addr); correct the file or the list. Nothing was changed"
+            )
             : new MonitorRelocation(MonitorMap.Create(peers.Values.Select(static p => p.ToEntry()), current.Version));
     }
 

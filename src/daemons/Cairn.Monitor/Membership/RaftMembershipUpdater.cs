@@ -7,9 +7,16 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Membership;
 
 /// <summary>
-/// Keeps the Raft membership in sync with the monitor map. A new monitor without state uses the membership that others have reported.
+/// Keeps the Raft membership in sync with the monitor map. A new monitor without state uses the membership that others
+/// have reported.
 /// </summary>
-internal sealed class RaftMembershipUpdater(RaftNode node, MonitorMembership members, StateFeed feed, TimeProvider time, ILogger logger)
+internal sealed class RaftMembershipUpdater(
+    RaftNode node,
+    MonitorMembership members,
+    StateFeed feed,
+    TimeProvider time,
+    ILogger logger
+)
 {
     private static readonly TimeSpan NewMonitorPollInterval = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
@@ -25,13 +32,20 @@ internal sealed class RaftMembershipUpdater(RaftNode node, MonitorMembership mem
             if (wanted.Version != node.MembersVersion)
             {
                 await node.SetMembersAsync([.. wanted.Members.Select(MonitorPeer.From)], wanted.Version, stop);
-                MonitorLog.MembershipChanged(logger, string.Join(", ", wanted.Members.Select(static m => m.Name)), wanted.Version);
+                MonitorLog.MembershipChanged(
+                    logger,
+                    string.Join(", ", wanted.Members.Select(static m => m.Name)),
+                    wanted.Version
+                );
             }
             else if (node.Unresolved.Any())
             {
                 if (_unresolved.ShouldLog(time))
                 {
-                    MonitorLog.MembersUnresolved(logger, string.Join(", ", node.Unresolved.Select(static name => $"mon.{name}")));
+                    MonitorLog.MembersUnresolved(
+                        logger,
+                        string.Join(", ", node.Unresolved.Select(static name => $"mon.{name}"))
+                    );
                 }
 
                 await Task.Delay(RetryDelay, time, stop);

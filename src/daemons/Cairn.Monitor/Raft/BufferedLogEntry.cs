@@ -3,7 +3,9 @@ using DotNext.Net.Cluster.Consensus.Raft;
 
 namespace Cairn.Monitor.Raft;
 
-/// <summary>An entry or snapshot that has been received completely. The library itself would accept a truncated one.</summary>
+/// <summary>
+/// An entry or snapshot that has been received completely. The library itself would accept a truncated one.
+/// </summary>
 internal sealed class BufferedLogEntry : IRaftLogEntry
 {
     private readonly byte[] _content;
@@ -31,7 +33,8 @@ internal sealed class BufferedLogEntry : IRaftLogEntry
 
     public bool IsReusable => true;
 
-    public static BufferedLogEntry FromSnapshot(byte[] content, long term) => new(content) { Term = term, IsSnapshot = true };
+    public static BufferedLogEntry FromSnapshot(byte[] content, long term) =>
+        new(content) { Term = term, IsSnapshot = true };
 
     /// <exception cref="IOException">The entry is truncated.</exception>
     public static async ValueTask<BufferedLogEntry> ReadAsync<TEntry>(TEntry entry, CancellationToken token)

@@ -9,21 +9,23 @@ namespace Cairn.Monitor.Raft;
 
 /// <summary>DotNext's write-ahead log, extended so that an entry is durable before Raft counts it.</summary>
 /// <remarks>
-/// The stock log of 6.12.0 acknowledges an append when it has only requested a flush, and a leader counts its own entries as soon as they
-/// are in memory. Acknowledged commands were therefore lost when all monitors, or the only one, were killed. <see cref="IPersistentState"/>
-/// is listed again so that the members here replace those of the base class.
+/// The stock log of 6.12.0 acknowledges an append when it has only requested a flush, and a leader counts its own
+/// entries as soon as they are in memory. Acknowledged commands were therefore lost when all monitors, or the only one,
+/// were killed. <see cref="IPersistentState"/> is listed again so that the members here replace those of the base
+/// class.
 /// </remarks>
 internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
 {
     /// <summary>
-    /// The command ID that marks membership changes (<see cref="Cairn.Monitor.State.Membership.MembershipChangeClassifier"/>).
+    /// The command ID that marks membership changes
+    /// (<see cref="Cairn.Monitor.State.Membership.MembershipChangeClassifier"/>).
     /// </summary>
     public const int MembershipChangeCommandId = 1;
 
     private const int MaxSkippedTerms = 1 << 16;
 
-    // Only one caller at a time can await the base class's flush. Also, a flush that began before entries were overwritten must not report
-    // the overwrite as complete.
+    // Only one caller at a time can await the base class's flush. Also, a flush that began before entries were
+    // overwritten must not report the overwrite as complete.
     private readonly SemaphoreSlim _flushLock = new(1);
     private readonly WalOverwriteMarker _overwriteMarker;
     private long _durable;
@@ -42,7 +44,9 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         _durable = LastEntryIndex;
     }
 
-    /// <summary>Opens the log in a monitor's data directory and applies the committed entries to the state machine.</summary>
+    /// <summary>
+    /// Opens the log in a monitor's data directory and applies the committed entries to the state machine.
+    /// </summary>
     public static async Task<DurableRaftLog> OpenAsync(string directory, IStateMachine machine, CancellationToken token)
     {
         DurableRaftLog log = new(
@@ -53,7 +57,8 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
                 ChunkSize = 1 << 20,
                 HashAlgorithm = IntegrityHashAlgorithm.Crc32,
             },
-            machine);
+            machine
+        );
         await log.InitializeAsync(token);
         return log;
     }
@@ -61,10 +66,14 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     /// <summary>The index of the last entry that is on disk.</summary>
     public long LastDurableIndex => Math.Min(Volatile.Read(ref _durable), LastEntryIndex);
 
-    /// <summary>The last durable index. A leader replicates only durable entries, and counts only those toward the quorum.</summary>
+    /// <summary>
+    /// The last durable index. A leader replicates only durable entries, and counts only those toward the quorum.
+    /// </summary>
     long IAuditTrail.LastEntryIndex => LastDurableIndex;
 
-    /// <summary>The candidates that this monitor can vote for, or null for any whose log is at least as up to date as this one.</summary>
+    /// <summary>
+    /// The candidates that this monitor can vote for, or null for any whose log is at least as up to date as this one.
+    /// </summary>
     public IReadOnlySet<ClusterMemberId>? Candidates
     {
         get => _candidates;
@@ -79,8 +88,8 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// Whether a leader's log conflicts with acknowledged entries. Raft rules that out, so some monitors must have resumed from an older
-    /// backup.
+    /// Whether a leader's log conflicts with acknowledged entries. Raft rules that out, so some monitors must have
+    /// resumed from an older backup.
     /// </summary>
     public bool HasDiverged => _hasDiverged;
 
@@ -106,29 +115,35 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// The commit index as seen by the library. On a follower it is read only when a snapshot arrives, to reject one that does not go
-    /// beyond it. A leader that missed the reply to a snapshot would then resend it forever and send nothing else. Followers therefore
-    /// return 0 and reject no snapshot.
+    /// The commit index as seen by the library. On a follower it is read only when a snapshot arrives, to reject one
+    /// that does not go beyond it. A leader that missed the reply to a snapshot would then resend it forever and send
+    /// nothing else. Followers therefore return 0 and reject no snapshot.
     /// </summary>
     long IAuditTrail.LastCommittedEntryIndex => IsLeader ? LastCommittedEntryIndex : 0;
 
     /// <summary>
-    /// The state version as seen by the library. A monitor that abstains reports an older version than all others, so that it is left out
-    /// of elections. Otherwise it would keep granting pre-votes to a monitor with an old log, which keeps the others from standing.
+    /// The state version as seen by the library. A monitor that abstains reports an older version than all others, so
+    /// that it is left out of elections. Otherwise it would keep granting pre-votes to a monitor with an old log, which
+    /// keeps the others from standing.
     /// </summary>
     /// <remarks>A monitor that must not win reports a newer version, so that it gets no votes.</remarks>
-    int IPersistentState.Version => Candidates is { Count: 0 } && !HasLeader ? -1
-        : !IsLeader && (((IPersistentState)this).Term == Volatile.Read(ref _forfeitedTerm) || !CanBecomeLeader()) ? int.MaxValue
+    int IPersistentState.Version =>
+        Candidates is { Count: 0 } && !HasLeader ? -1
+        : !IsLeader && (((IPersistentState)this).Term == Volatile.Read(ref _forfeitedTerm) || !CanBecomeLeader())
+            ? int.MaxValue
         : 0;
 
     /// <summary>Whether this monitor is currently eligible for election.</summary>
     public Func<bool> CanBecomeLeader { get; set; } = static () => true;
 
     bool IPersistentState.IsVotedFor(in ClusterMemberId candidate) =>
-        Candidates?.Contains(candidate) != false && !DeniedCandidates.Contains(candidate) && IsVotedFor(this, candidate);
+        Candidates?.Contains(candidate) != false
+        && !DeniedCandidates.Contains(candidate)
+        && IsVotedFor(this, candidate);
 
     /// <summary>
-    /// Starts a candidate's term. Its membership does not change while it requests votes, so its eligibility is decided here.
+    /// Starts a candidate's term. Its membership does not change while it requests votes, so its eligibility is decided
+    /// here.
     /// </summary>
     async ValueTask<long> IPersistentState.IncrementTermAsync(ClusterMemberId member, CancellationToken token)
     {
@@ -140,8 +155,9 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// Skips a random number of terms before this process first becomes a candidate. Raft takes two entries with the same index and term
-    /// to be the same, so monitors that are restored from snapshots of their hosts must not reuse the terms of the history they have lost.
+    /// Skips a random number of terms before this process first becomes a candidate. Raft takes two entries with the
+    /// same index and term to be the same, so monitors that are restored from snapshots of their hosts must not reuse
+    /// the terms of the history they have lost.
     /// </summary>
     public ValueTask SkipTermsOnceAsync(CancellationToken token)
     {
@@ -152,8 +168,9 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// Commits all entries before the last membership change. A leader changes the membership only after applying all earlier entries, so
-    /// they are committed even if this monitor was not notified. It must apply them, because its next vote depends on the membership.
+    /// Commits all entries before the last membership change. A leader changes the membership only after applying all
+    /// earlier entries, so they are committed even if this monitor was not notified. It must apply them, because its
+    /// next vote depends on the membership.
     /// </summary>
     public async ValueTask CommitUpToLastMembershipChangeAsync(CancellationToken token)
     {
@@ -204,7 +221,11 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     }
 
     async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<TEntry>(
-        ILogEntryProducer<TEntry> entries, long startIndex, bool skipCommitted, CancellationToken token)
+        ILogEntryProducer<TEntry> entries,
+        long startIndex,
+        bool skipCommitted,
+        CancellationToken token
+    )
     {
         if (entries.RemainingCount == 0)
         {
@@ -227,10 +248,15 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
                 {
                     BeginOverwrite(startIndex + existing);
                     await base.AppendAsync(
-                        new LogEntryProducer<BufferedLogEntry>(buffered[existing..]), startIndex + existing, skipCommitted, token);
+                        new LogEntryProducer<BufferedLogEntry>(buffered[existing..]),
+                        startIndex + existing,
+                        skipCommitted,
+                        token
+                    );
                 }
             },
-            token);
+            token
+        );
         int change = buffered.FindLastIndex(static e => e.CommandId == MembershipChangeCommandId);
         if (change >= 0 && startIndex + change - 1 > LastCommittedEntryIndex)
         {
@@ -238,7 +264,11 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         }
     }
 
-    async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<TEntry>(TEntry entry, long startIndex, CancellationToken token)
+    async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<TEntry>(
+        TEntry entry,
+        long startIndex,
+        CancellationToken token
+    )
     {
         BufferedLogEntry buffered = await BufferedLogEntry.ReadAsync(entry, token);
         await WriteAndFlushAsync(
@@ -254,27 +284,41 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
                     await base.AppendAsync(buffered, startIndex, token);
                 }
             },
-            token);
+            token
+        );
     }
 
     /// <summary>
-    /// Reads the entries that a leader sends to a follower. The library commits at the median of the first majority of replies. With five
-    /// monitors, one that has received a snapshot but not the later entries would allow just two to commit.
+    /// Reads the entries that a leader sends to a follower. The library commits at the median of the first majority of
+    /// replies. With five monitors, one that has received a snapshot but not the later entries would allow just two to
+    /// commit.
     /// </summary>
     ValueTask<TResult> IAuditTrail<IRaftLogEntry>.ReadAsync<TResult>(
-        ILogEntryConsumer<IRaftLogEntry, TResult> reader, long startIndex, long endIndex, CancellationToken token) =>
+        ILogEntryConsumer<IRaftLogEntry, TResult> reader,
+        long startIndex,
+        long endIndex,
+        CancellationToken token
+    ) =>
         ReadAsync(
             typeof(TResult) == typeof(Result<ReplicationStatus>) ? new SnapshotAckFilter<TResult>(reader) : reader,
             startIndex,
             endIndex,
-            token);
+            token
+        );
 
     // These call the base class's explicit implementations, which C# cannot reach from a class that has its own.
     [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "DotNext.Net.Cluster.Consensus.Raft.IPersistentState.IsVotedFor")]
     private static extern bool IsVotedFor(WriteAheadLog log, in ClusterMemberId candidate);
 
-    [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "DotNext.Net.Cluster.Consensus.Raft.IPersistentState.IncrementTermAsync")]
-    private static extern ValueTask<long> IncrementTermAsync(WriteAheadLog log, ClusterMemberId member, CancellationToken token);
+    [UnsafeAccessor(
+        UnsafeAccessorKind.Method,
+        Name = "DotNext.Net.Cluster.Consensus.Raft.IPersistentState.IncrementTermAsync"
+    )]
+    private static extern ValueTask<long> IncrementTermAsync(
+        WriteAheadLog log,
+        ClusterMemberId member,
+        CancellationToken token
+    );
 
     private static Options RecoverInterruptedOverwrite(Options options)
     {
@@ -284,7 +328,11 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
 
     /// <summary>Rejects entries from a leader that lacks entries which were acknowledged here.</summary>
     /// <exception cref="IOException">The leader lacks such entries.</exception>
-    private async Task ValidateAgainstCommittedAsync(List<BufferedLogEntry> entries, long startIndex, CancellationToken token)
+    private async Task ValidateAgainstCommittedAsync(
+        List<BufferedLogEntry> entries,
+        long startIndex,
+        CancellationToken token
+    )
     {
         long last = Math.Min(LastCommittedEntryIndex, startIndex + entries.Count - 1);
         if (startIndex <= last)
@@ -313,10 +361,14 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// Counts how many of the entries this log already has, up to the first difference. A leader resends entries whose delivery is
-    /// unconfirmed, and those that may have been acknowledged must not be overwritten.
+    /// Counts how many of the entries this log already has, up to the first difference. A leader resends entries whose
+    /// delivery is unconfirmed, and those that may have been acknowledged must not be overwritten.
     /// </summary>
-    private async ValueTask<int> CountMatchingEntriesAsync(List<BufferedLogEntry> entries, long startIndex, CancellationToken token)
+    private async ValueTask<int> CountMatchingEntriesAsync(
+        List<BufferedLogEntry> entries,
+        long startIndex,
+        CancellationToken token
+    )
     {
         int existing = (int)Math.Clamp(LastCommittedEntryIndex + 1 - startIndex, 0, entries.Count);
         long last = Math.Min(LastEntryIndex, startIndex + entries.Count - 1);
@@ -374,14 +426,21 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     {
         public bool LogEntryMetadataOnly => follower.LogEntryMetadataOnly;
 
-        public async ValueTask<TResult> ReadAsync<TEntry, TList>(TList entries, long? snapshotIndex, CancellationToken token)
+        public async ValueTask<TResult> ReadAsync<TEntry, TList>(
+            TList entries,
+            long? snapshotIndex,
+            CancellationToken token
+        )
             where TEntry : IRaftLogEntry
             where TList : IReadOnlyList<TEntry>
         {
             TResult result = await follower.ReadAsync<TEntry, TList>(entries, snapshotIndex, token);
-            return snapshotIndex is not null
-                && result is Result<ReplicationStatus> { Value.Result: HeartbeatResult.ReplicatedWithLeaderTerm } installed
-                ? (TResult)(object)(installed with { Value = installed.Value with { Result = HeartbeatResult.Replicated } })
+            return
+                snapshotIndex is not null
+                && result
+                    is Result<ReplicationStatus> { Value.Result: HeartbeatResult.ReplicatedWithLeaderTerm } installed
+                ? (TResult)
+                    (object)(installed with { Value = installed.Value with { Result = HeartbeatResult.Replicated } })
                 : result;
         }
     }

@@ -22,7 +22,9 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
     private long _sinceSnapshot;
 
     /// <param name="applied">Called in log order, after <see cref="State"/> reflects the entry. Must not block.</param>
-    /// <param name="onFailure">Called when an entry cannot be applied. The daemon must stop, or it would diverge from its peers.</param>
+    /// <param name="onFailure">
+    /// Called when an entry cannot be applied. The daemon must stop, or it would diverge from its peers.
+    /// </param>
     public MonitorStateMachine(DirectoryInfo directory, Action<AppliedEntry> applied, Action<Exception> onFailure)
         : base(directory)
     {
@@ -32,7 +34,9 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
 
     public MonitorState State => _state;
 
-    /// <summary>The state with the position of the entry that produced it, or null if no entry has been applied since startup.</summary>
+    /// <summary>
+    /// The state with the position of the entry that produced it, or null if no entry has been applied since startup.
+    /// </summary>
     public AppliedState? LastApplied { get; private set; }
 
     /// <summary>The highest feature level that can be applied.</summary>
@@ -54,8 +58,12 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
 
         try
         {
-            // The library associates a batch with its entry's index, even if another leader's entry has replaced that entry.
-            Apply(StateEntry.Parser.ParseFrom(payload), entry.Context is ProposalBatch own && own.Term == entry.Term ? own : null);
+            // The library associates a batch with its entry's index, even if another leader's entry has replaced that
+            // entry.
+            Apply(
+                StateEntry.Parser.ParseFrom(payload),
+                entry.Context is ProposalBatch own && own.Term == entry.Term ? own : null
+            );
         }
         catch (Exception exception)
         {
@@ -79,14 +87,24 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
     }
 
     /// <summary>
-    /// Writes the snapshot from which the log in a data directory continues, unless there is a newer one. It is named as the library
-    /// expects.
+    /// Writes the snapshot from which the log in a data directory continues, unless there is a newer one. It is named
+    /// as the library expects.
     /// </summary>
-    public static async Task WriteSnapshotAsync(string directory, MonitorState state, long index, long term, CancellationToken token)
+    public static async Task WriteSnapshotAsync(
+        string directory,
+        MonitorState state,
+        long index,
+        long term,
+        CancellationToken token
+    )
     {
         string name = string.Create(CultureInfo.InvariantCulture, $"{index}-{term}");
         Directory.CreateDirectory(GetSnapshotDirectory(directory));
-        await using FileStream file = new(Path.Combine(GetSnapshotDirectory(directory), name), FileMode.CreateNew, FileAccess.Write);
+        await using FileStream file = new(
+            Path.Combine(GetSnapshotDirectory(directory), name),
+            FileMode.CreateNew,
+            FileAccess.Write
+        );
         await file.WriteAsync(MonitorStateCodec.Encode(state), token);
         file.Flush(flushToDisk: true);
     }
@@ -94,7 +112,11 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
     /// <summary>Opens the state machine of a monitor that is not running.</summary>
     public static async Task<MonitorStateMachine> OpenAsync(string directory, CancellationToken token)
     {
-        MonitorStateMachine machine = new(Directory.CreateDirectory(GetSnapshotDirectory(directory)), static _ => { }, static _ => { });
+        MonitorStateMachine machine = new(
+            Directory.CreateDirectory(GetSnapshotDirectory(directory)),
+            static _ => { },
+            static _ => { }
+        );
         await machine.RestoreAsync(token);
         return machine;
     }

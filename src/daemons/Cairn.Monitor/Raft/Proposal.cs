@@ -3,10 +3,14 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.Raft;
 
-/// <summary>A change that is waiting to be included in a log entry, with the task that completes with its result.</summary>
+/// <summary>
+/// A change that is waiting to be included in a log entry, with the task that completes with its result.
+/// </summary>
 internal sealed class Proposal(Change change)
 {
-    private readonly TaskCompletionSource<ChangeResult> _result = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<ChangeResult> _result = new(
+        TaskCreationOptions.RunContinuationsAsynchronously
+    );
 
     public Change Change { get; } = change;
 

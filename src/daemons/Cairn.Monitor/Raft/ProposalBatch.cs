@@ -7,13 +7,18 @@ namespace Cairn.Monitor.Raft;
 /// <param name="before">The state on which the trial run applied the entry.</param>
 /// <param name="trialResult">The result of the trial run.</param>
 /// <param name="term">The term that it was proposed in.</param>
-internal sealed class ProposalBatch(IReadOnlyList<Proposal> proposals, MonitorState before, AppliedEntry trialResult, long term)
+internal sealed class ProposalBatch(
+    IReadOnlyList<Proposal> proposals,
+    MonitorState before,
+    AppliedEntry trialResult,
+    long term
+)
 {
     public long Term => term;
 
     /// <summary>
-    /// Returns the result of the trial run if it used exactly this state, and otherwise null. This avoids applying the entry twice, which
-    /// is slow with thousands of OSDs.
+    /// Returns the result of the trial run if it used exactly this state, and otherwise null. This avoids applying the
+    /// entry twice, which is slow with thousands of OSDs.
     /// </summary>
     public AppliedEntry? GetDryRunResult(MonitorState state) => ReferenceEquals(state, before) ? trialResult : null;
 

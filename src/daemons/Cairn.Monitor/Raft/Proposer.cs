@@ -16,8 +16,8 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// Batches changes while the previous entry is in flight, and proposes them as one entry. A rack failure therefore costs a few epochs
-/// rather than hundreds.
+/// Batches changes while the previous entry is in flight, and proposes them as one entry. A rack failure therefore
+/// costs a few epochs rather than hundreds.
 /// </summary>
 internal sealed class Proposer(
     IRaftCluster cluster,
@@ -27,24 +27,36 @@ internal sealed class Proposer(
     Func<uint> featureLevel,
     TimeSpan timeout,
     ClusterClock clock,
-    ILogger logger)
+    ILogger logger
+)
 {
-    /// <summary>The callback that is awaited before a membership change. See <see cref="RaftNode.WaitForStableMembershipAsync"/>.</summary>
+    /// <summary>
+    /// The callback that is awaited before a membership change. See
+    /// <see cref="RaftNode.WaitForStableMembershipAsync"/>.
+    /// </summary>
     public Func<CancellationToken, Task> WaitForStableMembershipAsync { get; init; } = static _ => Task.CompletedTask;
 
-    /// <summary>This monitor's name, such as "mon.a". It is recorded as the sender of commands that have none.</summary>
+    /// <summary>
+    /// This monitor's name, such as "mon.a". It is recorded as the sender of commands that have none.
+    /// </summary>
     public string Name { get; init; } = "";
 
     private const int MaxChangesPerEntry = 1024;
     private const int MaxPending = 16_384;
 
-    /// <summary>An entry ends once it reaches this size. Replicating a much larger one would outlast the election timeout.</summary>
+    /// <summary>
+    /// An entry ends once it reaches this size. Replicating a much larger one would outlast the election timeout.
+    /// </summary>
     private const int EntryBytes = 1 << 20;
 
-    /// <summary>A sender may have only one larger command pending, so that it cannot delay others by more than one entry.</summary>
+    /// <summary>
+    /// A sender may have only one larger command pending, so that it cannot delay others by more than one entry.
+    /// </summary>
     private const int SmallCommandBytes = 4 << 10;
 
-    /// <summary>A command with more volumes or namespaces counts as large, because the cost of applying it grows with each.</summary>
+    /// <summary>
+    /// A command with more volumes or namespaces counts as large, because the cost of applying it grows with each.
+    /// </summary>
     private const int SmallCommandTargets = 8;
 
     /// <summary>The rate at which one sender's large commands may fill the log, whether they succeed or not.</summary>
@@ -55,7 +67,8 @@ internal sealed class Proposer(
     private readonly ConcurrentDictionary<string, SemaphoreSlim> _largeCommandGates = [];
 
     private readonly Channel<Proposal> _pending = Channel.CreateBounded<Proposal>(
-        new BoundedChannelOptions(MaxPending) { SingleReader = true });
+        new BoundedChannelOptions(MaxPending) { SingleReader = true }
+    );
 
     /// <summary>Returns the reason why changes are currently refused, or null if they are allowed.</summary>
     public Func<CancellationToken, ValueTask<string?>> GetRefusalReasonAsync { get; init; } = static _ => default;
@@ -64,8 +77,12 @@ internal sealed class Proposer(
     public Func<Change, bool> ResolvesRefusal { get; init; } = static _ => false;
 
     /// <summary>Proposes a change and waits until it is committed and applied locally.</summary>
-    /// <exception cref="NotRaftLeaderException">This monitor is not the leader, or lost leadership in the meantime.</exception>
-    /// <exception cref="TimeoutException">No quorum confirmed the change in time. It may still be committed later.</exception>
+    /// <exception cref="NotRaftLeaderException">
+    /// This monitor is not the leader, or lost leadership in the meantime.
+    /// </exception>
+    /// <exception cref="TimeoutException">
+    /// No quorum confirmed the change in time. It may still be committed later.
+    /// </exception>
     public async Task<ChangeResult> ProposeAsync(Change change, CancellationToken cancellationToken)
     {
         if (change.Command is { } command)
@@ -95,7 +112,13 @@ internal sealed class Proposer(
         while (await _pending.Reader.WaitToReadAsync(stop))
         {
             batch.Clear();
-            for (int bytes = 0; batch.Count < MaxChangesPerEntry && bytes < EntryBytes && _pending.Reader.TryRead(out Proposal? proposal);)
+            for (
+                int bytes = 0;
+                batch.Count < MaxChangesPerEntry
+                    && bytes < EntryBytes
+                    && _pending.Reader.TryRead(out Proposal? proposal);
+
+            )
             {
                 batch.Add(proposal);
                 bytes += proposal.Change.CalculateSize();
@@ -117,7 +140,8 @@ internal sealed class Proposer(
         }
     }
 
-    private static bool IsLarge(Command command) => command.CalculateSize() > SmallCommandBytes
+    private static bool IsLarge(Command command) =>
+        command.CalculateSize() > SmallCommandBytes
         || (command.Volume?.Volumes.Count ?? command.SnapshotCreate?.Namespaces.Count) > SmallCommandTargets;
 
     /// <summary>The gate is held until the proposal has ended, even if its sender no longer waits for it.</summary>
@@ -131,18 +155,26 @@ internal sealed class Proposer(
     }
 
     /// <summary>
-    /// Applies the changes in a trial run before replicating them. Once in the log, a change that cannot be applied would crash every
-    /// monitor, and again on each restart.
+    /// Applies the changes in a trial run before replicating them. Once in the log, a change that cannot be applied
+    /// would crash every monitor, and again on each restart.
     /// </summary>
     private async Task ProposeAsync(List<Proposal> batch, CancellationToken stop)
     {
-        if (batch.Exists(static p => MembershipChangeClassifier.IsMembershipChange(p.Change))
-            && !await TryWaitForStableMembershipAsync(batch, stop))
+        if (
+            batch.Exists(static p => MembershipChangeClassifier.IsMembershipChange(p.Change))
+            && !await TryWaitForStableMembershipAsync(batch, stop)
+        )
         {
             return;
         }
 
-        LogEntry entry = new() { StampUnixMs = clock.WallMs, ClockMs = clock.NowMs, Limits = limits(), FeatureLevel = featureLevel() };
+        LogEntry entry = new()
+        {
+            StampUnixMs = clock.WallMs,
+            ClockMs = clock.NowMs,
+            Limits = limits(),
+            FeatureLevel = featureLevel(),
+        };
         entry.Changes.AddRange(batch.Select(p => p.Change));
         MonitorState before = feed.State;
         AppliedEntry trial;
@@ -154,8 +186,13 @@ internal sealed class Proposer(
         catch (Exception exception) when (batch.Count == 1)
         {
             MonitorLog.ChangeApplyFailed(logger, entry.Changes[0].KindCase, exception);
-            batch[0].Complete(
-                ChangeResult.Refused(ErrorCode.Internal, $"internal error: the monitors cannot apply this change: {exception.Message}"));
+            batch[0]
+                .Complete(
+                    ChangeResult.Refused(
+                        ErrorCode.Internal,
+                        $"internal error: the monitors cannot apply this change: {exception.Message}"
+                    )
+                );
             return;
         }
         catch (Exception)
@@ -179,23 +216,29 @@ internal sealed class Proposer(
             await WaitForStableMembershipAsync(limit.Token);
             return true;
         }
-        catch (Exception e) when (e is NotRaftLeaderException || (e is OperationCanceledException && !stop.IsCancellationRequested))
+        catch (Exception e)
+            when (e is NotRaftLeaderException || (e is OperationCanceledException && !stop.IsCancellationRequested))
         {
-            batch.ForEach(p => p.Fail(
-                e as NotRaftLeaderException ?? new NotRaftLeaderException("the other monitors did not confirm this monitor's leadership")));
+            batch.ForEach(p =>
+                p.Fail(
+                    e as NotRaftLeaderException
+                        ?? new NotRaftLeaderException("the other monitors did not confirm this monitor's leadership")
+                )
+            );
             return false;
         }
     }
 
-    // Notifies the followers of the commit immediately. They would otherwise learn of it with the next heartbeat, which is too late for the
-    // maps that they serve.
+    // Notifies the followers of the commit immediately. They would otherwise learn of it with the next heartbeat, which
+    // is too late for the maps that they serve.
     private async Task NotifyFollowersAsync(CancellationToken stop)
     {
         try
         {
             await cluster.ForceReplicationAsync(stop);
         }
-        catch (Exception e) when (e is OperationCanceledException or InvalidOperationException or ConsensusProtocolException)
+        catch (Exception e)
+            when (e is OperationCanceledException or InvalidOperationException or ConsensusProtocolException)
         {
             // The next heartbeat notifies them.
             MonitorLog.CommitNotificationFailed(logger, e.Message);
@@ -217,9 +260,17 @@ internal sealed class Proposer(
                 ? DurableRaftLog.MembershipChangeCommandId
                 : null;
             await cluster.ReplicateAsync(
-                new BinaryLogEntry { Content = entry.ToByteArray(), Term = proposals.Term, CommandId = commandId, Context = proposals },
-                limit.Token);
-            // The entry is applied by now, so its proposals are complete. If they are not, another leader's entry has replaced it.
+                new BinaryLogEntry
+                {
+                    Content = entry.ToByteArray(),
+                    Term = proposals.Term,
+                    CommandId = commandId,
+                    Context = proposals,
+                },
+                limit.Token
+            );
+            // The entry is applied by now, so its proposals are complete. If they are not, another leader's entry has
+            // replaced it.
             proposals.Fail(new NotRaftLeaderException("the entry was discarded by a new leader"));
             if (!_pending.Reader.TryPeek(out _))
             {
@@ -228,8 +279,11 @@ internal sealed class Proposer(
         }
         catch (OperationCanceledException) when (!stop.IsCancellationRequested)
         {
-            proposals.Fail(new TimeoutException(
-                $"the change was not confirmed by a quorum of monitors within {timeout.TotalSeconds:0.#} s; it may still take effect"));
+            proposals.Fail(
+                new TimeoutException(
+                    $"the change was not confirmed by a quorum of monitors within {timeout.TotalSeconds:0.#} s; it may still take effect"
+                )
+            );
         }
         catch (Exception e) when (e is InvalidOperationException or ConsensusProtocolException)
         {

@@ -50,7 +50,10 @@ internal sealed class RaftConnection : ConnectionContext, IDuplexPipe, IDisposab
     /// <summary>Reports a broken connection with the exception that DotNext does not log as an error.</summary>
     private sealed class ResetReportingStream(Stream inner) : SslStream(inner)
     {
-        public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+        public override async ValueTask<int> ReadAsync(
+            Memory<byte> buffer,
+            CancellationToken cancellationToken = default
+        )
         {
             try
             {

@@ -6,7 +6,8 @@ using DotNext.Net.Cluster.Consensus.Raft.Membership;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// Raft's membership list. It comes only from the monitors' state; a list that arrives with another monitor's snapshot is ignored.
+/// Raft's membership list. It comes only from the monitors' state; a list that arrives with another monitor's snapshot
+/// is ignored.
 /// </summary>
 internal sealed class RaftMembershipStorage(IEnumerable<EndPoint> members) : IClusterConfigurationStorage<EndPoint>
 {
@@ -21,16 +22,19 @@ internal sealed class RaftMembershipStorage(IEnumerable<EndPoint> members) : ICl
         return ConfigurationChanged?.Invoke(_current, cancellationToken) ?? ValueTask.CompletedTask;
     }
 
-    ValueTask<IClusterConfiguration<EndPoint>> IClusterConfigurationStorage<EndPoint>.LoadConfigurationAsync(CancellationToken token) =>
-        new(_current);
+    ValueTask<IClusterConfiguration<EndPoint>> IClusterConfigurationStorage<EndPoint>.LoadConfigurationAsync(
+        CancellationToken token
+    ) => new(_current);
 
     ValueTask<(IDataTransferObject Configuration, long Version)> IClusterConfigurationStorage.LoadConfigurationAsync(
-        CancellationToken token) =>
-        new((IDataTransferObject.Empty, 0));
+        CancellationToken token
+    ) => new((IDataTransferObject.Empty, 0));
 
     ValueTask<bool> IClusterConfigurationStorage.SaveConfigurationAsync<TConfiguration>(
-        TConfiguration configuration, long configurationVersion, CancellationToken token) =>
-        new(false);
+        TConfiguration configuration,
+        long configurationVersion,
+        CancellationToken token
+    ) => new(false);
 
     public void Dispose() => ConfigurationChanged = null;
 
@@ -46,6 +50,7 @@ internal sealed class RaftMembershipStorage(IEnumerable<EndPoint> members) : ICl
 
         public IClusterConfiguration<EndPoint> Remove(EndPoint address) => new Configuration(members.Remove(address));
 
-        ValueTask IDataTransferObject.WriteToAsync<TWriter>(TWriter writer, CancellationToken token) => ValueTask.CompletedTask;
+        ValueTask IDataTransferObject.WriteToAsync<TWriter>(TWriter writer, CancellationToken token) =>
+            ValueTask.CompletedTask;
     }
 }

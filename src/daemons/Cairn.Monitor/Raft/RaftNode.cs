@@ -17,8 +17,8 @@ namespace Cairn.Monitor.Raft;
 /// <summary>This monitor's Raft node: DotNext's Raft over TLS, with a log that is flushed before it replies.</summary>
 internal sealed class RaftNode : ILeaderView, IAsyncDisposable
 {
-    // The entire backlog of a lagging follower is sent in one request. With the default limit (the election timeout), it would be canceled
-    // and restarted forever. Elections do not depend on this timeout.
+    // The entire backlog of a lagging follower is sent in one request. With the default limit (the election timeout),
+    // it would be canceled and restarted forever. Elections do not depend on this timeout.
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan DisconnectInterval = TimeSpan.FromSeconds(1);
 
@@ -41,7 +41,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         MonitorStateMachine machine,
         RaftMembershipStorage members,
         ImmutableDictionary<EndPoint, MonitorPeer> peers,
-        TimeProvider time)
+        TimeProvider time
+    )
     {
         _log = log;
         _time = time;
@@ -70,8 +71,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     public long Term => ((IRaftCluster)Cluster).Term;
 
     /// <summary>
-    /// The term in which this monitor is the leader, or 0 if it is not. Raft's own term runs ahead during a step-down, and an entry with
-    /// that term would be mistaken for the next leader's.
+    /// The term in which this monitor is the leader, or 0 if it is not. Raft's own term runs ahead during a step-down,
+    /// and an entry with that term would be mistaken for the next leader's.
     /// </summary>
     public long LeaderTerm => Volatile.Read(ref _leaderTerm);
 
@@ -82,10 +83,11 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     public long CommitIndex => _log.LastCommittedEntryIndex;
 
     /// <summary>The monitors that the leader replicates to, including itself. Valid only on the leader.</summary>
-    public IEnumerable<MonitorPeer> InQuorum => Cluster.Members
-        .Where(m => !m.IsRemote || m.Status == ClusterMemberStatus.Available)
-        .Select(m => _peers.GetValueOrDefault(m.EndPoint))
-        .OfType<MonitorPeer>();
+    public IEnumerable<MonitorPeer> InQuorum =>
+        Cluster
+            .Members.Where(m => !m.IsRemote || m.Status == ClusterMemberStatus.Available)
+            .Select(m => _peers.GetValueOrDefault(m.EndPoint))
+            .OfType<MonitorPeer>();
 
     /// <summary>Whether Raft counts this monitor among its members.</summary>
     public bool IsMember => Cluster.Members.Any(static m => !m.IsRemote);
@@ -94,21 +96,27 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     public uint MembersVersion => _membersVersion;
 
     /// <summary>
-    /// The members whose host names currently do not resolve, for example because the name was removed with the host. They are treated as
-    /// down; otherwise a quorum could not start without them.
+    /// The members whose host names currently do not resolve, for example because the name was removed with the host.
+    /// They are treated as down; otherwise a quorum could not start without them.
     /// </summary>
-    public IEnumerable<string> Unresolved => _peers.Where(static p => IsPlaceholderAddress(p.Key)).Select(static p => p.Value.Name);
+    public IEnumerable<string> Unresolved =>
+        _peers.Where(static p => IsPlaceholderAddress(p.Key)).Select(static p => p.Value.Name);
 
     /// <summary>
-    /// Whether Raft uses the committed membership, as far as this monitor knows. Until it does, this monitor must not win an election,
-    /// because two disjoint quorums may be possible.
+    /// Whether Raft uses the committed membership, as far as this monitor knows. Until it does, this monitor must not
+    /// win an election, because two disjoint quorums may be possible.
     /// </summary>
     private bool IsMembershipCurrent =>
-        _log.LastAppliedIndex >= _log.LastCommittedEntryIndex && _membersVersion == GetMembershipVersion(StateMachine.State);
+        _log.LastAppliedIndex >= _log.LastCommittedEntryIndex
+        && _membersVersion == GetMembershipVersion(StateMachine.State);
 
     public static async Task<RaftNode> CreateAsync(
-        RaftSettings settings, EntityIdentity identity, MonitorStateMachine machine, ILoggerFactory logs,
-        CancellationToken cancellationToken)
+        RaftSettings settings,
+        EntityIdentity identity,
+        MonitorStateMachine machine,
+        ILoggerFactory logs,
+        CancellationToken cancellationToken
+    )
     {
         await machine.RestoreAsync(cancellationToken);
         DurableRaftLog log = await DurableRaftLog.OpenAsync(settings.Directory, machine, cancellationToken);
@@ -118,18 +126,26 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             ? [.. settings.Relocate(monitorMap).Members.Select(MonitorPeer.From)]
             : settings.Members;
         IPEndPoint self = await settings.Self.RaftAddress.ResolveAsync(cancellationToken);
-        ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolvePeersAsync(members, identity.Time, cancellationToken);
+        ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolvePeersAsync(
+            members,
+            identity.Time,
+            cancellationToken
+        );
         if (peers.Count == 1 && peers.ContainsKey(self))
         {
-            // A single monitor becomes the leader without an election. It needs a new term, or its entries could be mistaken for an earlier
-            // leader's.
+            // A single monitor becomes the leader without an election. It needs a new term, or its entries could be
+            // mistaken for an earlier leader's.
             await log.SkipTermsOnceAsync(cancellationToken);
         }
 
         (int lower, int upper) = settings.GetElectionTimeoutRange(members);
         RaftMembershipStorage storage = new(peers.Keys);
         RaftTls tls = new(identity, settings.IsPeer);
-        RaftTransport transport = new(tls, new HandshakeLog("Raft", identity.Time, logs.CreateLogger("Cairn.Monitor")), identity.Time);
+        RaftTransport transport = new(
+            tls,
+            new HandshakeLog("Raft", identity.Time, logs.CreateLogger("Cairn.Monitor")),
+            identity.Time
+        );
         RaftCluster.CustomTransportConfiguration configuration = new(self, transport, transport)
         {
             ColdStart = false,
@@ -143,14 +159,24 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             ConfigurationStorage = storage,
             LoggerFactory = logs,
         };
-        return new RaftNode(log, new RaftCluster(configuration) { AuditTrail = log }, machine, storage, peers, identity.Time) { Tls = tls };
+        return new RaftNode(
+            log,
+            new RaftCluster(configuration) { AuditTrail = log },
+            machine,
+            storage,
+            peers,
+            identity.Time
+        )
+        {
+            Tls = tls,
+        };
     }
 
     public Task StartAsync(CancellationToken cancellationToken) => Cluster.StartAsync(cancellationToken);
 
     /// <summary>
-    /// Throws the failure that stops the log, such as a lack of space for a snapshot. Raft itself would keep running while this monitor
-    /// applied no more entries.
+    /// Throws the failure that stops the log, such as a lack of space for a snapshot. Raft itself would keep running
+    /// while this monitor applied no more entries.
     /// </summary>
     public async Task WatchForLogFailureAsync(CancellationToken stop)
     {
@@ -165,8 +191,9 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     }
 
     /// <summary>
-    /// Periodically closes connections to the leader. One is left open if this monitor requested votes while the leader was merely slow. If
-    /// that leader later hung, the next election would wait for it until <see cref="RequestTimeout"/>.
+    /// Periodically closes connections to the leader. One is left open if this monitor requested votes while the leader
+    /// was merely slow. If that leader later hung, the next election would wait for it until
+    /// <see cref="RequestTimeout"/>.
     /// </summary>
     public async Task CloseLeaderConnectionsAsync(CancellationToken stop)
     {
@@ -181,38 +208,54 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     }
 
     /// <summary>
-    /// Closes the connections to monitors whose certificates the map has revoked. Raft itself closes those of removed members.
+    /// Closes the connections to monitors whose certificates the map has revoked. Raft itself closes those of removed
+    /// members.
     /// </summary>
     public async Task DisconnectRevokedPeersAsync(Maps.OsdMap map)
     {
-        string[] names = [.. Tls.CloseRevokedConnections(map).Select(static n => n.Id).Where(n => map.Monitors.FindMember(n) is not null)];
-        foreach (RaftClusterMember member in Cluster.Members.Where(m => names.Contains(_peers.GetValueOrDefault(m.EndPoint)?.Name)))
+        string[] names =
+        [
+            .. Tls.CloseRevokedConnections(map)
+                .Select(static n => n.Id)
+                .Where(n => map.Monitors.FindMember(n) is not null),
+        ];
+        foreach (
+            RaftClusterMember member in Cluster.Members.Where(m =>
+                names.Contains(_peers.GetValueOrDefault(m.EndPoint)?.Name)
+            )
+        )
         {
             await DisconnectAsync(member);
         }
     }
 
-    /// <summary>Reads the term and index of the last log entry on this monitor's disk. Both are 0 if there has never been one.</summary>
+    /// <summary>
+    /// Reads the term and index of the last log entry on this monitor's disk. Both are 0 if there has never been one.
+    /// </summary>
     public ValueTask<(long Term, long Index)> ReadLastTermAndIndexAsync(CancellationToken cancellationToken) =>
         _log.ReadLastTermAndIndexAsync(cancellationToken);
 
-    /// <summary>Whether this monitor has not yet received the cluster's state since its data directory was created.</summary>
+    /// <summary>
+    /// Whether this monitor has not yet received the cluster's state since its data directory was created.
+    /// </summary>
     public bool IsNew => _log.Candidates is not null;
 
     /// <summary>Sets the candidates that a new monitor can vote for. Until this is called, it abstains.</summary>
-    public void RestrictVotesTo(IEnumerable<MonitorPeer> candidates) => _log.Candidates = Cluster.Members
-        .Where(m => _peers.GetValueOrDefault(m.EndPoint) is { } peer && candidates.Contains(peer))
-        .Select(static m => ((IClusterMember)m).Id)
-        .ToHashSet();
+    public void RestrictVotesTo(IEnumerable<MonitorPeer> candidates) =>
+        _log.Candidates = Cluster
+            .Members.Where(m => _peers.GetValueOrDefault(m.EndPoint) is { } peer && candidates.Contains(peer))
+            .Select(static m => ((IClusterMember)m).Id)
+            .ToHashSet();
 
     /// <summary>Whether the leader's log conflicts with entries that this monitor knows to be acknowledged.</summary>
     public bool HasDiverged => _log.HasDiverged;
 
     /// <summary>Denies a monitor votes until this one becomes the leader or follows another.</summary>
-    public void DenyVotesTo(MonitorPeer peer) => _log.DeniedCandidates = Cluster.Members
-        .Where(m => _peers.GetValueOrDefault(m.EndPoint) == peer)
-        .Select(static m => ((IClusterMember)m).Id)
-        .ToHashSet();
+    public void DenyVotesTo(MonitorPeer peer) =>
+        _log.DeniedCandidates = Cluster
+            .Members.Where(m => _peers.GetValueOrDefault(m.EndPoint) == peer)
+            .Select(static m => ((IClusterMember)m).Id)
+            .ToHashSet();
 
     /// <summary>Allows a new monitor to stand for election and to vote normally.</summary>
     public async Task EnableElectionsAsync(CancellationToken cancellationToken)
@@ -222,7 +265,11 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     }
 
     /// <summary>Sets the Raft membership, and waits until it takes effect.</summary>
-    public async Task SetMembersAsync(IReadOnlyList<MonitorPeer> members, uint version, CancellationToken cancellationToken)
+    public async Task SetMembersAsync(
+        IReadOnlyList<MonitorPeer> members,
+        uint version,
+        CancellationToken cancellationToken
+    )
     {
         ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolvePeersAsync(members, _time, cancellationToken);
         if (!MatchesRaftMembership(peers))
@@ -244,8 +291,9 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         SetMembersAsync([.. _peers.Values], _membersVersion, cancellationToken);
 
     /// <summary>
-    /// Waits until this leader has applied its entire log and its quorum is based on the latest membership. Only then can the next
-    /// membership change begin. The quorums before and after a single change always overlap, but after several they may not.
+    /// Waits until this leader has applied its entire log and its quorum is based on the latest membership. Only then
+    /// can the next membership change begin. The quorums before and after a single change always overlap, but after
+    /// several they may not.
     /// </summary>
     /// <exception cref="NotRaftLeaderException">This monitor is not the leader, or has no quorum.</exception>
     public async Task WaitForStableMembershipAsync(CancellationToken cancellationToken)
@@ -260,13 +308,12 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
 
             // A round of replication that was in flight may still have gone to the previous members.
             await ConfirmLeadershipAsync(cancellationToken);
-        }
-        while (!IsMembershipCurrent || _log.LastAppliedIndex < _log.LastEntryIndex);
+        } while (!IsMembershipCurrent || _log.LastAppliedIndex < _log.LastEntryIndex);
     }
 
     /// <summary>
-    /// Steps down, and waits until another monitor is the leader. A leader that is being removed could not notify the others that they can
-    /// continue without it.
+    /// Steps down, and waits until another monitor is the leader. A leader that is being removed could not notify the
+    /// others that they can continue without it.
     /// </summary>
     public async Task TransferLeadershipAsync(CancellationToken cancellationToken)
     {
@@ -301,7 +348,9 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         await log.AppendAsync(BufferedLogEntry.FromSnapshot(snapshot, term), index, cancellationToken);
     }
 
-    /// <summary>Confirms that this monitor is the leader and has applied everything that was acknowledged before the call.</summary>
+    /// <summary>
+    /// Confirms that this monitor is the leader and has applied everything that was acknowledged before the call.
+    /// </summary>
     /// <exception cref="NotRaftLeaderException">This monitor is not the leader, or has no quorum.</exception>
     public async Task ConfirmLeadershipAsync(CancellationToken cancellationToken)
     {
@@ -311,7 +360,9 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         }
 
         using CancellationTokenSource leadership = CancellationTokenSource.CreateLinkedTokenSource(
-            cancellationToken, Cluster.LeadershipToken);
+            cancellationToken,
+            Cluster.LeadershipToken
+        );
         try
         {
             await Cluster.ApplyReadBarrierAsync(token: leadership.Token);
@@ -352,7 +403,10 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         Cluster.Members.Select(static m => m.EndPoint).ToHashSet().SetEquals(peers.Keys);
 
     private static async Task<ImmutableDictionary<EndPoint, MonitorPeer>> ResolvePeersAsync(
-        IEnumerable<MonitorPeer> members, TimeProvider time, CancellationToken cancellationToken)
+        IEnumerable<MonitorPeer> members,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
     {
         Dictionary<EndPoint, MonitorPeer> peers = [];
         foreach (MonitorPeer peer in members)
@@ -360,8 +414,10 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             EndPoint endPoint;
             try
             {
-                endPoint = await peer.RaftAddress.ResolveAsync(cancellationToken).AsTask().WaitAsync(
-                    ResolveTimeout, time, cancellationToken);
+                endPoint = await peer
+                    .RaftAddress.ResolveAsync(cancellationToken)
+                    .AsTask()
+                    .WaitAsync(ResolveTimeout, time, cancellationToken);
             }
             catch (Exception e) when (e is SocketException or TimeoutException)
             {
@@ -381,8 +437,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     private static bool IsPlaceholderAddress(EndPoint endPoint) =>
         endPoint is IPEndPoint { Address: var address } && address.Equals(IPAddress.Broadcast);
 
-    // A candidate requests a vote from every monitor and waits for each. For a hung one, it waits until RequestTimeout if a connection is
-    // left from the last election, but only until ConnectTimeout otherwise.
+    // A candidate requests a vote from every monitor and waits for each. For a hung one, it waits until RequestTimeout
+    // if a connection is left from the last election, but only until ConnectTimeout otherwise.
     private static async Task DisconnectAsync(RaftClusterMember leader)
     {
         try

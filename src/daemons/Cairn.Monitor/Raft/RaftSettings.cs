@@ -6,16 +6,24 @@ namespace Cairn.Monitor.Raft;
 
 /// <param name="Self">This monitor and the addresses that it listens on.</param>
 /// <param name="Directory">The directory of the log and snapshots.</param>
-/// <param name="Members">The members in the configuration file. They are used only until the monitors' state has members.</param>
+/// <param name="Members">
+/// The members in the configuration file. They are used only until the monitors' state has members.
+/// </param>
 /// <param name="ElectionTimeoutMs">
-/// How long the leader must be silent before another monitor stands for election. Every monitor's own timeout is less than twice this.
+/// How long the leader must be silent before another monitor stands for election. Every monitor's own timeout is less
+/// than twice this.
 /// </param>
 /// <param name="IsNew">
-/// Whether the monitor is new. Until <see cref="RaftNode.EnableElectionsAsync"/> is called, a new monitor does not stand for election and
-/// votes only for the allowed candidates.
+/// Whether the monitor is new. Until <see cref="RaftNode.EnableElectionsAsync"/> is called, a new monitor does not
+/// stand for election and votes only for the allowed candidates.
 /// </param>
 internal sealed record RaftSettings(
-    MonitorPeer Self, string Directory, IReadOnlyList<MonitorPeer> Members, int ElectionTimeoutMs, bool IsNew)
+    MonitorPeer Self,
+    string Directory,
+    IReadOnlyList<MonitorPeer> Members,
+    int ElectionTimeoutMs,
+    bool IsNew
+)
 {
     /// <summary>Whether a certificate is accepted. A removed monitor still has its key.</summary>
     public Func<Credential, bool> IsPeer { get; init; } = static peer => peer.Name.Type == EntityType.Monitor;
@@ -23,16 +31,18 @@ internal sealed record RaftSettings(
     /// <summary>Replaces outdated addresses in the monitor map.</summary>
     public Func<MonitorMap, MonitorMap> Relocate { get; init; } = static map => map;
 
-    /// <summary>The timeout for connecting to a peer. An election waits up to twice this long for a hung monitor.</summary>
+    /// <summary>
+    /// The timeout for connecting to a peer. An election waits up to twice this long for a hung monitor.
+    /// </summary>
     public TimeSpan ConnectTimeout => TimeSpan.FromMilliseconds(ElectionTimeoutMs / 2);
 
     /// <summary>
-    /// Gives each monitor its own election timeout, well apart from the others'. If two stand at the same moment, neither wins, and an
-    /// election that waits for a hung monitor takes twice as long.
+    /// Gives each monitor its own election timeout, well apart from the others'. If two stand at the same moment,
+    /// neither wins, and an election that waits for a hung monitor takes twice as long.
     /// </summary>
     /// <returns>
-    /// The range from which the monitor picks a new timeout after each lost election. This separates two monitors whose timeouts have
-    /// become close through membership changes.
+    /// The range from which the monitor picks a new timeout after each lost election. This separates two monitors whose
+    /// timeouts have become close through membership changes.
     /// </returns>
     public (int Lower, int Upper) GetElectionTimeoutRange(IReadOnlyList<MonitorPeer> members)
     {

@@ -9,8 +9,8 @@ using DotNext.Net.Security;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// TLS between the monitors' Raft ports. Raft trusts everything that comes over an accepted connection, so a monitor whose certificate is
-/// revoked must lose its open connections.
+/// TLS between the monitors' Raft ports. Raft trusts everything that comes over an accepted connection, so a monitor
+/// whose certificate is revoked must lose its open connections.
 /// </summary>
 internal sealed class RaftTls
 {
@@ -24,7 +24,10 @@ internal sealed class RaftTls
     {
         bool Validate(object sender, X509Certificate? certificate, bool isIncoming)
         {
-            if (certificate is not X509Certificate2 presented || !identity.TryVerify(presented, out Credential peer, out _))
+            if (
+                certificate is not X509Certificate2 presented
+                || !identity.TryVerify(presented, out Credential peer, out _)
+            )
             {
                 return false;
             }
@@ -51,7 +54,8 @@ internal sealed class RaftTls
                 ClientCertificateRequired = true,
                 EnabledSslProtocols = SslProtocols.Tls13,
                 CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                RemoteCertificateValidationCallback = (sender, certificate, _, _) => Validate(sender, certificate, isIncoming: true),
+                RemoteCertificateValidationCallback = (sender, certificate, _, _) =>
+                    Validate(sender, certificate, isIncoming: true),
             },
             ClientOptions = new SslClientAuthenticationOptions
             {
@@ -60,20 +64,24 @@ internal sealed class RaftTls
                 ClientCertificateContext = identity.TlsContext,
                 EnabledSslProtocols = SslProtocols.Tls13,
                 CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                RemoteCertificateValidationCallback = (sender, certificate, _, _) => Validate(sender, certificate, isIncoming: false),
+                RemoteCertificateValidationCallback = (sender, certificate, _, _) =>
+                    Validate(sender, certificate, isIncoming: false),
             },
         };
         identity.Changed += () =>
-            Options.ServerOptions.ServerCertificateContext = Options.ClientOptions.ClientCertificateContext = identity.TlsContext;
+            Options.ServerOptions.ServerCertificateContext = Options.ClientOptions.ClientCertificateContext =
+                identity.TlsContext;
     }
 
     public SslOptions Options { get; }
 
     /// <summary>Closes the incoming connections from monitors whose certificates the map has revoked.</summary>
-    /// <returns>The revoked monitors to which Raft has outgoing connections. The caller must have Raft close those.</returns>
+    /// <returns>
+    /// The revoked monitors to which Raft has outgoing connections. The caller must have Raft close those.
+    /// </returns>
     /// <remarks>
-    /// Raft must close its own connections. If it finds one already closed when the member is removed, it ignores all later membership
-    /// changes.
+    /// Raft must close its own connections. If it finds one already closed when the member is removed, it ignores all
+    /// later membership changes.
     /// </remarks>
     public List<EntityName> CloseRevokedConnections(OsdMap map)
     {

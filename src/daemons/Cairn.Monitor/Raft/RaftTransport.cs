@@ -10,10 +10,13 @@ using Microsoft.AspNetCore.Connections;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// Opens and accepts Raft's connections, and passes them to DotNext once the peer has authenticated. DotNext's own TCP transport has the
-/// same wire format, but it accepts any number of connections, and stops listening for good when the process runs out of descriptors.
+/// Opens and accepts Raft's connections, and passes them to DotNext once the peer has authenticated. DotNext's own TCP
+/// transport has the same wire format, but it accepts any number of connections, and stops listening for good when the
+/// process runs out of descriptors.
 /// </summary>
-internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider time) : IConnectionFactory, IConnectionListenerFactory
+internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider time)
+    : IConnectionFactory,
+        IConnectionListenerFactory
 {
     /// <summary>The number of handshakes in progress. Each monitor needs one at a time.</summary>
     public static readonly int MaxHandshakes = Math.Min(128, OpenFileLimit.Max / 16);
@@ -25,7 +28,10 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
 
     private readonly AnonymousConnectionPool _handshakes = new(MaxHandshakes);
 
-    public async ValueTask<ConnectionContext> ConnectAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
+    public async ValueTask<ConnectionContext> ConnectAsync(
+        EndPoint endpoint,
+        CancellationToken cancellationToken = default
+    )
     {
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
         RaftConnection? connection = null;
@@ -111,15 +117,17 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
             log.Write(
                 connection?.RemoteEndPoint,
                 e is OperationCanceledException ? "the TLS handshake timed out"
-                : socket.SafeHandle.IsClosed ? "too many TLS handshakes are in progress"
-                : e.Message);
+                    : socket.SafeHandle.IsClosed ? "too many TLS handshakes are in progress"
+                    : e.Message
+            );
         }
 
         connection?.Dispose();
         socket.Dispose();
     }
 
-    private sealed class Listener(Socket socket, EndPoint endPoint, Channel<ConnectionContext> authenticated) : IConnectionListener
+    private sealed class Listener(Socket socket, EndPoint endPoint, Channel<ConnectionContext> authenticated)
+        : IConnectionListener
     {
         public EndPoint EndPoint => endPoint;
 

@@ -4,9 +4,9 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// Records on disk which log entries are being overwritten. The library overwrites in place, and at startup trusts everything up to the
-/// last entry in its checkpoint. If a monitor stopped midway, the library would reject the log, or mistake old entries for successors of
-/// the new ones.
+/// Records on disk which log entries are being overwritten. The library overwrites in place, and at startup trusts
+/// everything up to the last entry in its checkpoint. If a monitor stopped midway, the library would reject the log, or
+/// mistake old entries for successors of the new ones.
 /// </summary>
 internal sealed class WalOverwriteMarker(string directory)
 {
@@ -20,8 +20,8 @@ internal sealed class WalOverwriteMarker(string directory)
     public long First { get; private set; }
 
     /// <summary>
-    /// Truncates the log before the entries that were being overwritten. That is safe: a newer leader had rejected the old entries, and has
-    /// not counted the new ones yet. Call this before the log is opened.
+    /// Truncates the log before the entries that were being overwritten. That is safe: a newer leader had rejected the
+    /// old entries, and has not counted the new ones yet. Call this before the log is opened.
     /// </summary>
     /// <exception cref="IOException">The checkpoint has a format that this release does not support.</exception>
     public static void TruncateIfInterrupted(string directory)
@@ -41,11 +41,15 @@ internal sealed class WalOverwriteMarker(string directory)
 
         string path = Path.Combine(directory, "checkpoint");
         byte[] checkpoint = File.ReadAllBytes(path);
-        if (checkpoint.Length != CheckpointBytes || BinaryPrimitives.ReadInt32LittleEndian(checkpoint) != CheckpointVersion)
+        if (
+            checkpoint.Length != CheckpointBytes
+            || BinaryPrimitives.ReadInt32LittleEndian(checkpoint) != CheckpointVersion
+        )
         {
             throw new IOException(
                 $"cannot recover from an interrupted overwrite of the log at entry {first}: "
-                + $"{path} is corrupt or has an unsupported format version (expected {CheckpointVersion})");
+                    + $"{path} is corrupt or has an unsupported format version (expected {CheckpointVersion})"
+            );
         }
 
         long committed = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(4));
@@ -65,7 +69,9 @@ internal sealed class WalOverwriteMarker(string directory)
         WriteDurably(_path, 0, First);
     }
 
-    /// <summary>Durably clears the marker. Otherwise a restart would truncate entries that have since been acknowledged.</summary>
+    /// <summary>
+    /// Durably clears the marker. Otherwise a restart would truncate entries that have since been acknowledged.
+    /// </summary>
     public void Clear()
     {
         WriteDurably(_path, 0, 0);

@@ -13,10 +13,12 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.Rescue;
 
-/// <summary>A backup of the monitors' state: a header line with the cluster and epoch, followed by a snapshot.</summary>
+/// <summary>
+/// A backup of the monitors' state: a header line with the cluster and epoch, followed by a snapshot.
+/// </summary>
 /// <remarks>
-/// It omits past maps and command results, which are useless once the cluster has advanced, so it is only slightly larger than the map.
-/// Its secrets are sealed for the recovery key.
+/// It omits past maps and command results, which are useless once the cluster has advanced, so it is only slightly
+/// larger than the map. Its secrets are sealed for the recovery key.
 /// </remarks>
 internal static class BackupFile
 {
@@ -29,16 +31,20 @@ internal static class BackupFile
     {
         OsdMap map = state.Map!;
         using RecoveryKey? key = RecoveryKey.FromPublicKey(map.Encryption.RecoveryKey);
-        byte[] snapshot = MonitorStateCodec.Encode(state with
-        {
-            History = MapHistory.Create(map),
-            Commands = CommandResultCache.Empty,
-            Secrets = SecretStore.Create(
-                state.Secrets.Without(SecretStore.Monitors).All.Select(s => new Secret(s) { Value = key!.Seal(s) })),
-        });
+        byte[] snapshot = MonitorStateCodec.Encode(
+            state with
+            {
+                History = MapHistory.Create(map),
+                Commands = CommandResultCache.Empty,
+                Secrets = SecretStore.Create(
+                    state.Secrets.Without(SecretStore.Monitors).All.Select(s => new Secret(s) { Value = key!.Seal(s) })
+                ),
+            }
+        );
         string line = string.Create(
             CultureInfo.InvariantCulture,
-            $"{Kind} {Version} {Crc32C.Compute(snapshot):x8} cluster {map.Fsid} map {map.Epoch} taken {createdAt.UtcDateTime:u}\n");
+            $"{Kind} {Version} {Crc32C.Compute(snapshot):x8} cluster {map.Fsid} map {map.Epoch} taken {createdAt.UtcDateTime:u}\n"
+        );
         return [.. Encoding.ASCII.GetBytes(line), .. snapshot];
     }
 
@@ -52,19 +58,26 @@ internal static class BackupFile
         if (words is not [Kind, var version, var crc, ..])
         {
             throw new MonitorStartupException(
-                ErrorCode.FileCorrupt, $"{name} is not a monitor backup; create one with 'cairn mon backup FILE'");
+                ErrorCode.FileCorrupt,
+                $"{name} is not a monitor backup; create one with 'cairn mon backup FILE'"
+            );
         }
 
         if (version != Version)
         {
             throw new MonitorStartupException(
-                ErrorCode.UpgradeRequired, $"{name} was written by a newer release (format {version}); install that release on this host");
+                ErrorCode.UpgradeRequired,
+                $"{name} was written by a newer release (format {version}); install that release on this host"
+            );
         }
 
         ReadOnlySpan<byte> snapshot = file[(end + 1)..];
         if (crc != Crc32C.Compute(snapshot).ToString("x8", CultureInfo.InvariantCulture))
         {
-            throw new MonitorStartupException(ErrorCode.FileCorrupt, $"{name} is corrupt or truncated: checksum mismatch");
+            throw new MonitorStartupException(
+                ErrorCode.FileCorrupt,
+                $"{name} is corrupt or truncated: checksum mismatch"
+            );
         }
 
         try
@@ -73,7 +86,10 @@ internal static class BackupFile
         }
         catch (Exception e) when (e is InvalidProtocolBufferException or MapFormatException)
         {
-            throw new MonitorStartupException(ErrorCode.FileCorrupt, $"{name} is not a valid monitor backup: {e.Message}");
+            throw new MonitorStartupException(
+                ErrorCode.FileCorrupt,
+                $"{name} is not a valid monitor backup: {e.Message}"
+            );
         }
     }
 }

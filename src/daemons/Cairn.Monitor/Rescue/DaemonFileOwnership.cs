@@ -20,12 +20,19 @@ internal static class DaemonFileOwnership
     /// <remarks>The process also gets the disk group, as in the daemons' systemd units.</remarks>
     public static ProcessStartInfo CreateStartInfoAsOwner(string directory, string[] command) =>
         Environment.IsPrivilegedProcess && Directory.Exists(directory)
-        ? new ProcessStartInfo("runuser", ["-u", Run("stat", "-c", "%U", directory), "-G", "disk", "--", .. command])
-        : new ProcessStartInfo(command[0], command[1..]);
+            ? new ProcessStartInfo(
+                "runuser",
+                ["-u", Run("stat", "-c", "%U", directory), "-G", "disk", "--", .. command]
+            )
+            : new ProcessStartInfo(command[0], command[1..]);
 
     private static string Run(string executable, params string[] arguments)
     {
-        ProcessStartInfo start = new(executable, arguments) { RedirectStandardOutput = true, RedirectStandardError = true };
+        ProcessStartInfo start = new(executable, arguments)
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
         using Process process = Process.Start(start)!;
         string output = process.StandardOutput.ReadToEnd();
         string errors = process.StandardError.ReadToEnd();

@@ -20,8 +20,8 @@ using Grpc.Net.Client;
 namespace Cairn.Monitor.Rescue;
 
 /// <summary>
-/// Finds the newest map that any OSD has. It queries the running OSDs at the addresses in the newest map known so far, and also reads the
-/// stores of this host's stopped OSDs.
+/// Finds the newest map that any OSD has. It queries the running OSDs at the addresses in the newest map known so far,
+/// and also reads the stores of this host's stopped OSDs.
 /// </summary>
 /// <param name="skipped">The names of OSDs to ignore.</param>
 internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identity, IReadOnlySet<string> skipped)
@@ -41,7 +41,9 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
 
     /// <summary>Returns the OSDs in a map that were not reached.</summary>
     public IEnumerable<string> GetUnreachableOsds(OsdMap map) =>
-        GetAdminAddresses(map).Select(static o => o.Name).Where(name => !skipped.Contains(name) && !_found.ContainsKey(name));
+        GetAdminAddresses(map)
+            .Select(static o => o.Name)
+            .Where(name => !skipped.Contains(name) && !_found.ContainsKey(name));
 
     /// <summary>Queries the OSDs in a map, and then those in any newer map that they have.</summary>
     public async Task QueryOsdsInMapAsync(OsdMap? map, CancellationToken cancellationToken)
@@ -54,13 +56,24 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
     }
 
     /// <summary>Queries running OSDs.</summary>
-    public async Task QueryOsdsAsync(IEnumerable<(string Name, HostPort Address)> osds, CancellationToken cancellationToken)
+    public async Task QueryOsdsAsync(
+        IEnumerable<(string Name, HostPort Address)> osds,
+        CancellationToken cancellationToken
+    )
     {
-        (string Name, HostPort Address)[] targets = [.. osds.Where(o => !skipped.Contains(o.Name) && !_found.ContainsKey(o.Name))];
-        GetNewestMapReply?[] replies = await Task.WhenAll(targets.Select(o => TryCallAsync(
-            o.Address,
-            static (osd, options) => osd.GetNewestMapAsync(new GetNewestMapRequest { IdOnly = true }, options),
-            cancellationToken)));
+        (string Name, HostPort Address)[] targets =
+        [
+            .. osds.Where(o => !skipped.Contains(o.Name) && !_found.ContainsKey(o.Name)),
+        ];
+        GetNewestMapReply?[] replies = await Task.WhenAll(
+            targets.Select(o =>
+                TryCallAsync(
+                    o.Address,
+                    static (osd, options) => osd.GetNewestMapAsync(new GetNewestMapRequest { IdOnly = true }, options),
+                    cancellationToken
+                )
+            )
+        );
         var newestFirst = targets.Zip(replies).OrderByDescending(static a => a.Second?.Epoch);
         foreach (((string name, HostPort address), GetNewestMapReply? reply) in newestFirst)
         {
@@ -73,8 +86,14 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             {
                 _found[name] = new MapVersion(new Epoch(reply.Epoch), reply.Digest);
             }
-            else if (await TryCallAsync(
-                address, static (osd, options) => osd.GetKnownMapsAsync(new GetKnownMapsRequest(), options), cancellationToken) is { } maps)
+            else if (
+                await TryCallAsync(
+                    address,
+                    static (osd, options) => osd.GetKnownMapsAsync(new GetKnownMapsRequest(), options),
+                    cancellationToken
+                ) is
+                { } maps
+            )
             {
                 AddMaps(name, maps);
             }
@@ -85,24 +104,37 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
     /// <param name="recoveryKeys">The keys with which encrypted OSDs are unlocked.</param>
     public async Task QueryLocalOsdsAsync(RecoveryKey[] recoveryKeys, CancellationToken cancellationToken)
     {
-        Dictionary<string, string> directories = config.Osds.Select(static o => o.ToString()).Where(o => !skipped.Contains(o))
+        Dictionary<string, string> directories = config
+            .Osds.Select(static o => o.ToString())
+            .Where(o => !skipped.Contains(o))
             .ToDictionary(static o => o, o => KnownOptions.LoadConfig(config.Path, o).GetText("osd_data"));
         await QueryOsdsAsync(
-            from osd in directories let address = AdminAddressFile.Read(osd.Value) where address is not null select (osd.Key,
-                address.Value),
-            cancellationToken);
+            from osd in directories
+            let address = AdminAddressFile.Read(osd.Value)
+            where address is not null
+            select (osd.Key, address.Value),
+            cancellationToken
+        );
         foreach ((string name, string directory) in directories.Where(o => !_found.ContainsKey(o.Key)))
         {
             bool isEncrypted = KnownOptions.LoadConfig(config.Path, name).GetText("osd_luks_block").Length > 0;
             foreach (RecoveryKey key in isEncrypted ? recoveryKeys : [])
             {
-                if (await OfflineOsdReader.UnlockAsync(name, key, config.Path!, cancellationToken) is { Length: > 0 } failure)
+                if (
+                    await OfflineOsdReader.UnlockAsync(name, key, config.Path!, cancellationToken) is
+                    { Length: > 0 } failure
+                )
                 {
                     Failures.Add($"{name}: {failure}");
                 }
             }
 
-            (byte[] maps, string errors) = await OfflineOsdReader.ReadMapsAsync(name, directory, config.Path!, cancellationToken);
+            (byte[] maps, string errors) = await OfflineOsdReader.ReadMapsAsync(
+                name,
+                directory,
+                config.Path!,
+                cancellationToken
+            );
             if (errors.Length > 0)
             {
                 Failures.Add($"{name}: {errors}");
@@ -122,11 +154,18 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         {
             AddMaps(name, MapUpdate.Parser.ParseFrom(file));
         }
-        catch (Exception e) when (
-            e is InvalidProtocolBufferException or MapFormatException or OsdMapMismatchException or DivergentMapException)
+        catch (Exception e)
+            when (e
+                    is InvalidProtocolBufferException
+                        or MapFormatException
+                        or OsdMapMismatchException
+                        or DivergentMapException
+            )
         {
             throw new MonitorStartupException(
-                ErrorCode.FileCorrupt, $"{name} is not valid output from 'cairn-osd store get-osdmap': {e.Message}");
+                ErrorCode.FileCorrupt,
+                $"{name} is not valid output from 'cairn-osd store get-osdmap': {e.Message}"
+            );
         }
     }
 
@@ -135,7 +174,10 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         MapCollector maps = new();
         if (MapUpdateApplier.Apply(null, update, maps) is not { } newest || newest.Fsid != config.Fsid)
         {
-            throw new MonitorStartupException(ErrorCode.WrongCluster, $"{name} contains no map for cluster {config.Fsid}");
+            throw new MonitorStartupException(
+                ErrorCode.WrongCluster,
+                $"{name} contains no map for cluster {config.Fsid}"
+            );
         }
 
         _found[name] = newest.Version;
@@ -145,19 +187,27 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         }
     }
 
-    private static IEnumerable<(string Name, HostPort Address)> GetAdminAddresses(OsdMap map) => Enumerable.Range(0, map.Osds.Length)
-        .Where(i => map.Osds[i] is { Destroyed: false, AdminAddress.Length: > 0 })
-        .Select(i => ($"osd.{i}", HostPort.Parse(map.Osds[i]!.AdminAddress)));
+    private static IEnumerable<(string Name, HostPort Address)> GetAdminAddresses(OsdMap map) =>
+        Enumerable
+            .Range(0, map.Osds.Length)
+            .Where(i => map.Osds[i] is { Destroyed: false, AdminAddress.Length: > 0 })
+            .Select(i => ($"osd.{i}", HostPort.Parse(map.Osds[i]!.AdminAddress)));
 
     /// <returns>The reply, or null if the OSD did not respond.</returns>
     private async Task<T?> TryCallAsync<T>(
-        HostPort address, Func<OsdAdmin.OsdAdminClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken)
+        HostPort address,
+        Func<OsdAdmin.OsdAdminClient, CallOptions, AsyncUnaryCall<T>> call,
+        CancellationToken cancellationToken
+    )
         where T : class
     {
         using GrpcChannel channel = GrpcChannelFactory.Create(address, identity, EntityType.Osd);
         try
         {
-            CallOptions options = new(deadline: identity.Time.GetDeadline(QueryTimeout), cancellationToken: cancellationToken);
+            CallOptions options = new(
+                deadline: identity.Time.GetDeadline(QueryTimeout),
+                cancellationToken: cancellationToken
+            );
             return await call(new OsdAdmin.OsdAdminClient(channel), options);
         }
         catch (RpcException) when (!cancellationToken.IsCancellationRequested)

@@ -24,10 +24,14 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(2);
 
     private readonly MonitorSettings _settings = MonitorSettings.From(config);
-    private readonly string _dataDirectory = Path.TrimEndingDirectorySeparator(Path.GetFullPath(config.GetText("mon_data")));
+    private readonly string _dataDirectory = Path.TrimEndingDirectorySeparator(
+        Path.GetFullPath(config.GetText("mon_data"))
+    );
 
     /// <summary>Recreates a monitor from what remains of a state that no monitor has any longer.</summary>
-    /// <param name="saved">The remaining state, with sealed secrets, or <see cref="MonitorState.Empty"/> if there is none.</param>
+    /// <param name="saved">
+    /// The remaining state, with sealed secrets, or <see cref="MonitorState.Empty"/> if there is none.
+    /// </param>
     public async Task RestoreAsync(MonitorState saved, CancellationToken cancellationToken)
     {
         RequireSameCluster(saved);
@@ -40,7 +44,8 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             throw new MonitorStartupException(
                 ErrorCode.StoreExists,
                 $"mon.{_settings.Name} still has its data: {_dataDirectory} contains map epoch {map.Epoch}; "
-                + $"run 'cairn-mon promote --id {_settings.Name}' to make it the only monitor");
+                    + $"run 'cairn-mon promote --id {_settings.Name}' to make it the only monitor"
+            );
         }
 
         MonitorRecoveryPlan plan = await CreatePlanAsync(UnsealSecrets(saved), cancellationToken);
@@ -55,13 +60,16 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
     {
         using DataDirectoryLock directoryLock = LockDirectory()
             ?? throw new MonitorStartupException(
-                ErrorCode.StoreNotFound, $"{_dataDirectory} does not exist; use 'cairn-mon restore' or 'cairn-mon rebuild' to create it");
+                ErrorCode.StoreNotFound,
+                $"{_dataDirectory} does not exist; use 'cairn-mon restore' or 'cairn-mon rebuild' to create it"
+            );
         OfflineMonitorStore existing = await OfflineMonitorStore.ReadAsync(_dataDirectory, cancellationToken);
         if (existing.State.Map is null)
         {
             throw new MonitorStartupException(
                 ErrorCode.StoreNotFound,
-                $"{_dataDirectory} contains no map; run 'cairn-mon rebuild --id {_settings.Name}' to rebuild it from the OSDs");
+                $"{_dataDirectory} contains no map; run 'cairn-mon rebuild --id {_settings.Name}' to rebuild it from the OSDs"
+            );
         }
 
         MonitorRecoveryPlan plan = await CreatePlanAsync(existing.State, cancellationToken);
@@ -76,9 +84,10 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             throw new MonitorStartupException(
                 ErrorCode.ConfirmationRequired,
                 $"this would make mon.{_settings.Name} the only monitor, starting from map epoch {plan.Map.Epoch}. "
-                + "Acknowledged changes that "
-                + "reached neither this monitor nor any OSD would be lost, and the other monitors could not rejoin with their current "
-                + "data. Nothing was changed; pass --yes-i-really-mean-it to proceed");
+                    + "Acknowledged changes that "
+                    + "reached neither this monitor nor any OSD would be lost, and the other monitors could not rejoin with their current "
+                    + "data. Nothing was changed; pass --yes-i-really-mean-it to proceed"
+            );
         }
 
         await WriteStateAsync(existing, plan, cancellationToken);
@@ -86,12 +95,15 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
 
     private void RequireRecoveryKey(OsdMap map)
     {
-        if (map.Encryption.EncryptedOsds.Count is > 0 and var count
-            && !sources.RecoveryKeys.Any(k => k.PublicKey == map.Encryption.RecoveryKey))
+        if (
+            map.Encryption.EncryptedOsds.Count is > 0 and var count
+            && !sources.RecoveryKeys.Any(k => k.PublicKey == map.Encryption.RecoveryKey)
+        )
         {
             ReportMissingKey(
                 $"without the cluster's current recovery key ({RecoveryKey.GetFingerprint(map.Encryption.RecoveryKey)}), "
-                + $"{count} encrypted OSD(s) may be unable to unlock their disks");
+                    + $"{count} encrypted OSD(s) may be unable to unlock their disks"
+            );
         }
     }
 
@@ -102,31 +114,47 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             ReportLostSecrets(
                 ErrorCode.ConfirmationRequired,
                 $"secrets that {string.Join(", ", clients.Take(10))}{(clients.Length > 10 ? " and others" : "")} stored are lost",
-                $"use 'cairn-mon restore' with a backup of map epoch {plan.Map.Encryption.SecretUpdates.Values.Max()} or later");
+                $"use 'cairn-mon restore' with a backup of map epoch {plan.Map.Encryption.SecretUpdates.Values.Max()} or later"
+            );
         }
     }
 
     private MonitorState UnsealSecrets(MonitorState saved)
     {
-        RecoveryKey? key = sources.RecoveryKeys.FirstOrDefault(key => key.PublicKey == saved.Map?.Encryption.RecoveryKey);
+        RecoveryKey? key = sources.RecoveryKeys.FirstOrDefault(key =>
+            key.PublicKey == saved.Map?.Encryption.RecoveryKey
+        );
         Secret?[] secrets = [.. saved.Secrets.All.Select(secret => key?.TryUnseal(secret.Value))];
         if (secrets.Count(static secret => secret is null) is > 0 and var lost)
         {
             ReportMissingKey(
                 $"without the backup's recovery key ({RecoveryKey.GetFingerprint(saved.Map!.Encryption.RecoveryKey)}), "
-                + $"its {lost} secret(s) are lost");
+                    + $"its {lost} secret(s) are lost"
+            );
         }
 
-        return saved with { Secrets = SecretStore.Create(secrets.OfType<Secret>()) };
+        return saved with
+        {
+            Secrets = SecretStore.Create(secrets.OfType<Secret>()),
+        };
     }
 
-    private void ReportMissingKey(string problem) => ReportLostSecrets(
-        sources.RecoveryKeys.Length == 0 ? ErrorCode.RecoveryKeyRequired : ErrorCode.WrongKey, problem,
-        "pass that key with --recovery-key FILE");
+    private void ReportMissingKey(string problem) =>
+        ReportLostSecrets(
+            sources.RecoveryKeys.Length == 0 ? ErrorCode.RecoveryKeyRequired : ErrorCode.WrongKey,
+            problem,
+            "pass that key with --recovery-key FILE"
+        );
 
-    private void ReportLostSecrets(ErrorCode code, string problem, string advice) => output.WriteLine(sources.AllowLostSecrets
-        ? problem
-        : throw new MonitorStartupException(code, $"{problem}. Nothing was changed; {advice}, or else pass --allow-lost-secrets"));
+    private void ReportLostSecrets(ErrorCode code, string problem, string advice) =>
+        output.WriteLine(
+            sources.AllowLostSecrets
+                ? problem
+                : throw new MonitorStartupException(
+                    code,
+                    $"{problem}. Nothing was changed; {advice}, or else pass --allow-lost-secrets"
+                )
+        );
 
     private DataDirectoryLock? LockDirectory()
     {
@@ -163,14 +191,19 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         {
             throw new MonitorStartupException(
                 ErrorCode.WrongCluster,
-                $"the backup belongs to cluster {map.Fsid}, but the configuration specifies cluster {_settings.Fsid}");
+                $"the backup belongs to cluster {map.Fsid}, but the configuration specifies cluster {_settings.Fsid}"
+            );
         }
     }
 
     private async Task<MonitorRecoveryPlan> CreatePlanAsync(MonitorState saved, CancellationToken cancellationToken)
     {
-        using EntityIdentity identity =
-            EntityIdentity.Load(config.TlsDirectory, EntityName.Monitor(_settings.Name), _settings.DataDirectory, time);
+        using EntityIdentity identity = EntityIdentity.Load(
+            config.TlsDirectory,
+            EntityName.Monitor(_settings.Name),
+            _settings.DataDirectory,
+            time
+        );
         LatestMapFinder mapFinder = new(config, identity, sources.Skipped);
         if (!sources.AllowWithoutOsds)
         {
@@ -183,7 +216,9 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             await mapFinder.QueryLocalOsdsAsync(sources.RecoveryKeys, cancellationToken);
             OsdMap? newestOsdMap = mapFinder.Newest?.Newest;
             await mapFinder.QueryOsdsInMapAsync(
-                newestOsdMap is null || newestOsdMap.Epoch < saved.Epoch ? saved.Map : newestOsdMap, cancellationToken);
+                newestOsdMap is null || newestOsdMap.Epoch < saved.Epoch ? saved.Map : newestOsdMap,
+                cancellationToken
+            );
         }
 
         mapFinder.Failures.ForEach(output.WriteLine);
@@ -201,7 +236,10 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
     private static HostPort ParseAddress(string osd) =>
         HostPort.TryParse(osd, out HostPort address)
             ? address
-            : throw new MonitorStartupException(ErrorCode.InvalidArgument, $"invalid --osd value '{osd}': expected HOST:PORT");
+            : throw new MonitorStartupException(
+                ErrorCode.InvalidArgument,
+                $"invalid --osd value '{osd}': expected HOST:PORT"
+            );
 
     private static MonitorRecoveryPlan ChoosePlan(MonitorState saved, LatestMapFinder mapFinder)
     {
@@ -214,39 +252,58 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             throw new MonitorStartupException(
                 ErrorCode.HistoryDiverged,
                 $"the OSDs have divergent map histories: {e.Message}. Decide which OSDs have the correct data and exclude the others with "
-                + "--skip; the excluded OSDs must be recreated");
+                    + "--skip; the excluded OSDs must be recreated"
+            );
         }
     }
 
     private static string FormatNoMapError(OsdMap? saved) =>
         "cannot determine the latest map because no OSD was found. Start some OSDs, specify one with --osd HOST:PORT, "
         + "or export the maps of a stopped OSD with 'cairn-osd store get-osdmap' and pass them with --map FILE"
-        + (saved is null
-            ? ""
-            : $". To continue from map epoch {saved.Epoch} ({Timestamp.FormatUtc(saved.ModifiedUnixMs)}) anyway, "
-                + "pass --without-osds; later changes will be lost, and OSDs that have seen them will reject this monitor");
+        + (
+            saved is null
+                ? ""
+                : $". To continue from map epoch {saved.Epoch} ({Timestamp.FormatUtc(saved.ModifiedUnixMs)}) anyway, "
+                    + "pass --without-osds; later changes will be lost, and OSDs that have seen them will reject this monitor"
+        );
 
     /// <summary>
-    /// Checks that no other monitor is running. Otherwise the cluster would split in two, each half with some of the OSDs.
+    /// Checks that no other monitor is running. Otherwise the cluster would split in two, each half with some of the
+    /// OSDs.
     /// </summary>
-    private async Task RequireOtherMonitorsStoppedAsync(EntityIdentity identity, OsdMap map, CancellationToken cancellationToken)
+    private async Task RequireOtherMonitorsStoppedAsync(
+        EntityIdentity identity,
+        OsdMap map,
+        CancellationToken cancellationToken
+    )
     {
         IEnumerable<MonitorPeer> members = map.Monitors.Members.Select(MonitorPeer.From).Concat(_settings.Members);
         foreach (MonitorPeer member in members.DistinctBy(static m => m.Address).Where(m => m.Name != _settings.Name))
         {
-            using GrpcChannel channel = GrpcChannelFactory.Create(member.Address, identity, EntityType.Monitor, ProbeTimeout);
+            using GrpcChannel channel = GrpcChannelFactory.Create(
+                member.Address,
+                identity,
+                EntityType.Monitor,
+                ProbeTimeout
+            );
             try
             {
                 ProbeReply reply = await new MonitorService.MonitorServiceClient(channel).ProbeAsync(
-                    new ProbeRequest(), deadline: time.GetDeadline(ProbeTimeout), cancellationToken: cancellationToken);
+                    new ProbeRequest(),
+                    deadline: time.GetDeadline(ProbeTimeout),
+                    cancellationToken: cancellationToken
+                );
                 if (reply.Epoch > 0)
                 {
                     throw new MonitorStartupException(
                         ErrorCode.MonitorRunning,
                         $"mon.{member.Name} is running at {member.Address} with map e{reply.Epoch}; "
-                            + (reply.HasLeader
-                                ? "the cluster still has a working quorum"
-                                : "stop that monitor first, or promote it instead"));
+                            + (
+                                reply.HasLeader
+                                    ? "the cluster still has a working quorum"
+                                    : "stop that monitor first, or promote it instead"
+                            )
+                    );
                 }
             }
             catch (RpcException) when (!cancellationToken.IsCancellationRequested)
@@ -267,35 +324,54 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         {
             output.WriteLine(
                 $"no response from {string.Join(", ", missing)}; any OSD with a map newer than epoch {plan.Map.Epoch} will stay down, "
-                + "and 'cairn health' will report it");
+                    + "and 'cairn health' will report it"
+            );
         }
 
         if (plan.IsDivergent)
         {
             output.WriteLine(
                 "the OSDs' maps have diverged from the saved monitor state; using the OSDs' map, "
-                + "and keeping the saved configuration options and health mutes");
+                    + "and keeping the saved configuration options and health mutes"
+            );
         }
 
         if (plan.IsClockLost)
         {
-            output.WriteLine("the cluster's clock is lost, so volumes that are in the trash now are purged about 30 days late");
+            output.WriteLine(
+                "the cluster's clock is lost, so volumes that are in the trash now are purged about 30 days late"
+            );
             foreach (string client in plan.Map.Blocklist.Keys)
             {
                 output.WriteLine(
-                    $"the blocklist entry for {client} lasts about 30 days longer; to end it, run 'cairn osd blocklist rm {client}'");
+                    $"the blocklist entry for {client} lasts about 30 days longer; to end it, run 'cairn osd blocklist rm {client}'"
+                );
             }
         }
     }
 
-    private async Task WriteStateAsync(OfflineMonitorStore existing, MonitorRecoveryPlan plan, CancellationToken cancellationToken)
+    private async Task WriteStateAsync(
+        OfflineMonitorStore existing,
+        MonitorRecoveryPlan plan,
+        CancellationToken cancellationToken
+    )
     {
         MonitorState state = plan.BuildState(
-            _settings.Self.ToEntry(), sources.RecoveryKeys.Select(static key => ByteString.CopyFromUtf8(key.ToPem())));
-        string? old = await existing.ReplaceAsync(_dataDirectory, state, _settings.Name, time.GetUtcNow(), cancellationToken);
+            _settings.Self.ToEntry(),
+            sources.RecoveryKeys.Select(static key => ByteString.CopyFromUtf8(key.ToPem()))
+        );
+        string? old = await existing.ReplaceAsync(
+            _dataDirectory,
+            state,
+            _settings.Name,
+            time.GetUtcNow(),
+            cancellationToken
+        );
         DaemonFileOwnership.ChownToParentOwner(_dataDirectory);
-        output.WriteLine($"mon.{_settings.Name} is now the only monitor, continuing from map epoch {plan.Map.Epoch}; start it now"
-            + (old is null ? "" : $" (its previous data is in {old})")
-            + ". Do not start the other monitors with their old data; remove it and run 'cairn host add HOST --monitor'");
+        output.WriteLine(
+            $"mon.{_settings.Name} is now the only monitor, continuing from map epoch {plan.Map.Epoch}; start it now"
+                + (old is null ? "" : $" (its previous data is in {old})")
+                + ". Do not start the other monitors with their old data; remove it and run 'cairn host add HOST --monitor'"
+        );
     }
 }

@@ -8,8 +8,8 @@ using Cairn.Security;
 namespace Cairn.Monitor.Rescue;
 
 /// <summary>
-/// The commands that recover from the loss of monitors. Each creates the data directory of a monitor that forms a quorum on its own and
-/// continues from the newest map that any OSD has. They differ in what else has survived.
+/// The commands that recover from the loss of monitors. Each creates the data directory of a monitor that forms a
+/// quorum on its own and continues from the newest map that any OSD has. They differ in what else has survived.
 /// </summary>
 internal static class MonitorRecoveryCommands
 {
@@ -36,33 +36,47 @@ internal static class MonitorRecoveryCommands
 
     private static readonly Option<string[]> RecoveryKeys = new("--recovery-key")
     {
-        Description = "File with the recovery key of a cluster that has encrypted OSDs or other secrets. Can be repeated for older keys.",
+        Description =
+            "File with the recovery key of a cluster that has encrypted OSDs or other secrets. Can be repeated for older keys.",
     };
 
     private static readonly Option<bool> AllowLostSecrets = new("--allow-lost-secrets")
     {
-        Description = "Continue although secrets or a recovery key are missing. Encrypted OSDs may then be unable to start again.",
+        Description =
+            "Continue although secrets or a recovery key are missing. Encrypted OSDs may then be unable to start again.",
     };
 
     /// <param name="load">Loads the configuration that a command line specifies.</param>
     /// <param name="guard">Runs a command, and converts its exceptions into a message and an exit code.</param>
     public static IEnumerable<Command> Create(Func<ParseResult, CairnConfig> load, Func<Func<Task>, Task<int>> guard)
     {
-        Argument<string> file = new("file") { Description = "Backup file created by 'cairn mon backup', or - for standard input." };
-        Option<bool> confirm = new("--yes-i-really-mean-it") { Description = "Confirm that recent changes may be lost." };
+        Argument<string> file = new("file")
+        {
+            Description = "Backup file created by 'cairn mon backup', or - for standard input.",
+        };
+        Option<bool> confirm = new("--yes-i-really-mean-it")
+        {
+            Description = "Confirm that recent changes may be lost.",
+        };
         yield return Configure(
             new Command("restore", "Restore a monitor from a backup after all monitors have been lost.") { file },
             async (recovery, parsed, stop) =>
             {
                 string name = KernelPath.ResolveParents(parsed.GetRequiredValue(file));
                 await recovery.RestoreAsync(BackupFile.Decode(await ReadFileOrStdinAsync(name, stop), name), stop);
-            });
+            }
+        );
         yield return Configure(
-            new Command("promote", "Make a surviving monitor the only monitor after all the others have been lost.") { confirm },
-            (recovery, parsed, stop) => recovery.PromoteAsync(parsed.GetValue(confirm), stop));
+            new Command("promote", "Make a surviving monitor the only monitor after all the others have been lost.")
+            {
+                confirm,
+            },
+            (recovery, parsed, stop) => recovery.PromoteAsync(parsed.GetValue(confirm), stop)
+        );
         yield return Configure(
             new Command("rebuild", "Rebuild a monitor from the OSDs' maps after all monitors have been lost."),
-            (recovery, _, stop) => recovery.RestoreAsync(MonitorState.Empty, stop));
+            (recovery, _, stop) => recovery.RestoreAsync(MonitorState.Empty, stop)
+        );
 
         Command Configure(Command command, Func<MonitorRecovery, ParseResult, CancellationToken, Task> run)
         {
@@ -71,18 +85,32 @@ internal static class MonitorRecoveryCommands
                 command.Options.Add(option);
             }
 
-            command.SetAction((parsed, stop) => guard(async () =>
-            {
-                RecoverySources sources = new(
-                    parsed.GetValue(Osds) ?? [], [.. (parsed.GetValue(Maps) ?? []).Select(KernelPath.ResolveParents)],
-                    [.. parsed.GetValue(Skipped) ?? []],
-                    parsed.GetValue(WithoutOsds))
-                {
-                    RecoveryKeys = [.. (parsed.GetValue(RecoveryKeys) ?? []).Select(KernelPath.ResolveParents).Select(RecoveryKey.Read)],
-                    AllowLostSecrets = parsed.GetValue(AllowLostSecrets),
-                };
-                await run(new MonitorRecovery(load(parsed), sources, TimeProvider.System, Console.Out), parsed, stop);
-            }));
+            command.SetAction(
+                (parsed, stop) =>
+                    guard(async () =>
+                    {
+                        RecoverySources sources = new(
+                            parsed.GetValue(Osds) ?? [],
+                            [.. (parsed.GetValue(Maps) ?? []).Select(KernelPath.ResolveParents)],
+                            [.. parsed.GetValue(Skipped) ?? []],
+                            parsed.GetValue(WithoutOsds)
+                        )
+                        {
+                            RecoveryKeys =
+                            [
+                                .. (parsed.GetValue(RecoveryKeys) ?? [])
+                                    .Select(KernelPath.ResolveParents)
+                                    .Select(RecoveryKey.Read),
+                            ],
+                            AllowLostSecrets = parsed.GetValue(AllowLostSecrets),
+                        };
+                        await run(
+                            new MonitorRecovery(load(parsed), sources, TimeProvider.System, Console.Out),
+                            parsed,
+                            stop
+                        );
+                    })
+            );
             return command;
         }
     }

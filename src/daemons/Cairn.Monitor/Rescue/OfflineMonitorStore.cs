@@ -13,22 +13,29 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
     /// <summary>The state of a monitor that has lost everything.</summary>
     public static OfflineMonitorStore Empty { get; } = new(MonitorState.Empty, 0, 0);
 
-    // No log has this many entries per epoch, so a monitor that returns with an old data directory cannot have a longer log than the new
-    // one.
+    // No log has this many entries per epoch, so a monitor that returns with an old data directory cannot have a longer
+    // log than the new one.
     private const long MaxEntriesPerEpoch = 1000;
 
-    /// <summary>Reads a copy of the directory, so that the monitor can start unchanged if the recovery is abandoned.</summary>
+    /// <summary>
+    /// Reads a copy of the directory, so that the monitor can start unchanged if the recovery is abandoned.
+    /// </summary>
     /// <remarks>
-    /// The entire log is applied, because the last entries may have been acknowledged, and the monitors that could confirm that are lost.
+    /// The entire log is applied, because the last entries may have been acknowledged, and the monitors that could
+    /// confirm that are lost.
     /// </remarks>
     public static async Task<OfflineMonitorStore> ReadAsync(string directory, CancellationToken cancellationToken)
     {
         string copy = DataDirectoryReplacer.GetScratchPath(directory, "read");
         try
         {
-            foreach (string file in DataDirectoryReplacer.GetEntries(directory).SelectMany(static e => File.Exists(e)
-                ? [e]
-                : Directory.EnumerateFiles(e, "*", SearchOption.AllDirectories)))
+            foreach (
+                string file in DataDirectoryReplacer
+                    .GetEntries(directory)
+                    .SelectMany(static e =>
+                        File.Exists(e) ? [e] : Directory.EnumerateFiles(e, "*", SearchOption.AllDirectories)
+                    )
+            )
             {
                 string target = Path.Combine(copy, Path.GetRelativePath(directory, file));
                 Directory.CreateDirectory(Path.GetDirectoryName(target)!);
@@ -49,16 +56,22 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
     }
 
     /// <summary>
-    /// Rebuilds a monitor's data directory from a state. The old contents are moved to a subdirectory, because the directory may be a mount
-    /// point.
+    /// Rebuilds a monitor's data directory from a state. The old contents are moved to a subdirectory, because the
+    /// directory may be a mount point.
     /// </summary>
     /// <returns>The path of that subdirectory, or null if the directory contained no state.</returns>
     public async Task<string?> ReplaceAsync(
-        string directory, MonitorState state, string name, DateTimeOffset now, CancellationToken cancellationToken)
+        string directory,
+        MonitorState state,
+        string name,
+        DateTimeOffset now,
+        CancellationToken cancellationToken
+    )
     {
         string staged = DataDirectoryReplacer.GetScratchPath(directory, "made");
         long index = Math.Max(Index + 1, state.Epoch.Value * MaxEntriesPerEpoch);
-        // No old monitor's term is this high, because terms grow by less than one per microsecond, even though each process skips some.
+        // No old monitor's term is this high, because terms grow by less than one per microsecond, even though each
+        // process skips some.
         long term = Math.Max(Term + 1, now.ToUnixTimeMilliseconds() * 1000);
         await MonitorStateMachine.WriteSnapshotAsync(staged, state, index, term, cancellationToken);
         await using (MonitorStateMachine machine = await MonitorStateMachine.OpenAsync(staged, cancellationToken))

@@ -31,13 +31,19 @@ internal sealed class CommandRpcHandler(
     MembershipRpcHandler members,
     VolumeRpcHandler volumes,
     EntityIdentity identity,
-    ILogger logger)
+    ILogger logger
+)
 {
     private readonly List<(ByteString Id, Task<ChangeResult> Result)> _approved = [];
 
     /// <param name="caller">The sender, for the daemon log and the cluster log.</param>
     /// <param name="address">The sender's address, or empty if it is unknown.</param>
-    public async Task<CommandResult> SubmitAsync(Command command, RpcCaller caller, string address, CancellationToken cancellationToken)
+    public async Task<CommandResult> SubmitAsync(
+        Command command,
+        RpcCaller caller,
+        string address,
+        CancellationToken cancellationToken
+    )
     {
         // The first leader creates the cluster immediately. An earlier caller waits for that.
         await feed.WaitForEpochAsync(new Epoch(1), cancellationToken);
@@ -59,7 +65,12 @@ internal sealed class CommandRpcHandler(
         RecordCaller(command, caller.Name, caller.Via, address);
 
         command = new Command(command) { Id = GetScopedId(caller.Name, command.Id) };
-        Sender sender = new() { Entity = caller.Name.ToString(), Via = caller.Via, Address = address };
+        Sender sender = new()
+        {
+            Entity = caller.Name.ToString(),
+            Via = caller.Via,
+            Address = address,
+        };
         if (command.Volume is not null)
         {
             sender.Salt = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
@@ -68,14 +79,24 @@ internal sealed class CommandRpcHandler(
 
         // A retried command skips the checks and gets its earlier result again.
         bool isRetry = command.Id.Length == 16 && feed.State.Commands.Find(WireGuid.Read(command.Id)) is not null;
-        if (!isRetry && command.HealthMute is { } mute && !(mute.Sticky && HealthCodes.IsKnown(mute.Code))
-            && !await IsHealthCheckActiveAsync(mute.Code, cancellationToken))
+        if (
+            !isRetry
+            && command.HealthMute is { } mute
+            && !(mute.Sticky && HealthCodes.IsKnown(mute.Code))
+            && !await IsHealthCheckActiveAsync(mute.Code, cancellationToken)
+        )
         {
-            return ChangeResult.Refused(
-                ErrorCode.Refused,
-                $"cannot mute {mute.Code}: " + (HealthCodes.IsKnown(mute.Code)
-                    ? "the health check is not active; use --sticky to mute it in advance"
-                    : "there is no such health check; see 'cairn health detail'")).ToWire();
+            return ChangeResult
+                .Refused(
+                    ErrorCode.Refused,
+                    $"cannot mute {mute.Code}: "
+                        + (
+                            HealthCodes.IsKnown(mute.Code)
+                                ? "the health check is not active; use --sticky to mute it in advance"
+                                : "there is no such health check; see 'cairn health detail'"
+                        )
+                )
+                .ToWire();
         }
 
         if (!isRetry && await members.PrepareCommandAsync(command, cancellationToken) is { } membershipError)
@@ -83,8 +104,11 @@ internal sealed class CommandRpcHandler(
             return ChangeResult.Refused(membershipError.Code, membershipError.Message).ToWire();
         }
 
-        if (!isRetry && command.AuthSetTrustedCas is { TrustedCas: not null } cas
-            && CertificateIssuer.ValidateTrustedCas(cas, feed.State.Map!, identity) is { } caError)
+        if (
+            !isRetry
+            && command.AuthSetTrustedCas is { TrustedCas: not null } cas
+            && CertificateIssuer.ValidateTrustedCas(cas, feed.State.Map!, identity) is { } caError
+        )
         {
             return ChangeResult.Refused(caError.Code, caError.Message).ToWire();
         }
@@ -93,11 +117,13 @@ internal sealed class CommandRpcHandler(
         ChangeResult result;
         do
         {
-            result = SafetyPolicy.IsForced(command) == false && command.Id.Length == 16
-                ? await Approve(change, await safety.CheckAsync(change, cancellationToken)).WaitAsync(cancellationToken)
-                : await safety.CheckAsync(change, cancellationToken) ?? await proposer.ProposeAsync(change, cancellationToken);
-        }
-        while (SafetyPolicy.MustCheckAgain(result));
+            result =
+                SafetyPolicy.IsForced(command) == false && command.Id.Length == 16
+                    ? await Approve(change, await safety.CheckAsync(change, cancellationToken))
+                        .WaitAsync(cancellationToken)
+                    : await safety.CheckAsync(change, cancellationToken)
+                        ?? await proposer.ProposeAsync(change, cancellationToken);
+        } while (SafetyPolicy.MustCheckAgain(result));
         if (result.Status == CommandStatus.Ok && !isRetry)
         {
             MonitorLog.CommandCompleted(logger, caller, command.ActionCase, result.Message);
@@ -107,8 +133,9 @@ internal sealed class CommandRpcHandler(
     }
 
     /// <summary>
-    /// Proposes a checked command. A client may send copies through several monitors, and each is checked at a different moment. Once one
-    /// has been approved, the others share its result, because a refusal would claim that nothing was changed.
+    /// Proposes a checked command. A client may send copies through several monitors, and each is checked at a
+    /// different moment. Once one has been approved, the others share its result, because a refusal would claim that
+    /// nothing was changed.
     /// </summary>
     private Task<ChangeResult> Approve(Change change, ChangeResult? refusal)
     {
@@ -131,14 +158,16 @@ internal sealed class CommandRpcHandler(
     }
 
     /// <summary>
-    /// Returns the ID under which a command is logged. A caller chooses its own IDs, so they are made unique to it. Otherwise it could
-    /// obtain another caller's result, or create a volume with another volume's ID.
+    /// Returns the ID under which a command is logged. A caller chooses its own IDs, so they are made unique to it.
+    /// Otherwise it could obtain another caller's result, or create a volume with another volume's ID.
     /// </summary>
     private static ByteString GetScopedId(EntityName caller, ByteString id)
     {
         // A monitor's command may be retried through another monitor.
         bool isKept = caller.Type == EntityType.Monitor || id.Length != 16;
-        return isKept ? id : ByteString.CopyFrom(SHA256.HashData([.. id.Span, .. Encoding.UTF8.GetBytes($"{caller}")]), 0, id.Length);
+        return isKept
+            ? id
+            : ByteString.CopyFrom(SHA256.HashData([.. id.Span, .. Encoding.UTF8.GetBytes($"{caller}")]), 0, id.Length);
     }
 
     private static void RecordCaller(Command command, EntityName caller, string via, string address)
@@ -161,7 +190,8 @@ internal sealed class CommandRpcHandler(
     private async Task<bool> IsHealthCheckActiveAsync(string code, CancellationToken cancellationToken) =>
         (await status.GetHealthAsync(detail: false, cancellationToken)).Checks.Any(c => c.Code == code);
 
-    // Validates an option before it enters the log. The state machine cannot do that, because the option table belongs to the daemons.
+    // Validates an option before it enters the log. The state machine cannot do that, because the option table belongs
+    // to the daemons.
     private static (ErrorCode Code, string Message)? ValidateOption(ConfigSet set, OsdMap map)
     {
         if (set.Section.Split('.')[0] == "client")
@@ -169,18 +199,24 @@ internal sealed class CommandRpcHandler(
             return (
                 ErrorCode.OptionMisplaced,
                 "clients do not read the central configuration; set the option in the [client] section of the configuration file on the "
-                + "client's host");
+                    + "client's host"
+            );
         }
 
         if (set.Section is not ("global" or "mon" or "osd") && !EntityName.TryParse(set.Section, out _))
         {
-            return (ErrorCode.InvalidArgument,
-                $"invalid section '{set.Section}': expected global, mon, osd, or a daemon name such as osd.0");
+            return (
+                ErrorCode.InvalidArgument,
+                $"invalid section '{set.Section}': expected global, mon, osd, or a daemon name such as osd.0"
+            );
         }
 
         if (KnownOptions.Find(set.Name) is not { } option)
         {
-            return (ErrorCode.OptionUnknown, $"unknown option '{set.Name}'{KnownOptions.Catalog.FormatSuggestion(set.Name, maxEdits: 5)}");
+            return (
+                ErrorCode.OptionUnknown,
+                $"unknown option '{set.Name}'{KnownOptions.Catalog.FormatSuggestion(set.Name, maxEdits: 5)}"
+            );
         }
 
         if (option.RequiresRestart && option.Name.StartsWith("mon_", StringComparison.Ordinal))
@@ -188,7 +224,8 @@ internal sealed class CommandRpcHandler(
             return (
                 ErrorCode.OptionMisplaced,
                 $"{option.Name} cannot be set in the central configuration, because monitors need it at startup; "
-                + "set it in the configuration file on each monitor host");
+                    + "set it in the configuration file on each monitor host"
+            );
         }
 
         if (option.IsLocal)
@@ -196,15 +233,21 @@ internal sealed class CommandRpcHandler(
             return (
                 ErrorCode.OptionMisplaced,
                 $"{option.Name} cannot be set in the central configuration, because an incorrect value could disconnect daemons; "
-                + "set it in the configuration file on each host");
+                    + "set it in the configuration file on each host"
+            );
         }
 
-        if (option.Kind == OptionKind.Url && Uri.TryCreate(set.Value, UriKind.Absolute, out Uri? url) && url.UserInfo.Length > 0)
+        if (
+            option.Kind == OptionKind.Url
+            && Uri.TryCreate(set.Value, UriKind.Absolute, out Uri? url)
+            && url.UserInfo.Length > 0
+        )
         {
             return (
                 ErrorCode.OptionInvalid,
                 $"{option.Name} must not contain a user name or password: they would not be sent to the server, "
-                + "and the central configuration appears in logs");
+                    + "and the central configuration appears in logs"
+            );
         }
 
         try

@@ -21,14 +21,19 @@ internal sealed class CrashRpcHandler(RaftNode node, Proposer proposer, LeaderGa
     /// <summary>Accepts a report on the leader.</summary>
     /// <param name="daemon">The daemon that crashed and sent the report.</param>
     /// <exception cref="RpcException">PermissionDenied if the caller is not a daemon.</exception>
-    public async Task<ReportCrashReply> HandleReportAsync(CrashReport report, EntityName daemon, CancellationToken cancellationToken)
+    public async Task<ReportCrashReply> HandleReportAsync(
+        CrashReport report,
+        EntityName daemon,
+        CancellationToken cancellationToken
+    )
     {
         if (daemon.Type == EntityType.Client)
         {
             throw new RpcException(new Status(StatusCode.PermissionDenied, $"{daemon} is not a daemon"));
         }
 
-        // Administrators have to type the ID, and all monitors rely on the time, so neither is trusted from a daemon that may be faulty.
+        // Administrators have to type the ID, and all monitors rely on the time, so neither is trusted from a daemon
+        // that may be faulty.
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         DateTimeOffset when = DateTimeOffset.FromUnixTimeMilliseconds(Math.Clamp(report.UnixMs, 0, nowMs));
         CrashReport sanitized = CrashReportStore.ApplyLimits(report);
@@ -51,7 +56,12 @@ internal sealed class CrashRpcHandler(RaftNode node, Proposer proposer, LeaderGa
             return;
         }
 
-        await gateway.GetClient(leader).ReportCrashAsync(
-            report, deadline: (time.GetUtcNow() + ReportTimeout).UtcDateTime, cancellationToken: cancellationToken);
+        await gateway
+            .GetClient(leader)
+            .ReportCrashAsync(
+                report,
+                deadline: (time.GetUtcNow() + ReportTimeout).UtcDateTime,
+                cancellationToken: cancellationToken
+            );
     }
 }

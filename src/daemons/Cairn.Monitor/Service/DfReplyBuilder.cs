@@ -37,17 +37,19 @@ internal static class DfReplyBuilder
 
     private static void AddOsd(DfReply reply, OsdMap map, int id, Maps.OsdState state, OsdStat? stat, uint pgs)
     {
-        reply.Osds.Add(new DfReply.Types.Osd
-        {
-            Osd_ = id,
-            Up = state.Up,
-            In = state.In,
-            Stat = stat,
-            CrushWeight = FixedPoint.ToDouble(map.Crush.Tree.GetWeight(id) ?? 0),
-            Reweight = FixedPoint.ToDouble(state.Weight),
-            Pgs = pgs,
-            DeviceClass = map.Crush.Devices.GetValueOrDefault(id)?.Class ?? "",
-        });
+        reply.Osds.Add(
+            new DfReply.Types.Osd
+            {
+                Osd_ = id,
+                Up = state.Up,
+                In = state.In,
+                Stat = stat,
+                CrushWeight = FixedPoint.ToDouble(map.Crush.Tree.GetWeight(id) ?? 0),
+                Reweight = FixedPoint.ToDouble(state.Weight),
+                Pgs = pgs,
+                DeviceClass = map.Crush.Devices.GetValueOrDefault(id)?.Class ?? "",
+            }
+        );
         if (state.In && stat is not null)
         {
             reply.CapacityBytes += stat.CapacityBytes;
@@ -56,7 +58,13 @@ internal static class DfReplyBuilder
         }
     }
 
-    private static DfReply.Types.Pool BuildPoolUsage(OsdMap map, Pool pool, ClusterStats stats, IReadOnlyList<PgView> pgs, long nowMs)
+    private static DfReply.Types.Pool BuildPoolUsage(
+        OsdMap map,
+        Pool pool,
+        ClusterStats stats,
+        IReadOnlyList<PgView> pgs,
+        long nowMs
+    )
     {
         PgSummary sum = PgSummary.Compute(pgs);
         IoRates? rates = stats.GetPoolRates(pool.Id);

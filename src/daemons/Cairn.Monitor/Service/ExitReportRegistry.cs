@@ -10,7 +10,8 @@ using Grpc.Core;
 namespace Cairn.Monitor.Service;
 
 /// <summary>
-/// The exit reasons that daemons have reported. Every monitor receives them and keeps them in memory, so that the next leader has them too.
+/// The exit reasons that daemons have reported. Every monitor receives them and keeps them in memory, so that the next
+/// leader has them too.
 /// </summary>
 internal sealed class ExitReportRegistry(StateFeed feed, MonitorMembership members, TimeProvider time)
 {
@@ -19,8 +20,10 @@ internal sealed class ExitReportRegistry(StateFeed feed, MonitorMembership membe
     /// <summary>The time within which a monitor has exited and the leader has noticed.</summary>
     private static readonly TimeSpan ExitGracePeriod = TimeSpan.FromSeconds(30);
 
-    private ImmutableSortedDictionary<string, ExitReport> _reports = ImmutableSortedDictionary.Create<string, ExitReport>(
-        StringComparer.Ordinal);
+    private ImmutableSortedDictionary<string, ExitReport> _reports = ImmutableSortedDictionary.Create<
+        string,
+        ExitReport
+    >(StringComparer.Ordinal);
 
     /// <summary>The exit reports by daemon name, such as "osd.3".</summary>
     public IReadOnlyDictionary<string, ExitReport> Reports => Volatile.Read(ref _reports);
@@ -30,35 +33,45 @@ internal sealed class ExitReportRegistry(StateFeed feed, MonitorMembership membe
     {
         if (!IsClusterDaemon(daemon))
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{daemon} is not a daemon in this cluster"));
+            throw new RpcException(
+                new Status(StatusCode.PermissionDenied, $"{daemon} is not a daemon in this cluster")
+            );
         }
 
         string truncated = reason.Length > MaxReasonLength ? reason[..MaxReasonLength] : reason;
         ExitReport report = new(truncated, feed.State.Epoch, time.GetUtcNow().ToUnixTimeMilliseconds());
         ImmutableInterlocked.Update(
-            ref _reports, static (reports, added) => reports.SetItem(added.Name, added.Word), (Name: daemon.ToString(), Word: report));
+            ref _reports,
+            static (reports, added) => reports.SetItem(added.Name, added.Word),
+            (Name: daemon.ToString(), Word: report)
+        );
     }
 
     /// <summary>
-    /// Clears the monitors' exit reports once all are back in quorum. Recent reports are kept, because that monitor may still be shutting
-    /// down and not yet be out of quorum.
+    /// Clears the monitors' exit reports once all are back in quorum. Recent reports are kept, because that monitor may
+    /// still be shutting down and not yet be out of quorum.
     /// </summary>
     public void ClearMonitorReports()
     {
         long before = (time.GetUtcNow() - ExitGracePeriod).ToUnixTimeMilliseconds();
         ImmutableInterlocked.Update(
             ref _reports,
-            static (reports, until) => reports.RemoveRange(
-                reports.Where(w => w.Key.StartsWith("mon.", StringComparison.Ordinal) && w.Value.AtUnixMs < until).Select(
-                    static w => w.Key)),
-            before);
+            static (reports, until) =>
+                reports.RemoveRange(
+                    reports
+                        .Where(w => w.Key.StartsWith("mon.", StringComparison.Ordinal) && w.Value.AtUnixMs < until)
+                        .Select(static w => w.Key)
+                ),
+            before
+        );
     }
 
-    private bool IsClusterDaemon(EntityName daemon) => daemon.Type switch
-    {
-        EntityType.Osd => int.TryParse(daemon.Id, NumberStyles.None, CultureInfo.InvariantCulture, out int id)
-            && feed.State.Map?.GetOsd(new OsdId(id)) is not null,
-        EntityType.Monitor => members.IsKnownMonitor(daemon),
-        _ => false,
-    };
+    private bool IsClusterDaemon(EntityName daemon) =>
+        daemon.Type switch
+        {
+            EntityType.Osd => int.TryParse(daemon.Id, NumberStyles.None, CultureInfo.InvariantCulture, out int id)
+                && feed.State.Map?.GetOsd(new OsdId(id)) is not null,
+            EntityType.Monitor => members.IsKnownMonitor(daemon),
+            _ => false,
+        };
 }

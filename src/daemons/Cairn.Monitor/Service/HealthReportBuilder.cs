@@ -29,54 +29,83 @@ internal sealed class HealthReportBuilder(
     HealthHistory history,
     VolumeRpcHandler volumes,
     OperationRunner operations,
-    TimeProvider time)
+    TimeProvider time
+)
 {
     /// <param name="isProvisional">Whether this monitor has not received all reports yet.</param>
     /// <param name="caller">The caller and the expiry of its certificate, or 0 if it did not send one.</param>
     public HealthReport Build(
-        MonitorState state, OsdMap map, IReadOnlyList<PgView> pgs, bool isProvisional, (string Name, long EndsUnixMs) caller)
+        MonitorState state,
+        OsdMap map,
+        IReadOnlyList<PgView> pgs,
+        bool isProvisional,
+        (string Name, long EndsUnixMs) caller
+    )
     {
         long now = time.GetUtcNow().ToUnixTimeMilliseconds();
-        HealthReport report = leaderState.ReadStats((stats, _) =>
-            HealthEvaluator.Evaluate(
-                BuildHealthInput(state, map, pgs, stats, now) with { Caller = caller.EndsUnixMs > 0 ? caller : null }));
+        HealthReport report = leaderState.ReadStats(
+            (stats, _) =>
+                HealthEvaluator.Evaluate(
+                    BuildHealthInput(state, map, pgs, stats, now) with
+                    {
+                        Caller = caller.EndsUnixMs > 0 ? caller : null,
+                    }
+                )
+        );
         report.IsProvisional = isProvisional;
         history.SetStartTimes(report, now, state.Log);
         return report;
     }
 
     /// <returns>The cluster metrics, or null if this monitor has not received all reports yet.</returns>
-    public MetricPage? BuildMetrics(MonitorState state, OsdMap map, IReadOnlyList<PgView> pgs) => leaderState.ReadStats((stats, now) =>
-    {
-        HealthInput input = BuildHealthInput(state, map, pgs, stats, time.GetUtcNow().ToUnixTimeMilliseconds());
-        return ClusterMetrics.Collect(
-            input with { VolumeLoads = volumes.GetLoads(state) }, HealthEvaluator.Evaluate(input), settings.Current.Name, now);
-    });
+    public MetricPage? BuildMetrics(MonitorState state, OsdMap map, IReadOnlyList<PgView> pgs) =>
+        leaderState.ReadStats(
+            (stats, now) =>
+            {
+                HealthInput input = BuildHealthInput(state, map, pgs, stats, time.GetUtcNow().ToUnixTimeMilliseconds());
+                return ClusterMetrics.Collect(
+                    input with
+                    {
+                        VolumeLoads = volumes.GetLoads(state),
+                    },
+                    HealthEvaluator.Evaluate(input),
+                    settings.Current.Name,
+                    now
+                );
+            }
+        );
 
-    private HealthInput BuildHealthInput(MonitorState state, OsdMap map, IReadOnlyList<PgView> pgs, ClusterStats stats, long nowUnixMs) =>
+    private HealthInput BuildHealthInput(
+        MonitorState state,
+        OsdMap map,
+        IReadOnlyList<PgView> pgs,
+        ClusterStats stats,
+        long nowUnixMs
+    ) =>
         new(
-        state,
-        map,
-        pgs,
-        stats,
-        [.. members.Members.Select(m => m.Name)],
-        [.. node.InQuorum.Select(m => m.Name).Order(StringComparer.Ordinal)],
-        settings.Current.Pools.Size,
-        leaderState.LeaderForMs)
-    {
-        NowUnixMs = nowUnixMs,
-        ConfiguredMode = settings.Current.Mode,
-        MaxPgsPerOsd = settings.Current.MaxPgsPerOsd,
-        MonitorClockSkewMs = clocks.SkewMs,
-        ClockDriftAllowedMs = settings.Current.ClockDriftAllowedMs,
-        MonitorStats = statPoller.Stats,
-        ExitReports = exitReports.Reports,
-        ServiceReports = services.GetReports(),
-        JoinPendingReasons = joins.PendingReasons,
-        Versions = featureLevels.GetMixedVersions(stats),
-        LostHistory = historyGuard.LostHistory,
-        BlockedVolumes = volumes.BlockedVolumes,
-        StalledOperations = operations.GetStalled(),
-        CatalogProblems = volumes.CatalogProblems,
-    };
+            state,
+            map,
+            pgs,
+            stats,
+            [.. members.Members.Select(m => m.Name)],
+            [.. node.InQuorum.Select(m => m.Name).Order(StringComparer.Ordinal)],
+            settings.Current.Pools.Size,
+            leaderState.LeaderForMs
+        )
+        {
+            NowUnixMs = nowUnixMs,
+            ConfiguredMode = settings.Current.Mode,
+            MaxPgsPerOsd = settings.Current.MaxPgsPerOsd,
+            MonitorClockSkewMs = clocks.SkewMs,
+            ClockDriftAllowedMs = settings.Current.ClockDriftAllowedMs,
+            MonitorStats = statPoller.Stats,
+            ExitReports = exitReports.Reports,
+            ServiceReports = services.GetReports(),
+            JoinPendingReasons = joins.PendingReasons,
+            Versions = featureLevels.GetMixedVersions(stats),
+            LostHistory = historyGuard.LostHistory,
+            BlockedVolumes = volumes.BlockedVolumes,
+            StalledOperations = operations.GetStalled(),
+            CatalogProblems = volumes.CatalogProblems,
+        };
 }

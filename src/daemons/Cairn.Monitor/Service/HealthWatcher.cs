@@ -10,7 +10,8 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Service;
 
 /// <summary>
-/// Tracks the cluster's health. The leader logs each check that is raised or cleared, and every monitor publishes events to its watchers.
+/// Tracks the cluster's health. The leader logs each check that is raised or cleared, and every monitor publishes
+/// events to its watchers.
 /// </summary>
 internal sealed class HealthWatcher(
     RaftNode node,
@@ -21,7 +22,8 @@ internal sealed class HealthWatcher(
     ExitReportRegistry exitReports,
     HealthRecorder recorder,
     TimeProvider time,
-    ILogger logger)
+    ILogger logger
+)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
@@ -55,10 +57,16 @@ internal sealed class HealthWatcher(
     private async Task PollAsync(bool isWatched, CancellationToken stop)
     {
         bool isLeader = node.IsLeader;
-        HealthReport report = isLeader || node.Leader is not { } leader
-            ? await status.GetHealthAsync(detail: false, stop)
-            : await gateway.GetClient(leader).HealthAsync(
-                new HealthRequest(), deadline: time.GetUtcNow().UtcDateTime + PollInterval, cancellationToken: stop);
+        HealthReport report =
+            isLeader || node.Leader is not { } leader
+                ? await status.GetHealthAsync(detail: false, stop)
+                : await gateway
+                    .GetClient(leader)
+                    .HealthAsync(
+                        new HealthRequest(),
+                        deadline: time.GetUtcNow().UtcDateTime + PollInterval,
+                        cancellationToken: stop
+                    );
         if (!report.Checks.Any(static c => c.Code == "MON_DOWN"))
         {
             exitReports.ClearMonitorReports();
@@ -94,11 +102,19 @@ internal sealed class HealthWatcher(
 
                 break;
             case { Before: { } cleared, After: null }:
-                Publish(cleared.Code, HealthSeverity.HealthOk, $"Health check cleared: {cleared.Code} (was: {cleared.Summary})");
+                Publish(
+                    cleared.Code,
+                    HealthSeverity.HealthOk,
+                    $"Health check cleared: {cleared.Code} (was: {cleared.Summary})"
+                );
                 if (isLeader)
                 {
                     MonitorLog.HealthCheckCleared(
-                        logger, cleared.Code, cleared.Summary, DateTimeOffset.FromUnixTimeMilliseconds(cleared.SinceUnixMs));
+                        logger,
+                        cleared.Code,
+                        cleared.Summary,
+                        DateTimeOffset.FromUnixTimeMilliseconds(cleared.SinceUnixMs)
+                    );
                 }
 
                 break;
@@ -108,13 +124,16 @@ internal sealed class HealthWatcher(
         }
     }
 
-    private void Publish(string code, HealthSeverity severity, string message) => events.Publish(new ClusterEvent
-    {
-        UnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
-        Kind = EventKind.Health,
-        Severity = severity,
-        Message = message,
-        Osd = -1,
-        Code = code,
-    });
+    private void Publish(string code, HealthSeverity severity, string message) =>
+        events.Publish(
+            new ClusterEvent
+            {
+                UnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
+                Kind = EventKind.Health,
+                Severity = severity,
+                Message = message,
+                Osd = -1,
+                Code = code,
+            }
+        );
 }

@@ -4,7 +4,9 @@ using Microsoft.AspNetCore.Http;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Bounds the memory of the large replies that are being sent to each entity. A small request can cause one of 32 MiB.</summary>
+/// <summary>
+/// Bounds the memory of the large replies that are being sent to each entity. A small request can cause one of 32 MiB.
+/// </summary>
 internal sealed class LargeReplyLimiter
 {
     /// <summary>A page of a listing is smaller, and is not counted.</summary>
@@ -15,7 +17,9 @@ internal sealed class LargeReplyLimiter
     private readonly Lock _lock = new();
     private readonly Dictionary<EntityName, long> _bytes = [];
 
-    /// <summary>The middleware that keeps a call's reservation until its reply has been sent. gRPC only buffers a unary reply.</summary>
+    /// <summary>
+    /// The middleware that keeps a call's reservation until its reply has been sent. gRPC only buffers a unary reply.
+    /// </summary>
     public static async Task ServeAsync(HttpContext call, RequestDelegate serve)
     {
         try
@@ -45,7 +49,9 @@ internal sealed class LargeReplyLimiter
         {
             if (_bytes.GetValueOrDefault(entity) >= MaxBytesPerEntity)
             {
-                throw new RpcException(new Status(StatusCode.Unavailable, $"{entity} has too many large replies in flight; try again"));
+                throw new RpcException(
+                    new Status(StatusCode.Unavailable, $"{entity} has too many large replies in flight; try again")
+                );
             }
 
             _bytes[entity] = _bytes.GetValueOrDefault(entity) + bytes;

@@ -31,7 +31,9 @@ internal sealed class LeaderTracker : IDisposable
         node.Cluster.LeaderChanged += (_, _) => OnLeaderChanged();
     }
 
-    /// <summary>A token that is canceled and replaced each time this monitor has had no leader for a few seconds.</summary>
+    /// <summary>
+    /// A token that is canceled and replaced each time this monitor has had no leader for a few seconds.
+    /// </summary>
     public CancellationToken LeaderlessToken
     {
         get
@@ -68,7 +70,12 @@ internal sealed class LeaderTracker : IDisposable
     {
         long now = _time.GetUtcNow().ToUnixTimeMilliseconds();
         Volatile.Write(ref _sinceUnixMs, now);
-        ClusterEvent leaderEvent = new() { UnixMs = now, Kind = EventKind.Leader, Osd = -1 };
+        ClusterEvent leaderEvent = new()
+        {
+            UnixMs = now,
+            Kind = EventKind.Leader,
+            Osd = -1,
+        };
         if (_node.Leader is { } leader)
         {
             _timer.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);

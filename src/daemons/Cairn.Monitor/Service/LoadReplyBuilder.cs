@@ -11,19 +11,38 @@ internal static class LoadReplyBuilder
     private const uint MaxRows = 1000;
 
     public static LoadReply Build(
-        OsdMap map, IReadOnlyList<(OsdId Osd, IReadOnlyList<ClientLoad> Load)> osds, IReadOnlyList<VolumeLoadReport> volumes, uint rows)
+        OsdMap map,
+        IReadOnlyList<(OsdId Osd, IReadOnlyList<ClientLoad> Load)> osds,
+        IReadOnlyList<VolumeLoadReport> volumes,
+        uint rows
+    )
     {
         int rowLimit = (int)Math.Clamp(rows, 1, MaxRows);
-        IReadOnlyList<ClientLoad> clients =
-            ClientLoadAggregator.GetTopClients(osds.SelectMany(static o => o.Load).Where(l => map.Pools.ContainsKey(l.Pool)), rowLimit);
+        IReadOnlyList<ClientLoad> clients = ClientLoadAggregator.GetTopClients(
+            osds.SelectMany(static o => o.Load).Where(l => map.Pools.ContainsKey(l.Pool)),
+            rowLimit
+        );
         ILookup<long, ClientLoad> pools = clients.ToLookup(static l => l.Pool);
         return new LoadReply
         {
-            Pools = { SortByCost(
-                map.Pools.Values.Select(pool => CreateRow(pool.Name, ClientLoadAggregator.Sum(pools[pool.Id], pool.Id)))) },
+            Pools =
+            {
+                SortByCost(
+                    map.Pools.Values.Select(pool =>
+                        CreateRow(pool.Name, ClientLoadAggregator.Sum(pools[pool.Id], pool.Id))
+                    )
+                ),
+            },
             Clients = { clients.Select(load => CreateRow(map.Pools[load.Pool].Name, load)) },
-            Volumes = { SortByCost(volumes.Select(static v => CreateRow($"{v.Pool}/{v.Volume}", v.Rate))).Take(rowLimit) },
-            Osds = { SortByCost(osds.Select(static o => CreateRow(o.Osd.ToString(), ClientLoadAggregator.Sum(o.Load)))).Take(rowLimit) },
+            Volumes =
+            {
+                SortByCost(volumes.Select(static v => CreateRow($"{v.Pool}/{v.Volume}", v.Rate))).Take(rowLimit),
+            },
+            Osds =
+            {
+                SortByCost(osds.Select(static o => CreateRow(o.Osd.ToString(), ClientLoadAggregator.Sum(o.Load))))
+                    .Take(rowLimit),
+            },
         };
     }
 

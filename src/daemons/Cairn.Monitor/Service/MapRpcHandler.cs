@@ -15,7 +15,8 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
 {
     private const int MaxIncrementalsPerMessage = 500;
 
-    // An incremental that changes the CRUSH map carries all of it. With thousands of OSDs, 500 of those would not fit into a message.
+    // An incremental that changes the CRUSH map carries all of it. With thousands of OSDs, 500 of those would not fit
+    // into a message.
     private const int IncrementalBytesPerMessage = GrpcChannelFactory.MaxMessageBytes / 8;
 
     // Clients have their own queue, so that they cannot delay the start of an OSD.
@@ -23,7 +24,11 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
     private readonly SemaphoreSlim _clientRebuilds = new(1, 1);
 
     public async Task SubscribeAsync(
-        SubscribeMapsRequest request, RpcCaller caller, IServerStreamWriter<MapUpdate> stream, CancellationToken cancellationToken)
+        SubscribeMapsRequest request,
+        RpcCaller caller,
+        IServerStreamWriter<MapUpdate> stream,
+        CancellationToken cancellationToken
+    )
     {
         RpcAuthorizer.RequireFsid(settings.Fsid, request.Fsid);
         Epoch have = new(request.HaveEpoch);
@@ -43,10 +48,14 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
     }
 
     /// <summary>
-    /// Rebuilding a past map replays the history. Rebuilds run one at a time and outside the thread pool, on which Raft depends: lagging
-    /// OSDs all ask at once, exactly when the monitors are busy.
+    /// Rebuilding a past map replays the history. Rebuilds run one at a time and outside the thread pool, on which Raft
+    /// depends: lagging OSDs all ask at once, exactly when the monitors are busy.
     /// </summary>
-    public async Task<MapUpdate> GetMapsAsync(GetMapsRequest request, bool isClient, CancellationToken cancellationToken)
+    public async Task<MapUpdate> GetMapsAsync(
+        GetMapsRequest request,
+        bool isClient,
+        CancellationToken cancellationToken
+    )
     {
         if (request.FirstEpoch == 0 || request.IncrementalsOnly)
         {
@@ -58,7 +67,11 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
         try
         {
             return await Task.Factory.StartNew(
-                () => GetMaps(request), cancellationToken, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+                () => GetMaps(request),
+                cancellationToken,
+                TaskCreationOptions.LongRunning,
+                TaskScheduler.Default
+            );
         }
         finally
         {
@@ -73,16 +86,24 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
         Epoch oldest = state.History.Oldest;
         if (first > state.Epoch)
         {
-            // The caller has seen this epoch, so another monitor has it. If the reply were NotFound, the caller would continue without it.
-            throw new RpcException(new Status(
-                StatusCode.Unavailable, $"this monitor does not have map epoch {first} yet; its latest epoch is {state.Epoch}"));
+            // The caller has seen this epoch, so another monitor has it. If the reply were NotFound, the caller would
+            // continue without it.
+            throw new RpcException(
+                new Status(
+                    StatusCode.Unavailable,
+                    $"this monitor does not have map epoch {first} yet; its latest epoch is {state.Epoch}"
+                )
+            );
         }
 
         if (state.Map is null || first < oldest || (request.IncrementalsOnly && first == oldest))
         {
-            throw new RpcException(new Status(
-                StatusCode.NotFound,
-                $"map epoch {first} is no longer available: mon.{settings.Name} has epochs {oldest} to {state.Epoch}"));
+            throw new RpcException(
+                new Status(
+                    StatusCode.NotFound,
+                    $"map epoch {first} is no longer available: mon.{settings.Name} has epochs {oldest} to {state.Epoch}"
+                )
+            );
         }
 
         MapUpdate update = CreateUpdate(state);
@@ -112,21 +133,20 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
         return update;
     }
 
-    private static MapUpdate CreateUpdate(MonitorState state) => new()
-    {
-        OldestEpoch = state.History.Oldest.Value,
-        NewestEpoch = state.Epoch.Value,
-    };
+    private static MapUpdate CreateUpdate(MonitorState state) =>
+        new() { OldestEpoch = state.History.Oldest.Value, NewestEpoch = state.Epoch.Value };
 
     /// <param name="newest">
     /// The receiver's newest map. The reply includes a nearby digest with which the receiver can verify this history.
     /// </param>
     private void AddFullMap(MapUpdate update, MonitorState state, Epoch epoch, MapId? newest)
     {
-        update.Ancestor = newest is not null && state.Digests.FindNearest(new Epoch(newest.Epoch)) is { } ancestor
-            ? new MapId { Epoch = ancestor.Epoch.Value, Digest = ancestor.Digest }
-            : null;
-        ReadOnlyMemory<byte> bytes = epoch == state.Epoch ? feed.GetEncodedMap(state.Map!) : state.History.RebuildMap(epoch)!.Encode();
+        update.Ancestor =
+            newest is not null && state.Digests.FindNearest(new Epoch(newest.Epoch)) is { } ancestor
+                ? new MapId { Epoch = ancestor.Epoch.Value, Digest = ancestor.Digest }
+                : null;
+        ReadOnlyMemory<byte> bytes =
+            epoch == state.Epoch ? feed.GetEncodedMap(state.Map!) : state.History.RebuildMap(epoch)!.Encode();
         update.Full = UnsafeByteOperations.UnsafeWrap(bytes);
         update.FullEpoch = epoch.Value;
         update.LastEpoch = epoch.Value;
@@ -135,9 +155,11 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
     private static void AddIncrementals(MapUpdate update, MonitorState state, Epoch from, Epoch to)
     {
         int bytes = 0;
-        for (Epoch epoch = from;
+        for (
+            Epoch epoch = from;
             epoch <= to && update.Incrementals.Count < MaxIncrementalsPerMessage && bytes < IncrementalBytesPerMessage;
-            epoch = epoch.Next)
+            epoch = epoch.Next
+        )
         {
             bool kept = state.History.TryGetDelta(epoch, out ReadOnlyMemory<byte> delta);
             Invariant.Require(kept, $"the incremental for {epoch} must be within the retained history");

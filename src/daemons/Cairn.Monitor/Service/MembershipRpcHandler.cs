@@ -16,7 +16,13 @@ namespace Cairn.Monitor.Service;
 
 /// <summary>Handles the leader's part of adding and removing monitors.</summary>
 internal sealed class MembershipRpcHandler(
-    RaftNode node, Proposer proposer, LeaderGateway gateway, MonitorMembership members, MonitorSettings settings, TimeProvider time)
+    RaftNode node,
+    Proposer proposer,
+    LeaderGateway gateway,
+    MonitorMembership members,
+    MonitorSettings settings,
+    TimeProvider time
+)
 {
     private const int PartBytes = 1 << 20;
 
@@ -27,15 +33,21 @@ internal sealed class MembershipRpcHandler(
 
     /// <summary>Validates and prepares a command before it is proposed.</summary>
     /// <returns>The reason why the command is refused, or null if it can be proposed.</returns>
-    /// <exception cref="NotRaftLeaderException">This monitor is the one being removed, and has transferred leadership.</exception>
-    public async Task<(ErrorCode Code, string Message)?> PrepareCommandAsync(Command command, CancellationToken cancellationToken)
+    /// <exception cref="NotRaftLeaderException">
+    /// This monitor is the one being removed, and has transferred leadership.
+    /// </exception>
+    public async Task<(ErrorCode Code, string Message)?> PrepareCommandAsync(
+        Command command,
+        CancellationToken cancellationToken
+    )
     {
         if (command.MonAdd is { } add)
         {
-            string? invalid = new[] { add.Address, add.RaftAddress }
-                .FirstOrDefault(static a => !HostPort.TryParse(a, out HostPort at) || at.Port == 0);
+            string? invalid = new[] { add.Address, add.RaftAddress }.FirstOrDefault(static a =>
+                !HostPort.TryParse(a, out HostPort at) || at.Port == 0
+            );
             return !EntityName.TryParse($"mon.{add.Name}", out _)
-                ? (ErrorCode.InvalidName, $"invalid monitor name '{add.Name}': use letters, digits, '-' and '_'")
+                    ? (ErrorCode.InvalidName, $"invalid monitor name '{add.Name}': use letters, digits, '-' and '_'")
                 : invalid is not null ? (ErrorCode.InvalidArgument, $"invalid address '{invalid}': expected HOST:PORT")
                 : null;
         }
@@ -54,7 +66,14 @@ internal sealed class MembershipRpcHandler(
 
         await node.ConfirmLeadershipAsync(cancellationToken);
         MonitorMap monitors = members.Local;
-        if (MembershipPolicy.ValidateRemoval(monitors, remove.Name, await WaitForOthersAsync(remove.Name, cancellationToken)) is { } reason)
+        if (
+            MembershipPolicy.ValidateRemoval(
+                monitors,
+                remove.Name,
+                await WaitForOthersAsync(remove.Name, cancellationToken)
+            ) is
+            { } reason
+        )
         {
             return (ErrorCode.QuorumAtRisk, reason);
         }
@@ -69,14 +88,19 @@ internal sealed class MembershipRpcHandler(
         return null;
     }
 
-    /// <summary>Returns the reachable monitors as soon as they can keep the quorum without one monitor, or else after a timeout.</summary>
+    /// <summary>
+    /// Returns the reachable monitors as soon as they can keep the quorum without one monitor, or else after a timeout.
+    /// </summary>
     private async Task<string[]> WaitForOthersAsync(string leaving, CancellationToken cancellationToken)
     {
         for (long start = time.GetTimestamp(); ; await Task.Delay(ProbeInterval, time, cancellationToken))
         {
             string[] reachable = await GetReachableMonitorsAsync(cancellationToken);
-            if (reachable.Length == members.Local.Members.Length || time.GetElapsedTime(start) > ContactTimeout
-                || MembershipPolicy.ValidateRemoval(members.Local, leaving, reachable) is null)
+            if (
+                reachable.Length == members.Local.Members.Length
+                || time.GetElapsedTime(start) > ContactTimeout
+                || MembershipPolicy.ValidateRemoval(members.Local, leaving, reachable) is null
+            )
             {
                 return reachable;
             }
@@ -85,12 +109,17 @@ internal sealed class MembershipRpcHandler(
         }
     }
 
-    /// <summary>Probes the monitors that Raft considers available, because Raft takes a while to detect a failure.</summary>
+    /// <summary>
+    /// Probes the monitors that Raft considers available, because Raft takes a while to detect a failure.
+    /// </summary>
     private async Task<string[]> GetReachableMonitorsAsync(CancellationToken cancellationToken)
     {
         MonitorPeer[] candidates = [.. node.InQuorum];
-        bool[] isReachable = await Task.WhenAll(candidates.Select(async m =>
-            m.Name == settings.Name || await gateway.TryProbeAsync(m, confirm: false, cancellationToken) is not null));
+        bool[] isReachable = await Task.WhenAll(
+            candidates.Select(async m =>
+                m.Name == settings.Name || await gateway.TryProbeAsync(m, confirm: false, cancellationToken) is not null
+            )
+        );
         return [.. candidates.Where((_, i) => isReachable[i]).Select(static m => m.Name)];
     }
 
@@ -119,9 +148,12 @@ internal sealed class MembershipRpcHandler(
                 {
                     Index = at == 0 ? (ulong)applied.Index : 0,
                     Term = at == 0 ? (ulong)applied.Term : 0,
-                    Data = UnsafeByteOperations.UnsafeWrap(snapshot.Slice(at, Math.Min(PartBytes, snapshot.Length - at))),
+                    Data = UnsafeByteOperations.UnsafeWrap(
+                        snapshot.Slice(at, Math.Min(PartBytes, snapshot.Length - at))
+                    ),
                 },
-                cancellationToken);
+                cancellationToken
+            );
         }
     }
 }

@@ -22,7 +22,8 @@ internal sealed class MonStatRpcHandler(
     ClusterClock clock,
     MonitorStatCollector statCollector,
     MapHistoryGuard historyGuard,
-    EntityIdentity identity)
+    EntityIdentity identity
+)
 {
     public MonStatReply GetMonStat()
     {
@@ -40,23 +41,28 @@ internal sealed class MonStatRpcHandler(
             LeaderSinceUnixMs = leader is null ? 0 : leaders.SinceUnixMs,
         };
         // Only the leader communicates with all monitors. Any other monitor can only confirm itself and the leader.
-        HashSet<string> inQuorum = leader is null ? []
+        HashSet<string> inQuorum =
+            leader is null ? []
             : node.IsLeader ? [.. node.InQuorum.Select(m => m.Name)]
             : [leader.Name, settings.Name];
-        reply.Monitors.AddRange(members.Members.Select(m => new MonitorInfo
-        {
-            Name = m.Name,
-            Address = m.Address.ToString(),
-            RaftAddress = m.RaftAddress.ToString(),
-            InQuorum = inQuorum.Contains(m.Name),
-        }));
-        reply.Monitors.AddRange(members.Newest.Joining.Select(static m => new MonitorInfo
-        {
-            Name = m.Name,
-            Address = m.Address,
-            RaftAddress = m.RaftAddress,
-            Joining = true,
-        }));
+        reply.Monitors.AddRange(
+            members.Members.Select(m => new MonitorInfo
+            {
+                Name = m.Name,
+                Address = m.Address.ToString(),
+                RaftAddress = m.RaftAddress.ToString(),
+                InQuorum = inQuorum.Contains(m.Name),
+            })
+        );
+        reply.Monitors.AddRange(
+            members.Newest.Joining.Select(static m => new MonitorInfo
+            {
+                Name = m.Name,
+                Address = m.Address,
+                RaftAddress = m.RaftAddress,
+                Joining = true,
+            })
+        );
         return reply;
     }
 
@@ -68,7 +74,8 @@ internal sealed class MonStatRpcHandler(
     }
 
     /// <summary>
-    /// Like <see cref="BuildProbeReply"/>, but first confirms that this monitor is the leader, so that its epoch is the latest.
+    /// Like <see cref="BuildProbeReply"/>, but first confirms that this monitor is the leader, so that its epoch is the
+    /// latest.
     /// </summary>
     public async Task<ProbeReply> HandleLeaderProbeAsync(CancellationToken cancellationToken)
     {
@@ -95,23 +102,26 @@ internal sealed class MonStatRpcHandler(
         return reply;
     }
 
-    private ProbeReply BuildProbeReply() => new()
-    {
-        Fsid = WireGuid.Write(settings.Fsid),
-        Name = settings.Name,
-        HasLeader = node.Leader is not null,
-        IsLeader = node.IsLeader,
-        Epoch = feed.State.Epoch.Value,
-        LastEntry = (ulong)node.LastEntryIndex,
-        Committed = (ulong)node.CommitIndex,
-        Usage = ProcessUsageSampler.Sample(),
-        FeatureLevel = settings.SupportedFeatureLevel,
-        Version = ReleaseVersion.Text,
-        UnixMs = clock.WallMs,
-        Stat = statCollector.Collect(),
-        Monitors = (members.Newest.Version > 0
-            ? members.Newest
-            : MonitorMap.Create(settings.Members.Select(static m => m.ToEntry()), version: 0)).ToWire(),
-        CanBootstrap = MonitorDirectory.CanBootstrap(settings.DataDirectory),
-    };
+    private ProbeReply BuildProbeReply() =>
+        new()
+        {
+            Fsid = WireGuid.Write(settings.Fsid),
+            Name = settings.Name,
+            HasLeader = node.Leader is not null,
+            IsLeader = node.IsLeader,
+            Epoch = feed.State.Epoch.Value,
+            LastEntry = (ulong)node.LastEntryIndex,
+            Committed = (ulong)node.CommitIndex,
+            Usage = ProcessUsageSampler.Sample(),
+            FeatureLevel = settings.SupportedFeatureLevel,
+            Version = ReleaseVersion.Text,
+            UnixMs = clock.WallMs,
+            Stat = statCollector.Collect(),
+            Monitors = (
+                members.Newest.Version > 0
+                    ? members.Newest
+                    : MonitorMap.Create(settings.Members.Select(static m => m.ToEntry()), version: 0)
+            ).ToWire(),
+            CanBootstrap = MonitorDirectory.CanBootstrap(settings.DataDirectory),
+        };
 }

@@ -15,8 +15,9 @@ using Grpc.Core;
 namespace Cairn.Monitor.Service;
 
 /// <summary>
-/// Serves this monitor's Prometheus metrics: its own, the cluster's while it is the leader, and the list of other targets. Only the leader
-/// reports cluster metrics, because Prometheus scrapes all monitors and would add up their values.
+/// Serves this monitor's Prometheus metrics: its own, the cluster's while it is the leader, and the list of other
+/// targets. Only the leader reports cluster metrics, because Prometheus scrapes all monitors and would add up their
+/// values.
 /// </summary>
 internal sealed class MonitorMetricsHandler(
     RaftNode node,
@@ -28,7 +29,8 @@ internal sealed class MonitorMetricsHandler(
     MonitorStatCollector statCollector,
     LeaderGateway gateway,
     MonitorMembership members,
-    TimeProvider time)
+    TimeProvider time
+)
 {
     /// <summary>The default port, which is that of Ceph's manager.</summary>
     public const int Port = 9283;
@@ -43,34 +45,43 @@ internal sealed class MonitorMetricsHandler(
         (string, string) daemon = ("ceph_daemon", name);
         ProcessMetrics.AddTo(own, name);
         own.AddGauge(
-            "cairn_mon_has_leader", "Whether a monitor is in contact with a leader. Without a leader, the cluster state cannot be changed.")
+                "cairn_mon_has_leader",
+                "Whether a monitor is in contact with a leader. Without a leader, the cluster state cannot be changed."
+            )
             .Add(node.Leader is null ? 0 : 1, daemon);
-        own.AddGauge("cairn_mon_osdmap_epoch", "Epoch of a monitor's latest OSD map.").Add(feed.State.Epoch.Value, daemon);
+        own.AddGauge("cairn_mon_osdmap_epoch", "Epoch of a monitor's latest OSD map.")
+            .Add(feed.State.Epoch.Value, daemon);
         MonitorStat stat = statCollector.Collect();
         if (stat.DataTotalBytes > 0)
         {
-            own.AddGauge("cairn_mon_data_size_bytes", "Size of the file system containing a monitor's data directory.").Add(
-                stat.DataTotalBytes, daemon);
-            own.AddGauge("cairn_mon_data_avail_bytes", "Available space on the file system containing a monitor's data directory.").Add(
-                stat.DataAvailableBytes, daemon);
+            own.AddGauge("cairn_mon_data_size_bytes", "Size of the file system containing a monitor's data directory.")
+                .Add(stat.DataTotalBytes, daemon);
+            own.AddGauge(
+                    "cairn_mon_data_avail_bytes",
+                    "Available space on the file system containing a monitor's data directory."
+                )
+                .Add(stat.DataAvailableBytes, daemon);
         }
 
         return MetricsReply.FromPages(CollectClusterMetrics() is { } cluster ? [own, cluster] : [own]);
     }
 
     /// <summary>
-    /// Lists the metrics addresses of all daemons for Prometheus HTTP service discovery. On an error Prometheus keeps the previous list, so
-    /// an error is better than a partial list.
+    /// Lists the metrics addresses of all daemons for Prometheus HTTP service discovery. On an error Prometheus keeps
+    /// the previous list, so an error is better than a partial list.
     /// </summary>
     public async Task<MetricsReply> ListScrapeTargetsAsync(CancellationToken stop)
     {
         using TimeoutSource limit = new(DiscoveryTimeout, time, stop);
         try
         {
-            Task<string[]> monitors = Task.WhenAll(members.Others.Select(other => GetMetricsAddressAsync(other, limit.Token)));
-            DfReply df = node.Leader is { } leader && !node.IsLeader
-                ? await gateway.GetClient(leader).DfAsync(new DfRequest(), cancellationToken: limit.Token)
-                : await status.GetUsageAsync(limit.Token);
+            Task<string[]> monitors = Task.WhenAll(
+                members.Others.Select(other => GetMetricsAddressAsync(other, limit.Token))
+            );
+            DfReply df =
+                node.Leader is { } leader && !node.IsLeader
+                    ? await gateway.GetClient(leader).DfAsync(new DfRequest(), cancellationToken: limit.Token)
+                    : await status.GetUsageAsync(limit.Token);
             IEnumerable<string> osds = df.Osds.Where(ShouldScrape).Select(static o => o.Stat.MetricsAddress);
             return df.Osds.Any(static o => o.Up && o.Stat is null)
                 ? MetricsReply.FromError(503, "not all OSDs have reported their metrics addresses to the leader yet")
@@ -94,8 +105,8 @@ internal sealed class MonitorMetricsHandler(
     }
 
     /// <returns>
-    /// The address, or an empty string if the monitor serves no metrics. The address of a down monitor is guessed, so that Prometheus
-    /// detects the outage.
+    /// The address, or an empty string if the monitor serves no metrics. The address of a down monitor is guessed, so
+    /// that Prometheus detects the outage.
     /// </returns>
     private async Task<string> GetMetricsAddressAsync(MonitorPeer other, CancellationToken stop) =>
         await gateway.TryProbeAsync(other, confirm: false, stop) is { } reply ? reply.Stat?.MetricsAddress ?? ""

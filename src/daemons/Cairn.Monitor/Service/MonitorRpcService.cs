@@ -40,7 +40,8 @@ internal sealed class MonitorRpcService(
     StateFeed feed,
     EventFeed events,
     LeaderTracker leaders,
-    IHostApplicationLifetime lifetime) : MonitorService.MonitorServiceBase
+    IHostApplicationLifetime lifetime
+) : MonitorService.MonitorServiceBase
 {
     private readonly LargeReplyLimiter _replies = new();
 
@@ -49,8 +50,11 @@ internal sealed class MonitorRpcService(
         RpcAuthorizer.RequireNonOsd(request, context);
         RpcAuthorizer.RequireMonitorIfReserved(request, context);
         RpcCaller caller = LeaderGateway.GetCaller(context);
-        if (request.Volume?.Heartbeat is not null
-            && RpcAuthorizer.GetDenialReason(caller, feed.State.Map, Access.Read, static caps => caps.CanReadMaps) is { } denial)
+        if (
+            request.Volume?.Heartbeat is not null
+            && RpcAuthorizer.GetDenialReason(caller, feed.State.Map, Access.Read, static caps => caps.CanReadMaps)
+                is { } denial
+        )
         {
             // The process still has its volumes open, and its I/O is blocked. The leader has to know both.
             return await leader.RouteToLeaderAsync<CommandResult>(
@@ -60,17 +64,18 @@ internal sealed class MonitorRpcService(
                     volumes.RecordRejectedHeartbeat(caller.Credential.Name.ToString(), request.Volume, denial);
                     throw RpcAuthorizer.CreateDeniedException(caller, feed.State.Map, denial);
                 },
-                (client, options) => client.SubmitCommandAsync(request, options));
+                (client, options) => client.SubmitCommandAsync(request, options)
+            );
         }
 
-        await RequireAccessAsync(
-            context,
-            CommandPolicy.GetRequiredAccess(request),
-            caps => CommandPolicy.Allows(feed.State, caller.Name.ToString(), caps, request));
+        await RequireAccessAsync(context, CommandPolicy.GetRequiredAccess(request), caps =>
+            CommandPolicy.Allows(feed.State, caller.Name.ToString(), caps, request)
+        );
         CommandResult result = await leader.RouteToLeaderAsync(
             context,
             token => commands.SubmitAsync(request, caller, LeaderGateway.GetCallerAddress(context), token),
-            (client, options) => client.SubmitCommandAsync(request, options));
+            (client, options) => client.SubmitCommandAsync(request, options)
+        );
         _replies.Reserve(context.GetHttpContext(), caller.Credential.Name, result.CalculateSize());
 
         // Wait for the map, so that the caller's next request to this monitor sees the change.
@@ -79,27 +84,39 @@ internal sealed class MonitorRpcService(
     }
 
     public override async Task SubscribeMaps(
-        SubscribeMapsRequest request, IServerStreamWriter<MapUpdate> responseStream, ServerCallContext context)
+        SubscribeMapsRequest request,
+        IServerStreamWriter<MapUpdate> responseStream,
+        ServerCallContext context
+    )
     {
         await RequireMapAccessAsync(context);
         await SendHeadersAsync(context);
         CancellationToken leaderless = leaders.LeaderlessToken;
         using CancellationTokenSource end = CreateStreamTokenSource(context, leaderless);
         await RunStreamAsync(
-            maps.SubscribeAsync(request, LeaderGateway.GetCaller(context), responseStream, end.Token), context, leaderless);
+            maps.SubscribeAsync(request, LeaderGateway.GetCaller(context), responseStream, end.Token),
+            context,
+            leaderless
+        );
     }
 
     public override async Task<MapUpdate> GetMaps(GetMapsRequest request, ServerCallContext context)
     {
         await RequireMapAccessAsync(context);
-        await feed.WaitForEpochAsync(new Epoch(1), context.CancellationToken); // The first leader creates the cluster immediately.
+
+        // The first leader creates the cluster immediately.
+        await feed.WaitForEpochAsync(new Epoch(1), context.CancellationToken);
         if (request is { Confirm: true, FirstEpoch: 0 })
         {
             ProbeReply newest = await ProbeLeaderAsync(context);
             await feed.WaitForEpochAsync(new Epoch(newest.Epoch), context.CancellationToken);
         }
 
-        return await maps.GetMapsAsync(request, LeaderGateway.GetCaller(context).Name.Type == EntityType.Client, context.CancellationToken);
+        return await maps.GetMapsAsync(
+            request,
+            LeaderGateway.GetCaller(context).Name.Type == EntityType.Client,
+            context.CancellationToken
+        );
     }
 
     public override async Task<OsdBootReply> OsdBoot(OsdBootRequest request, ServerCallContext context)
@@ -108,42 +125,58 @@ internal sealed class MonitorRpcService(
         return await leader.RouteToLeaderAsync(
             context,
             token => osds.HandleBootAsync(request, LeaderGateway.GetCredential(context).Generation, token),
-            (client, options) => client.OsdBootAsync(request, options));
+            (client, options) => client.OsdBootAsync(request, options)
+        );
     }
 
     public override async Task<OsdFailureReply> OsdFailure(OsdFailureRequest request, ServerCallContext context)
     {
         await RequireOsdAsync(context, request.Reporter);
         return await leader.RouteToLeaderAsync(
-            context, token => osds.HandleFailureAsync(request, token), (client, options) => client.OsdFailureAsync(request, options));
+            context,
+            token => osds.HandleFailureAsync(request, token),
+            (client, options) => client.OsdFailureAsync(request, options)
+        );
     }
 
     public override async Task<EpochReply> OsdMarkMeDown(OsdMarkMeDownRequest request, ServerCallContext context)
     {
         await RequireOsdAsync(context, request.Osd);
         return await leader.RouteToLeaderAsync(
-            context, token => osds.HandleMarkMeDownAsync(request, token), (client, options) => client.OsdMarkMeDownAsync(request, options));
+            context,
+            token => osds.HandleMarkMeDownAsync(request, token),
+            (client, options) => client.OsdMarkMeDownAsync(request, options)
+        );
     }
 
     public override async Task<EpochReply> OsdAlive(OsdAliveRequest request, ServerCallContext context)
     {
         await RequireOsdAsync(context, request.Osd);
         return await leader.RouteToLeaderAsync(
-            context, token => osds.HandleAliveAsync(request, token), (client, options) => client.OsdAliveAsync(request, options));
+            context,
+            token => osds.HandleAliveAsync(request, token),
+            (client, options) => client.OsdAliveAsync(request, options)
+        );
     }
 
     public override async Task<EpochReply> OsdPgTemp(OsdPgTempRequest request, ServerCallContext context)
     {
         await RequireOsdAsync(context, request.Osd);
         return await leader.RouteToLeaderAsync(
-            context, token => osds.HandlePgTempAsync(request, token), (client, options) => client.OsdPgTempAsync(request, options));
+            context,
+            token => osds.HandlePgTempAsync(request, token),
+            (client, options) => client.OsdPgTempAsync(request, options)
+        );
     }
 
     public override async Task<ReportStatsReply> ReportStats(ReportStatsRequest request, ServerCallContext context)
     {
         await RequireOsdAsync(context, request.Osd?.Osd ?? -1);
         return await leader.RouteToLeaderAsync(
-            context, token => osds.HandleStatsAsync(request, token), (client, options) => client.ReportStatsAsync(request, options));
+            context,
+            token => osds.HandleStatsAsync(request, token),
+            (client, options) => client.ReportStatsAsync(request, options)
+        );
     }
 
     public override Task<ExitReportReply> LeaveLastWords(ExitReportRequest request, ServerCallContext context)
@@ -158,16 +191,21 @@ internal sealed class MonitorRpcService(
         return await leader.RouteToLeaderAsync(
             context,
             token => crashes.HandleReportAsync(request, LeaderGateway.GetCaller(context).Name, token),
-            (client, options) => client.ReportCrashAsync(request, options));
+            (client, options) => client.ReportCrashAsync(request, options)
+        );
     }
 
-    public override async Task<ReportProblemsReply> ReportProblems(ReportProblemsRequest request, ServerCallContext context)
+    public override async Task<ReportProblemsReply> ReportProblems(
+        ReportProblemsRequest request,
+        ServerCallContext context
+    )
     {
         await RequireAccessAsync(context, Access.Read | Access.Write, static caps => caps.IsService);
         return await leader.RouteToLeaderAsync(
             context,
             _ => services.AddAsync(LeaderGateway.GetCaller(context).Name, request),
-            (client, options) => client.ReportProblemsAsync(request, options));
+            (client, options) => client.ReportProblemsAsync(request, options)
+        );
     }
 
     public override async Task<StatusReply> Status(StatusRequest request, ServerCallContext context)
@@ -176,7 +214,8 @@ internal sealed class MonitorRpcService(
         return await leader.RouteToLeaderAsync(
             context,
             token => status.GetStatusAsync(GetCallerInfo(context, request.CertificateExpiryUnixMs), token),
-            (client, options) => client.StatusAsync(request, options));
+            (client, options) => client.StatusAsync(request, options)
+        );
     }
 
     public override async Task<HealthReport> Health(HealthRequest request, ServerCallContext context)
@@ -184,14 +223,18 @@ internal sealed class MonitorRpcService(
         await RequireAccessAsync(context, Access.Read);
         return await leader.RouteToLeaderAsync(
             context,
-            token => status.GetHealthAsync(request.Detail, token, GetCallerInfo(context, request.CertificateExpiryUnixMs)),
-            (client, options) => client.HealthAsync(request, options));
+            token =>
+                status.GetHealthAsync(request.Detail, token, GetCallerInfo(context, request.CertificateExpiryUnixMs)),
+            (client, options) => client.HealthAsync(request, options)
+        );
     }
 
     public override async Task<MonStatReply> MonStat(MonStatRequest request, ServerCallContext context)
     {
         await RequireMapAccessAsync(context); // Clients use this call to learn the latest epoch.
-        return await leader.TryQueryLeaderAsync(context, (client, options) => client.MonStatAsync(request, options)) is { } seen
+        return
+            await leader.TryQueryLeaderAsync(context, (client, options) => client.MonStatAsync(request, options))
+                is { } seen
             ? monitors.SetResponderName(seen)
             : monitors.GetMonStat();
     }
@@ -199,41 +242,62 @@ internal sealed class MonitorRpcService(
     public override async Task<VersionsReply> Versions(VersionsRequest request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read);
-        DfReply? osds = await leader.TryQueryLeaderAsync(context, static (client, options) => client.DfAsync(new DfRequest(), options))
-            ?? await TryRunAsLeaderAsync(status.GetUsageAsync, context.CancellationToken);
+        DfReply? osds = await leader.TryQueryLeaderAsync(context, static (client, options) =>
+            client.DfAsync(new DfRequest(), options)
+        ) ?? await TryRunAsLeaderAsync(status.GetUsageAsync, context.CancellationToken);
         return await versions.GetVersionsAsync(osds, context.CancellationToken);
     }
 
     public override async Task<DfReply> Df(DfRequest request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read);
-        return await leader.RouteToLeaderAsync(context, status.GetUsageAsync, (client, options) => client.DfAsync(request, options));
+        return await leader.RouteToLeaderAsync(context, status.GetUsageAsync, (client, options) =>
+            client.DfAsync(request, options)
+        );
     }
 
     public override async Task<LoadReply> Load(LoadRequest request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read);
         return await leader.RouteToLeaderAsync(
-            context, token => status.GetLoadAsync(request.Rows, token), (client, options) => client.LoadAsync(request, options));
+            context,
+            token => status.GetLoadAsync(request.Rows, token),
+            (client, options) => client.LoadAsync(request, options)
+        );
     }
 
-    public override async Task<AutoscaleStatusReply> AutoscaleStatus(AutoscaleStatusRequest request, ServerCallContext context)
+    public override async Task<AutoscaleStatusReply> AutoscaleStatus(
+        AutoscaleStatusRequest request,
+        ServerCallContext context
+    )
     {
         await RequireAccessAsync(context, Access.Read);
-        return await leader.RouteToLeaderAsync(
-            context, status.GetAutoscaleStatusAsync, (client, options) => client.AutoscaleStatusAsync(request, options));
+        return await leader.RouteToLeaderAsync(context, status.GetAutoscaleStatusAsync, (client, options) =>
+            client.AutoscaleStatusAsync(request, options)
+        );
     }
 
     public override async Task<GetConfigReply> GetConfig(GetConfigRequest request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read);
         GetConfigReply reply = await leader.RouteToLeaderAsync(
-            context, token => status.GetConfigAsync(request.Entity, token), (client, options) => client.GetConfigAsync(request, options));
+            context,
+            token => status.GetConfigAsync(request.Entity, token),
+            (client, options) => client.GetConfigAsync(request, options)
+        );
         // Only daemons need the secrets in the values. The digest would allow guessing them.
-        return LeaderGateway.GetCaller(context).Name.Type != EntityType.Client ? reply : new GetConfigReply
-        {
-            Options = { reply.Options.Select(static o => new GetConfigReply.Types.Option(o) { Value = UrlSecrets.Mask(o.Value) }) },
-        };
+        return LeaderGateway.GetCaller(context).Name.Type != EntityType.Client
+            ? reply
+            : new GetConfigReply
+            {
+                Options =
+                {
+                    reply.Options.Select(static o => new GetConfigReply.Types.Option(o)
+                    {
+                        Value = UrlSecrets.Mask(o.Value),
+                    }),
+                },
+            };
     }
 
     public override async Task<ShowConfigReply> ShowConfig(ShowConfigRequest request, ServerCallContext context)
@@ -246,7 +310,10 @@ internal sealed class MonitorRpcService(
     {
         await RequireAccessAsync(context, Access.Read);
         return await leader.RouteToLeaderAsync(
-            context, token => safety.CheckAsync(request, token), (client, options) => client.AskSafetyAsync(request, options));
+            context,
+            token => safety.CheckAsync(request, token),
+            (client, options) => client.AskSafetyAsync(request, options)
+        );
     }
 
     public override async Task<PreviewReply> Preview(Command request, ServerCallContext context)
@@ -254,26 +321,48 @@ internal sealed class MonitorRpcService(
         await RequireAccessAsync(context, Access.Read);
         RpcCaller caller = LeaderGateway.GetCaller(context);
         string? denial = RpcAuthorizer.GetDenialReason(
-            caller, feed.State.Map, CommandPolicy.GetRequiredAccess(request),
-            caps => CommandPolicy.Allows(feed.State, caller.Name.ToString(), caps, request));
-        return denial is not null ? new() { Refusal = denial } : await leader.RouteToLeaderAsync(
-            context, token => safety.PreviewAsync(request, token), (client, options) => client.PreviewAsync(request, options));
+            caller,
+            feed.State.Map,
+            CommandPolicy.GetRequiredAccess(request),
+            caps => CommandPolicy.Allows(feed.State, caller.Name.ToString(), caps, request)
+        );
+        return denial is not null
+            ? new() { Refusal = denial }
+            : await leader.RouteToLeaderAsync(
+                context,
+                token => safety.PreviewAsync(request, token),
+                (client, options) => client.PreviewAsync(request, options)
+            );
     }
 
-    public override async Task<ListOperationsReply> ListOperations(ListOperationsRequest request, ServerCallContext context)
+    public override async Task<ListOperationsReply> ListOperations(
+        ListOperationsRequest request,
+        ServerCallContext context
+    )
     {
         await RequireAccessAsync(context, Access.Read);
-        return await leader.RouteToLeaderAsync(
-            context, safety.ListOperationsAsync, (client, options) => client.ListOperationsAsync(request, options));
+        return await leader.RouteToLeaderAsync(context, safety.ListOperationsAsync, (client, options) =>
+            client.ListOperationsAsync(request, options)
+        );
     }
 
-    public override async Task<ListCertificatesReply> ListCertificates(ListCertificatesRequest request, ServerCallContext context)
+    public override async Task<ListCertificatesReply> ListCertificates(
+        ListCertificatesRequest request,
+        ServerCallContext context
+    )
     {
         await RequireAccessAsync(context, Access.Read);
-        return await leader.TryQueryLeaderAsync(context, (client, options) => client.ListCertificatesAsync(request, options))
+        return await leader.TryQueryLeaderAsync(context, (client, options) =>
+            client.ListCertificatesAsync(request, options)
+        )
             ?? new ListCertificatesReply
             {
-                Certificates = { request.Entity.Length == 0 ? feed.State.Certificates.All : feed.State.Certificates.Of(request.Entity) },
+                Certificates =
+                {
+                    request.Entity.Length == 0
+                        ? feed.State.Certificates.All
+                        : feed.State.Certificates.Of(request.Entity),
+                },
             };
     }
 
@@ -284,29 +373,41 @@ internal sealed class MonitorRpcService(
         return await leader.RouteToLeaderAsync(
             context,
             token => secrets.GetAsync(request, LeaderGateway.GetCaller(context), token),
-            (client, options) => client.GetSecretsAsync(request, options));
+            (client, options) => client.GetSecretsAsync(request, options)
+        );
     }
 
     public override async Task<BackupReply> Backup(BackupRequest request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read | Access.Write);
-        return await leader.RouteToLeaderAsync(context, backups.BackupAsync, (client, options) => client.BackupAsync(request, options));
+        return await leader.RouteToLeaderAsync(context, backups.BackupAsync, (client, options) =>
+            client.BackupAsync(request, options)
+        );
     }
 
-    public override async Task PgDump(PgDumpRequest request, IServerStreamWriter<PgStat> responseStream, ServerCallContext context)
+    public override async Task PgDump(
+        PgDumpRequest request,
+        IServerStreamWriter<PgStat> responseStream,
+        ServerCallContext context
+    )
     {
         await RequireAccessAsync(context, Access.Read);
         IReadOnlyList<PgStat> pgs = await leader.RouteToLeaderAsync(
             context,
             token => status.DumpPgsAsync(request, token),
-            (client, options) => StreamingCallAdapter.ToUnaryCall(client.PgDump(request, options)));
+            (client, options) => StreamingCallAdapter.ToUnaryCall(client.PgDump(request, options))
+        );
         foreach (PgStat pg in pgs)
         {
             await responseStream.WriteAsync(pg, context.CancellationToken);
         }
     }
 
-    public override async Task Watch(WatchRequest request, IServerStreamWriter<ClusterEvent> responseStream, ServerCallContext context)
+    public override async Task Watch(
+        WatchRequest request,
+        IServerStreamWriter<ClusterEvent> responseStream,
+        ServerCallContext context
+    )
     {
         await RequireAccessAsync(context, Access.Read);
         await SendHeadersAsync(context);
@@ -315,7 +416,10 @@ internal sealed class MonitorRpcService(
         try
         {
             await RunStreamAsync(
-                StreamEventsAsync(watcher, LeaderGateway.GetCaller(context), responseStream, end.Token), context, CancellationToken.None);
+                StreamEventsAsync(watcher, LeaderGateway.GetCaller(context), responseStream, end.Token),
+                context,
+                CancellationToken.None
+            );
         }
         finally
         {
@@ -323,12 +427,16 @@ internal sealed class MonitorRpcService(
         }
     }
 
-    public override async Task ReadLog(RecordFilter request, IServerStreamWriter<ClusterRecord> responseStream, ServerCallContext context)
+    public override async Task ReadLog(
+        RecordFilter request,
+        IServerStreamWriter<ClusterRecord> responseStream,
+        ServerCallContext context
+    )
     {
         await RequireAccessAsync(context, Access.Read);
-        IReadOnlyList<ClusterRecord> records = await leader.TryQueryLeaderAsync(
-            context, (client, options) => StreamingCallAdapter.ToUnaryCall(client.ReadLog(request, options)))
-                ?? feed.State.Log.Find(request);
+        IReadOnlyList<ClusterRecord> records = await leader.TryQueryLeaderAsync(context, (client, options) =>
+            StreamingCallAdapter.ToUnaryCall(client.ReadLog(request, options))
+        ) ?? feed.State.Log.Find(request);
         foreach (ClusterRecord record in records)
         {
             await responseStream.WriteAsync(record, context.CancellationToken);
@@ -336,19 +444,26 @@ internal sealed class MonitorRpcService(
     }
 
     public override async Task ReadCrashes(
-        ReadCrashesRequest request, IServerStreamWriter<CrashReport> responseStream, ServerCallContext context)
+        ReadCrashesRequest request,
+        IServerStreamWriter<CrashReport> responseStream,
+        ServerCallContext context
+    )
     {
         await RequireAccessAsync(context, Access.Read);
-        IReadOnlyList<CrashReport> reports = await leader.TryQueryLeaderAsync(
-            context, (client, options) => StreamingCallAdapter.ToUnaryCall(client.ReadCrashes(request, options)))
-                ?? feed.State.Crashes.Reports;
+        IReadOnlyList<CrashReport> reports = await leader.TryQueryLeaderAsync(context, (client, options) =>
+            StreamingCallAdapter.ToUnaryCall(client.ReadCrashes(request, options))
+        ) ?? feed.State.Crashes.Reports;
         foreach (CrashReport report in reports)
         {
             await responseStream.WriteAsync(report, context.CancellationToken);
         }
     }
 
-    public override async Task GetState(GetStateRequest request, IServerStreamWriter<StatePart> responseStream, ServerCallContext context)
+    public override async Task GetState(
+        GetStateRequest request,
+        IServerStreamWriter<StatePart> responseStream,
+        ServerCallContext context
+    )
     {
         RpcAuthorizer.RequireMonitor(context);
         await members.SendStateAsync(responseStream, context.CancellationToken);
@@ -358,24 +473,35 @@ internal sealed class MonitorRpcService(
         request.Confirm ? ProbeLeaderAsync(context) : monitors.HandleProbeAsync(context.CancellationToken);
 
     /// <summary>
-    /// Requires that the caller has the capability. Before denying access, it catches up with the leader's map, because the capability may
-    /// have just been granted or the OSD just created.
+    /// Requires that the caller has the capability. Before denying access, it catches up with the leader's map, because
+    /// the capability may have just been granted or the OSD just created.
     /// </summary>
     /// <param name="alternative">An alternative condition that also grants access.</param>
     /// <exception cref="RpcException">
     /// PermissionDenied, with the actual and required capabilities, or Unavailable if no leader responded.
     /// </exception>
-    private async Task RequireAccessAsync(ServerCallContext context, Access required, Func<MonCaps, bool>? alternative = null)
+    private async Task RequireAccessAsync(
+        ServerCallContext context,
+        Access required,
+        Func<MonCaps, bool>? alternative = null
+    )
     {
-        if (RpcAuthorizer.GetDenialReason(LeaderGateway.GetCaller(context), feed.State.Map, required, alternative) is null)
+        if (
+            RpcAuthorizer.GetDenialReason(LeaderGateway.GetCaller(context), feed.State.Map, required, alternative)
+            is null
+        )
         {
             return;
         }
 
-        // Avoid Raft's read barrier, because it leaves a connection open to the leader. If that leader hung, an election would wait for it.
+        // Avoid Raft's read barrier, because it leaves a connection open to the leader. If that leader hung, an
+        // election would wait for it.
         ProbeReply newest = await ProbeLeaderAsync(context);
         await feed.WaitForEpochAsync(new Epoch(newest.Epoch), context.CancellationToken);
-        if (RpcAuthorizer.GetDenialReason(LeaderGateway.GetCaller(context), feed.State.Map, required, alternative) is { } reason)
+        if (
+            RpcAuthorizer.GetDenialReason(LeaderGateway.GetCaller(context), feed.State.Map, required, alternative) is
+            { } reason
+        )
         {
             throw RpcAuthorizer.CreateDeniedException(LeaderGateway.GetCaller(context), feed.State.Map, reason);
         }
@@ -394,7 +520,10 @@ internal sealed class MonitorRpcService(
     private static (string Name, long EndsUnixMs) GetCallerInfo(ServerCallContext context, long endsUnixMs) =>
         (LeaderGateway.GetCredential(context).Name.ToString(), endsUnixMs);
 
-    private static async Task<T?> TryRunAsLeaderAsync<T>(Func<CancellationToken, Task<T>> asLeader, CancellationToken cancellationToken)
+    private static async Task<T?> TryRunAsLeaderAsync<T>(
+        Func<CancellationToken, Task<T>> asLeader,
+        CancellationToken cancellationToken
+    )
         where T : class
     {
         try
@@ -407,16 +536,21 @@ internal sealed class MonitorRpcService(
         }
     }
 
-    // Sends the headers immediately. A stream may have no data for a long time, and the caller tries another monitor if this one stays
-    // silent.
+    // Sends the headers immediately. A stream may have no data for a long time, and the caller tries another monitor if
+    // this one stays silent.
     private static Task SendHeadersAsync(ServerCallContext context) => context.WriteResponseHeadersAsync([]);
 
-    private Task<ProbeReply> ProbeLeaderAsync(ServerCallContext context) => leader.RouteToLeaderAsync(
-        context, monitors.HandleLeaderProbeAsync,
-        static (client, options) => client.ProbeAsync(new ProbeRequest { Confirm = true }, options));
+    private Task<ProbeReply> ProbeLeaderAsync(ServerCallContext context) =>
+        leader.RouteToLeaderAsync(context, monitors.HandleLeaderProbeAsync, static (client, options) =>
+            client.ProbeAsync(new ProbeRequest { Confirm = true }, options)
+        );
 
     private async Task StreamEventsAsync(
-        Channel<ClusterEvent> watcher, RpcCaller caller, IServerStreamWriter<ClusterEvent> stream, CancellationToken cancellationToken)
+        Channel<ClusterEvent> watcher,
+        RpcCaller caller,
+        IServerStreamWriter<ClusterEvent> stream,
+        CancellationToken cancellationToken
+    )
     {
         await foreach (ClusterEvent item in watcher.Reader.ReadAllAsync(cancellationToken))
         {
@@ -426,9 +560,14 @@ internal sealed class MonitorRpcService(
     }
 
     private CancellationTokenSource CreateStreamTokenSource(ServerCallContext context, CancellationToken leaderless) =>
-        CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken, lifetime.ApplicationStopping, leaderless);
+        CancellationTokenSource.CreateLinkedTokenSource(
+            context.CancellationToken,
+            lifetime.ApplicationStopping,
+            leaderless
+        );
 
-    // An endless stream completes normally when the client disconnects. When this monitor stops, the client is redirected to another.
+    // An endless stream completes normally when the client disconnects. When this monitor stops, the client is
+    // redirected to another.
     private async Task RunStreamAsync(Task stream, ServerCallContext context, CancellationToken leaderless)
     {
         try
@@ -446,7 +585,8 @@ internal sealed class MonitorRpcService(
         catch (OperationCanceledException) when (leaderless.IsCancellationRequested)
         {
             throw new RpcException(
-                new Status(StatusCode.Unavailable, "this monitor is out of quorum; another monitor may have newer maps"));
+                new Status(StatusCode.Unavailable, "this monitor is out of quorum; another monitor may have newer maps")
+            );
         }
     }
 }

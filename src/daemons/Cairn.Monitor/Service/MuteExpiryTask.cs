@@ -12,7 +12,14 @@ namespace Cairn.Monitor.Service;
 
 /// <summary>The leader task that clears the mutes of health checks that got worse or cleared.</summary>
 internal sealed class MuteExpiryTask(
-    RaftNode node, Proposer proposer, StateFeed feed, LeaderState leaderState, StatusRpcHandler status, TimeProvider time, ILogger logger)
+    RaftNode node,
+    Proposer proposer,
+    StateFeed feed,
+    LeaderState leaderState,
+    StatusRpcHandler status,
+    TimeProvider time,
+    ILogger logger
+)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
@@ -53,7 +60,11 @@ internal sealed class MuteExpiryTask(
         HealthReport report = await status.GetHealthAsync(detail: false, stop);
         foreach (string code in _tracker.FindMutesToClear(feed.State, report))
         {
-            Command unmute = new() { Id = WireGuid.Write(Guid.NewGuid()), HealthUnmute = new HealthUnmute { Code = code } };
+            Command unmute = new()
+            {
+                Id = WireGuid.Write(Guid.NewGuid()),
+                HealthUnmute = new HealthUnmute { Code = code },
+            };
             await proposer.ProposeAsync(new Change { Command = unmute }, stop);
         }
     }

@@ -26,13 +26,18 @@ internal sealed class OsdRpcHandler(
     MapHistoryGuard historyGuard,
     LeaderTaskRunner leaderTasks,
     MonitorSettings settings,
-    TimeProvider time)
+    TimeProvider time
+)
 {
     private const int MaxDiskBytes = 512;
 
     private readonly OsdExitVerifier _exitVerifier = new(leaderState, leaderTasks.Wake, time);
 
-    public async Task<OsdBootReply> HandleBootAsync(OsdBootRequest request, uint generation, CancellationToken cancellationToken)
+    public async Task<OsdBootReply> HandleBootAsync(
+        OsdBootRequest request,
+        uint generation,
+        CancellationToken cancellationToken
+    )
     {
         RpcAuthorizer.RequireFsid(settings.Fsid, request.Fsid);
         foreach (string address in (string[])[request.DataAddress, request.HeartbeatAddress, request.AdminAddress])
@@ -41,7 +46,11 @@ internal sealed class OsdRpcHandler(
             if (!HostPort.TryParse(address, out _))
             {
                 throw new RpcException(
-                    new Status(StatusCode.InvalidArgument, $"invalid address '{PrintableText.Truncate(address, 64)}': expected HOST:PORT"));
+                    new Status(
+                        StatusCode.InvalidArgument,
+                        $"invalid address '{PrintableText.Truncate(address, 64)}': expected HOST:PORT"
+                    )
+                );
             }
         }
 
@@ -67,7 +76,10 @@ internal sealed class OsdRpcHandler(
         }
 
         await historyGuard.RecordOsdMapAsync(
-            new OsdId(request.Osd), request.Newest.ToMapVersion() ?? new MapVersion(new Epoch(request.BootEpoch), 0), cancellationToken);
+            new OsdId(request.Osd),
+            request.Newest.ToMapVersion() ?? new MapVersion(new Epoch(request.BootEpoch), 0),
+            cancellationToken
+        );
         while (true)
         {
             ChangeResult result = await proposer.ProposeAsync(new Change { OsdBooted = boot }, cancellationToken);
@@ -79,9 +91,14 @@ internal sealed class OsdRpcHandler(
             // Retry here only if the wait is for the next epoch. The OSD handles longer delays.
             if (!result.Retry || result.RetryAfterMs > 0)
             {
-                throw new RpcException(new Status(
-                    result.Status == CommandStatus.NotFound ? StatusCode.NotFound : StatusCode.FailedPrecondition,
-                    result.RetryAfterMs > 0 ? $"{result.Message}; retry in {(result.RetryAfterMs + 999) / 1000} s" : result.Message));
+                throw new RpcException(
+                    new Status(
+                        result.Status == CommandStatus.NotFound ? StatusCode.NotFound : StatusCode.FailedPrecondition,
+                        result.RetryAfterMs > 0
+                            ? $"{result.Message}; retry in {(result.RetryAfterMs + 999) / 1000} s"
+                            : result.Message
+                    )
+                );
             }
         }
     }
@@ -104,7 +121,8 @@ internal sealed class OsdRpcHandler(
                     _ => State.Liveness.FailureKind.NoResponse,
                 },
                 (long)failure.FailedForMs,
-                failure.Network);
+                failure.Network
+            );
             leaderState.AddFailureReport(map, report);
             if (report.Kind == State.Liveness.FailureKind.ConnectionRefused)
             {
@@ -116,25 +134,41 @@ internal sealed class OsdRpcHandler(
         return Task.FromResult(new OsdFailureReply { Epoch = map.Epoch.Value });
     }
 
-    public async Task<EpochReply> HandleMarkMeDownAsync(OsdMarkMeDownRequest request, CancellationToken cancellationToken)
+    public async Task<EpochReply> HandleMarkMeDownAsync(
+        OsdMarkMeDownRequest request,
+        CancellationToken cancellationToken
+    )
     {
         ChangeResult result = await proposer.ProposeAsync(
             new Change
             {
                 OsdMarkDown = new OsdMarkDown
                 {
-                    Osd = request.Osd, UpFrom = request.UpFrom, Cause = DownCause.Stopped, Reason = "clean shutdown",
+                    Osd = request.Osd,
+                    UpFrom = request.UpFrom,
+                    Cause = DownCause.Stopped,
+                    Reason = "clean shutdown",
                 },
             },
-            cancellationToken);
+            cancellationToken
+        );
         return new EpochReply { Epoch = result.Epoch };
     }
 
     public async Task<EpochReply> HandleAliveAsync(OsdAliveRequest request, CancellationToken cancellationToken)
     {
         ChangeResult result = await proposer.ProposeAsync(
-            new Change { OsdAlive = new OsdAlive { Osd = request.Osd, UpFrom = request.UpFrom, UpThru = request.WantUpThru } },
-            cancellationToken);
+            new Change
+            {
+                OsdAlive = new OsdAlive
+                {
+                    Osd = request.Osd,
+                    UpFrom = request.UpFrom,
+                    UpThru = request.WantUpThru,
+                },
+            },
+            cancellationToken
+        );
         return new EpochReply { Epoch = result.Epoch };
     }
 
@@ -142,21 +176,36 @@ internal sealed class OsdRpcHandler(
     {
         PgTempRequest change = new() { Osd = request.Osd, UpFrom = request.UpFrom };
         change.Entries.AddRange(
-            request.Entries.Select(e => new PgTempRequest.Types.Entry { Pool = e.Pool, Seed = e.Seed, Acting = { e.Acting } }));
+            request.Entries.Select(e => new PgTempRequest.Types.Entry
+            {
+                Pool = e.Pool,
+                Seed = e.Seed,
+                Acting = { e.Acting },
+            })
+        );
         ChangeResult result = await proposer.ProposeAsync(new Change { PgTemp = change }, cancellationToken);
         return new EpochReply { Epoch = result.Epoch };
     }
 
-    public async Task<ReportStatsReply> HandleStatsAsync(ReportStatsRequest request, CancellationToken cancellationToken)
+    public async Task<ReportStatsReply> HandleStatsAsync(
+        ReportStatsRequest request,
+        CancellationToken cancellationToken
+    )
     {
         RequireLeaderReady();
-        OsdStat osd = request.Osd ?? throw new RpcException(new Status(StatusCode.InvalidArgument, "the statistics report has no OSD ID"));
+        OsdStat osd = request.Osd
+            ?? throw new RpcException(new Status(StatusCode.InvalidArgument, "the statistics report has no OSD ID"));
         await historyGuard.RecordOsdMapAsync(new OsdId(osd.Osd), request.Newest.ToMapVersion(), cancellationToken);
-        OsdMap map = RequireLeaderReady(); // This map is at least as new as the OSD's. PG statistics from a newer one would be dropped.
+
+        // This map is at least as new as the OSD's. PG statistics from a newer one would be dropped.
+        OsdMap map = RequireLeaderReady();
         if (request.IsStarting)
         {
-            return new ReportStatsReply { Epoch = map.Epoch.Value,
-                HistoryLoss = await historyGuard.GetRefusalReasonAsync(cancellationToken) ?? "" };
+            return new ReportStatsReply
+            {
+                Epoch = map.Epoch.Value,
+                HistoryLoss = await historyGuard.GetRefusalReasonAsync(cancellationToken) ?? "",
+            };
         }
 
         leaderState.RecordStats(map, osd, request.Pgs, request.Load);
@@ -171,7 +220,8 @@ internal sealed class OsdRpcHandler(
     }
 
     /// <summary>
-    /// Requires that the leader has started its tasks. It clears its state at that point, so earlier reports would be lost.
+    /// Requires that the leader has started its tasks. It clears its state at that point, so earlier reports would be
+    /// lost.
     /// </summary>
     private OsdMap RequireLeaderReady()
     {

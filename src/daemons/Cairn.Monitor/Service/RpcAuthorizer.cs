@@ -19,17 +19,28 @@ internal static class RpcAuthorizer
         EntityName caller = LeaderGateway.GetCaller(context).Name;
         if (caller != EntityName.Osd(osd))
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to act on behalf of osd.{osd}"));
+            throw new RpcException(
+                new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to act on behalf of osd.{osd}")
+            );
         }
     }
 
-    /// <summary>Creates the error for a denied call. Its code distinguishes a revoked certificate from missing capabilities.</summary>
-    public static RpcException CreateDeniedException(RpcCaller caller, OsdMap? map, string reason) => new(
-        new Status(StatusCode.PermissionDenied, reason),
-        (caller.Credential.GetRevocationReason(map) is null ? ErrorCode.PermissionDenied : ErrorCode.CertificateRejected).ToTrailers());
+    /// <summary>
+    /// Creates the error for a denied call. Its code distinguishes a revoked certificate from missing capabilities.
+    /// </summary>
+    public static RpcException CreateDeniedException(RpcCaller caller, OsdMap? map, string reason) =>
+        new(
+            new Status(StatusCode.PermissionDenied, reason),
+            (
+                caller.Credential.GetRevocationReason(map) is null
+                    ? ErrorCode.PermissionDenied
+                    : ErrorCode.CertificateRejected
+            ).ToTrailers()
+        );
 
     /// <summary>
-    /// Requires that the caller is a monitor. Only monitors can fetch the entire state, because it contains data that clients must not see.
+    /// Requires that the caller is a monitor. Only monitors can fetch the entire state, because it contains data that
+    /// clients must not see.
     /// </summary>
     public static void RequireMonitor(ServerCallContext context)
     {
@@ -50,7 +61,9 @@ internal static class RpcAuthorizer
         }
         else if (caller.Type == EntityType.Osd)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to send commands"));
+            throw new RpcException(
+                new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to send commands")
+            );
         }
     }
 
@@ -59,28 +72,46 @@ internal static class RpcAuthorizer
     {
         if (LeaderGateway.GetCaller(context) is { User: not null } caller)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller.Via} cannot access the secrets of {caller.Name}"));
-        }
-    }
-
-    /// <summary>Requires that a command that reports a certificate comes from a monitor, because only they sign those.</summary>
-    public static void RequireMonitorIfReserved(Command command, ServerCallContext context)
-    {
-        if (CommandPolicy.IsForMonitors(command) && LeaderGateway.GetCaller(context) is { Name.Type: not EntityType.Monitor } caller)
-        {
             throw new RpcException(
-                new Status(StatusCode.PermissionDenied, $"{caller} is not a monitor; use 'cairn auth join' or 'cairn auth renew'"));
+                new Status(StatusCode.PermissionDenied, $"{caller.Via} cannot access the secrets of {caller.Name}")
+            );
         }
     }
 
     /// <summary>
-    /// Returns the reason why the caller is denied, or null. Monitors are always allowed, and OSDs as long as they are in the map.
+    /// Requires that a command that reports a certificate comes from a monitor, because only they sign those.
+    /// </summary>
+    public static void RequireMonitorIfReserved(Command command, ServerCallContext context)
+    {
+        if (
+            CommandPolicy.IsForMonitors(command)
+            && LeaderGateway.GetCaller(context) is { Name.Type: not EntityType.Monitor } caller
+        )
+        {
+            throw new RpcException(
+                new Status(
+                    StatusCode.PermissionDenied,
+                    $"{caller} is not a monitor; use 'cairn auth join' or 'cairn auth renew'"
+                )
+            );
+        }
+    }
+
+    /// <summary>
+    /// Returns the reason why the caller is denied, or null. Monitors are always allowed, and OSDs as long as they are
+    /// in the map.
     /// </summary>
     /// <param name="alternative">An alternative condition that also grants access.</param>
-    public static string? GetDenialReason(RpcCaller caller, OsdMap? map, Access required, Func<MonCaps, bool>? alternative = null)
+    public static string? GetDenialReason(
+        RpcCaller caller,
+        OsdMap? map,
+        Access required,
+        Func<MonCaps, bool>? alternative = null
+    )
     {
         string? rejection = map is null ? null : CertificateValidator.GetRefusalReason(caller.Credential, map);
-        rejection ??= caller.User is null ? null
+        rejection ??=
+            caller.User is null ? null
             : map is null ? "the cluster has not been initialized yet"
             : MonCaps.GetActAsDenial(map, caller.Via, caller.Name.ToString());
         if (rejection is not null || caller.Name.Type != EntityType.Client)
@@ -89,32 +120,41 @@ internal static class RpcAuthorizer
         }
 
         string entityName = caller.Name.ToString();
-        string text = map is not null ? ClientCaps.Get(map, entityName).Mon : entityName == ClientCaps.Administrator ? "allow *" : "";
+        string text =
+            map is not null ? ClientCaps.Get(map, entityName).Mon
+            : entityName == ClientCaps.Administrator ? "allow *"
+            : "";
         MonCaps caps = MonCaps.Parse(text);
         return caps.Allows(required) || alternative?.Invoke(caps) == true
             ? null
             : $"{entityName} has mon capabilities '{text}', but this operation requires '{FormatAccess(required)}'";
     }
 
-    /// <summary>Terminates a stream if its certificate was revoked or its client lost the capability after it was opened.</summary>
-    /// <param name="isMapStream">Whether it is a stream of maps, which some clients can read without general read access.</param>
+    /// <summary>
+    /// Terminates a stream if its certificate was revoked or its client lost the capability after it was opened.
+    /// </summary>
+    /// <param name="isMapStream">
+    /// Whether it is a stream of maps, which some clients can read without general read access.
+    /// </param>
     public static void Reauthorize(RpcCaller caller, OsdMap? map, bool isMapStream)
     {
-        string? denial = caller.Name.Type == EntityType.Client
-            ? GetDenialReason(caller, map, Access.Read, caps => isMapStream && caps.CanReadMaps)
-            : caller.Credential.GetRevocationReason(map);
+        string? denial =
+            caller.Name.Type == EntityType.Client
+                ? GetDenialReason(caller, map, Access.Read, caps => isMapStream && caps.CanReadMaps)
+                : caller.Credential.GetRevocationReason(map);
         if (denial is { } reason)
         {
             throw CreateDeniedException(caller, map, reason);
         }
     }
 
-    private static string FormatAccess(Access required) => required switch
-    {
-        Access.All => "allow *",
-        Access.Read => "allow r",
-        _ => "allow rw",
-    };
+    private static string FormatAccess(Access required) =>
+        required switch
+        {
+            Access.All => "allow *",
+            Access.Read => "allow r",
+            _ => "allow rw",
+        };
 
     public static void RequireFsid(Guid expected, Google.Protobuf.ByteString actual)
     {
@@ -124,8 +164,10 @@ internal static class RpcAuthorizer
                 new Status(
                     StatusCode.FailedPrecondition,
                     $"cluster mismatch: this monitor belongs to cluster {expected}, "
-                    + $"but the caller belongs to {State.WireGuid.Read(actual)}"),
-                ErrorCode.WrongCluster.ToTrailers());
+                        + $"but the caller belongs to {State.WireGuid.Read(actual)}"
+                ),
+                ErrorCode.WrongCluster.ToTrailers()
+            );
         }
     }
 }

@@ -4,7 +4,9 @@ using Cairn.Monitor.State.Health;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>The problems that services report to the leader. They repeat their reports, so a new leader needs no state.</summary>
+/// <summary>
+/// The problems that services report to the leader. They repeat their reports, so a new leader needs no state.
+/// </summary>
 internal sealed class ServiceProblemRegistry(TimeProvider time)
 {
     /// <summary>The limit is per client, so that one cannot hide the reports of another.</summary>
@@ -19,7 +21,12 @@ internal sealed class ServiceProblemRegistry(TimeProvider time)
         lock (_reports)
         {
             RemoveObsolete();
-            return [.. _reports.OrderBy(static r => r.Key).Select(r => new ServiceReport(r.Key.Client, r.Key.Instance, r.Value.Problems))];
+            return
+            [
+                .. _reports
+                    .OrderBy(static r => r.Key)
+                    .Select(r => new ServiceReport(r.Key.Client, r.Key.Instance, r.Value.Problems)),
+            ];
         }
     }
 
@@ -39,9 +46,12 @@ internal sealed class ServiceProblemRegistry(TimeProvider time)
     }
 
     /// <summary>The text reaches the terminals of administrators.</summary>
-    private static string Sanitize(string text) => string.Concat(text.Take(MaxLength).Select(static c => c is < ' ' or > '~' ? '?' : c));
+    private static string Sanitize(string text) =>
+        string.Concat(text.Take(MaxLength).Select(static c => c is < ' ' or > '~' ? '?' : c));
 
-    private void RemoveObsolete() => _reports
-        .Where(r => time.GetElapsedTime(r.Value.Timestamp).TotalMilliseconds > ServiceReport.LifetimeMs)
-        .ToList().ForEach(report => _reports.Remove(report.Key));
+    private void RemoveObsolete() =>
+        _reports
+            .Where(r => time.GetElapsedTime(r.Value.Timestamp).TotalMilliseconds > ServiceReport.LifetimeMs)
+            .ToList()
+            .ForEach(report => _reports.Remove(report.Key));
 }

@@ -14,8 +14,14 @@ namespace Cairn.Monitor.Service;
 
 /// <summary>Handles cluster status queries on the leader.</summary>
 internal sealed class StatusRpcHandler(
-    RaftNode node, StateFeed feed, LeaderState leaderState, MonitorSettingsProvider settings, MonStatRpcHandler monitors,
-    HealthReportBuilder health, Volumes.VolumeRpcHandler volumes)
+    RaftNode node,
+    StateFeed feed,
+    LeaderState leaderState,
+    MonitorSettingsProvider settings,
+    MonStatRpcHandler monitors,
+    HealthReportBuilder health,
+    Volumes.VolumeRpcHandler volumes
+)
 {
     // OSDs send full reports to a new leader within one or two report intervals.
     private const long ReportGraceMs = 10_000;
@@ -23,8 +29,13 @@ internal sealed class StatusRpcHandler(
     /// <summary>Whether this monitor became the leader too recently to have received all reports.</summary>
     public bool IsProvisional => leaderState.LeaderForMs < ReportGraceMs;
 
-    /// <param name="caller">The caller and the expiry of its certificate, or 0 if it did not send one. Used for a health check.</param>
-    public async Task<StatusReply> GetStatusAsync((string Name, long EndsUnixMs) caller, CancellationToken cancellationToken)
+    /// <param name="caller">
+    /// The caller and the expiry of its certificate, or 0 if it did not send one. Used for a health check.
+    /// </param>
+    public async Task<StatusReply> GetStatusAsync(
+        (string Name, long EndsUnixMs) caller,
+        CancellationToken cancellationToken
+    )
     {
         await ConfirmLeadershipAsync(cancellationToken);
         (MonitorState state, OsdMap map) = GetCurrentState();
@@ -50,7 +61,9 @@ internal sealed class StatusRpcHandler(
             ObjectCopies = summary.Copies,
         };
         reply.Flags.AddRange(OsdMapFlagNames.GetNames(map.Flags));
-        reply.PgStates.AddRange(summary.States.Select(s => new StatusReply.Types.StateCount { State = s.Key, Pgs = s.Value }));
+        reply.PgStates.AddRange(
+            summary.States.Select(s => new StatusReply.Types.StateCount { State = s.Key, Pgs = s.Value })
+        );
         foreach (HealthCheck check in reply.Health.Checks)
         {
             check.Detail.Clear();
@@ -62,7 +75,10 @@ internal sealed class StatusRpcHandler(
 
     /// <inheritdoc cref="GetStatusAsync"/>
     public async Task<HealthReport> GetHealthAsync(
-        bool detail, CancellationToken cancellationToken, (string Name, long EndsUnixMs) caller = default)
+        bool detail,
+        CancellationToken cancellationToken,
+        (string Name, long EndsUnixMs) caller = default
+    )
     {
         await ConfirmLeadershipAsync(cancellationToken);
         (MonitorState state, OsdMap map) = GetCurrentState();
@@ -98,7 +114,11 @@ internal sealed class StatusRpcHandler(
         await ConfirmLeadershipAsync(cancellationToken);
         (MonitorState state, OsdMap map) = GetCurrentState();
         return LoadReplyBuilder.Build(
-            map, leaderState.ReadStats((stats, now) => stats.GetClientLoads(map, now).ToArray()), volumes.GetLoads(state), rows);
+            map,
+            leaderState.ReadStats((stats, now) => stats.GetClientLoads(map, now).ToArray()),
+            volumes.GetLoads(state),
+            rows
+        );
     }
 
     public async Task<AutoscaleStatusReply> GetAutoscaleStatusAsync(CancellationToken cancellationToken)
@@ -107,17 +127,20 @@ internal sealed class StatusRpcHandler(
         (_, OsdMap map) = GetCurrentState();
         AutoscaleStatusReply reply = new();
         reply.Pools.AddRange(
-            AutoscalerTask.GetPlans(map, leaderState, settings.Current).Select(static plan => new AutoscaleStatusReply.Types.Pool
-        {
-            Name = plan.Pool.Name,
-            Enabled = PoolOptions.IsAutoscaled(plan.Pool),
-            Bytes = plan.Bytes,
-            PgNum = plan.Pool.PgNum,
-            TargetPgNum = plan.TargetPgNum,
-            Reason = plan.Reason,
-            NextPgNum = plan.NextPgNum,
-            WaitReason = plan.WaitReason ?? "",
-        }));
+            AutoscalerTask
+                .GetPlans(map, leaderState, settings.Current)
+                .Select(static plan => new AutoscaleStatusReply.Types.Pool
+                {
+                    Name = plan.Pool.Name,
+                    Enabled = PoolOptions.IsAutoscaled(plan.Pool),
+                    Bytes = plan.Bytes,
+                    PgNum = plan.Pool.PgNum,
+                    TargetPgNum = plan.TargetPgNum,
+                    Reason = plan.Reason,
+                    NextPgNum = plan.NextPgNum,
+                    WaitReason = plan.WaitReason ?? "",
+                })
+        );
         return reply;
     }
 
@@ -130,7 +153,14 @@ internal sealed class StatusRpcHandler(
         GetConfigReply reply = new();
         foreach ((ConfigKey key, string value) in CentralOptionResolver.GetOptionsForEntity(feed.State.Config, entity))
         {
-            reply.Options.Add(new GetConfigReply.Types.Option { Section = key.Section, Name = key.Name, Value = value });
+            reply.Options.Add(
+                new GetConfigReply.Types.Option
+                {
+                    Section = key.Section,
+                    Name = key.Name,
+                    Value = value,
+                }
+            );
         }
 
         reply.Digest = CentralOptionResolver.ComputeDigest(feed.State.Config, entity);
@@ -156,7 +186,11 @@ internal sealed class StatusRpcHandler(
 
     private static bool MatchesFilter(PgDumpRequest request, PgView view) =>
         (!request.HasPool || request.Pool == view.Pg.Pool)
-        && (!request.HasOsd || view.Mapping.Acting.Contains(new OsdId(request.Osd)) || view.Mapping.Up.Contains(new OsdId(request.Osd)))
+        && (
+            !request.HasOsd
+            || view.Mapping.Acting.Contains(new OsdId(request.Osd))
+            || view.Mapping.Up.Contains(new OsdId(request.Osd))
+        )
         && request.States.All(view.State.Split('+').Contains)
         && (request.Pgs.Count == 0 || request.Pgs.Contains(view.Pg.ToString()));
 

@@ -11,10 +11,16 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.Volumes;
 
 /// <summary>
-/// Loads one pool's catalog from its volume directory, or saves it there. Every write is conditional on the version entry, so a former
-/// leader cannot overwrite what its successor has saved.
+/// Loads one pool's catalog from its volume directory, or saves it there. Every write is conditional on the version
+/// entry, so a former leader cannot overwrite what its successor has saved.
 /// </summary>
-internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool, RaftNode node, Proposer proposer, StateFeed feed)
+internal sealed class VolumeDirectorySynchronizer(
+    CairnClient client,
+    long pool,
+    RaftNode node,
+    Proposer proposer,
+    StateFeed feed
+)
 {
     private const int PageEntries = 1000;
     private const int BatchEntries = 500;
@@ -31,13 +37,17 @@ internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool,
     {
         MonitorState state = feed.State;
         await client.ConnectAsync(stop);
-        await client.WaitForEpochAsync(state.Epoch.Value, stop); // OSDs then reject the writes of clients before they serve our reads.
+
+        // OSDs then reject the writes of clients before they serve our reads.
+        await client.WaitForEpochAsync(state.Epoch.Value, stop);
         PoolContext context = client.OpenPool(pool);
         try
         {
-            await (state.Volumes.Pools.GetValueOrDefault(pool) is { IsLoaded: true }
-                ? SaveAsync(context, stop)
-                : LoadAsync(context, state, stop));
+            await (
+                state.Volumes.Pools.GetValueOrDefault(pool) is { IsLoaded: true }
+                    ? SaveAsync(context, stop)
+                    : LoadAsync(context, state, stop)
+            );
         }
         catch
         {
@@ -51,10 +61,14 @@ internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool,
         Dictionary<string, byte[]> entries = [];
         try
         {
-            for (OmapPage page = new([], More: true); page.More;)
+            for (OmapPage page = new([], More: true); page.More; )
             {
                 page = await context.GetOmapRangeAsync(
-                    VolumeDirectory.ObjectName, page.Entries.Count == 0 ? null : page.Entries[^1].Key, PageEntries, stop);
+                    VolumeDirectory.ObjectName,
+                    page.Entries.Count == 0 ? null : page.Entries[^1].Key,
+                    PageEntries,
+                    stop
+                );
                 foreach ((string key, byte[] value) in page.Entries)
                 {
                     entries[key] = value;
@@ -76,14 +90,24 @@ internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool,
         Dictionary<string, byte[]> entries = await ReadAllAsync(context, stop);
         IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool, entries);
         PoolCatalog? own = state.Volumes.Pools.GetValueOrDefault(pool);
-        if (!map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog) && (volumes.Count > 0 || CatalogLoader.HasVolumeState(map, pool)))
+        if (
+            !map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog)
+            && (volumes.Count > 0 || CatalogLoader.HasVolumeState(map, pool))
+        )
         {
             await ProposeAsync(new Change { CatalogFreeze = new CatalogFreeze { Pool = pool } }, stop);
             return; // Clients may have changed the directory before it was frozen.
         }
 
         CatalogLoader.DropUntrustedParents(map, pool, own, volumes);
-        foreach (Change change in CatalogLoader.CreateChanges(pool, own, volumes, entries.GetValueOrDefault(VolumeDirectory.VersionKey)))
+        foreach (
+            Change change in CatalogLoader.CreateChanges(
+                pool,
+                own,
+                volumes,
+                entries.GetValueOrDefault(VolumeDirectory.VersionKey)
+            )
+        )
         {
             await ProposeAsync(change, stop);
         }
@@ -92,14 +116,20 @@ internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool,
     private async Task SaveAsync(PoolContext context, CancellationToken stop)
     {
         PoolCatalog? current = feed.State.Volumes.Pools.GetValueOrDefault(pool);
-        (IReadOnlyDictionary<string, byte[]?>? changes, byte[] expected) =
-            _saved is { } saved ? (current?.GetDirectoryChanges(saved), VolumeDirectory.EncodeVersion(saved.Version)) : (null, []);
+        (IReadOnlyDictionary<string, byte[]?>? changes, byte[] expected) = _saved is { } saved
+            ? (current?.GetDirectoryChanges(saved), VolumeDirectory.EncodeVersion(saved.Version))
+            : (null, []);
         if (changes is null)
         {
             Dictionary<string, byte[]> stored = await ReadAllAsync(context, stop);
-            await node.ConfirmLeadershipAsync(stop); // What has just been read cannot be newer than this monitor's state.
+
+            // What has just been read cannot be newer than this monitor's state.
+            await node.ConfirmLeadershipAsync(stop);
             current = feed.State.Volumes.Pools.GetValueOrDefault(pool);
-            (changes, expected) = (current?.GetDirectoryChanges(stored), stored.GetValueOrDefault(VolumeDirectory.VersionKey) ?? []);
+            (changes, expected) = (
+                current?.GetDirectoryChanges(stored),
+                stored.GetValueOrDefault(VolumeDirectory.VersionKey) ?? []
+            );
         }
 
         if (current is null || changes is null)
@@ -107,22 +137,27 @@ internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool,
             return; // The pool has been removed.
         }
 
-        // Removals come last, so that an interrupted save never leaves a volume without a record. The version entry completes the save.
+        // Removals come last, so that an interrupted save never leaves a volume without a record. The version entry
+        // completes the save.
         Queue<KeyValuePair<string, byte[]?>> pending = new(
-            changes.OrderBy(static c => c.Value is null)
-                .Append(new(VolumeDirectory.VersionKey, VolumeDirectory.EncodeVersion(current.Version))));
+            changes
+                .OrderBy(static c => c.Value is null)
+                .Append(new(VolumeDirectory.VersionKey, VolumeDirectory.EncodeVersion(current.Version)))
+        );
         while (pending.Count > 0)
         {
             List<KeyValuePair<string, byte[]?>> batch = [];
-            for (int bytes = 0; bytes < BatchBytes && batch.Count < BatchEntries && pending.TryDequeue(out var next);)
+            for (int bytes = 0; bytes < BatchBytes && batch.Count < BatchEntries && pending.TryDequeue(out var next); )
             {
                 batch.Add(next);
                 bytes += next.Key.Length + (next.Value?.Length ?? 0);
             }
 
-            IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> updates =
-                batch.Where(static c => c.Value is not null).Select(static c => KeyValuePair.Create(c.Key, (ReadOnlyMemory<byte>)c.Value));
-            ObjectOperation write = new ObjectOperation().Create(exclusive: false)
+            IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> updates = batch
+                .Where(static c => c.Value is not null)
+                .Select(static c => KeyValuePair.Create(c.Key, (ReadOnlyMemory<byte>)c.Value));
+            ObjectOperation write = new ObjectOperation()
+                .Create(exclusive: false)
                 .CompareOmap(VolumeDirectory.VersionKey, ValueComparison.Equal, expected)
                 .SetOmap(updates)
                 .RemoveOmapKeys(batch.Where(static c => c.Value is null).Select(static c => c.Key));

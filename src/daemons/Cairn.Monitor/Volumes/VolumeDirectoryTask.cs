@@ -9,15 +9,27 @@ using Cairn.Monitor.State.Volumes;
 namespace Cairn.Monitor.Volumes;
 
 /// <summary>
-/// Keeps the volume directory of every pool synchronized with the catalog while this monitor is the leader. Each pool has its own task, so
-/// a PG that is down affects only its pool. Commands never depend on the directory: it is a backup for the loss of all monitors.
+/// Keeps the volume directory of every pool synchronized with the catalog while this monitor is the leader. Each pool
+/// has its own task, so a PG that is down affects only its pool. Commands never depend on the directory: it is a backup
+/// for the loss of all monitors.
 /// </summary>
 /// <param name="createClient">Creates the client for the OSDs. It is called only if a pool has volumes.</param>
-/// <param name="hasLostHistory">Whether the OSDs have shown that these monitors were rolled back. If so, nothing is saved.</param>
+/// <param name="hasLostHistory">
+/// Whether the OSDs have shown that these monitors were rolled back. If so, nothing is saved.
+/// </param>
 internal sealed class VolumeDirectoryTask(
-    RaftNode node, Proposer proposer, StateFeed feed, Func<CairnClient> createClient, Func<bool> hasLostHistory, TimeProvider time)
+    RaftNode node,
+    Proposer proposer,
+    StateFeed feed,
+    Func<CairnClient> createClient,
+    Func<bool> hasLostHistory,
+    TimeProvider time
+)
 {
-    /// <summary>How long a command waits for the backup before it is acknowledged anyway. A persistent lag raises a health check.</summary>
+    /// <summary>
+    /// How long a command waits for the backup before it is acknowledged anyway. A persistent lag raises a health
+    /// check.
+    /// </summary>
     private static readonly TimeSpan SaveTimeout = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
@@ -50,18 +62,28 @@ internal sealed class VolumeDirectoryTask(
         MonitorState state = feed.State;
         lock (_gate)
         {
-            foreach (long ended in _workers.Keys.Where(p => !state.Map!.Pools.ContainsKey(p) && _workers[p].Running.IsCompleted).ToArray())
+            foreach (
+                long ended in _workers
+                    .Keys.Where(p => !state.Map!.Pools.ContainsKey(p) && _workers[p].Running.IsCompleted)
+                    .ToArray()
+            )
             {
                 _workers.Remove(ended);
             }
 
-            foreach (Pool pool in state.Map?.VolumeFences is null || _stopping.IsCancellationRequested ? [] : state.Map.Pools.Values)
+            foreach (
+                Pool pool in state.Map?.VolumeFences is null || _stopping.IsCancellationRequested
+                    ? []
+                    : state.Map.Pools.Values
+            )
             {
                 Worker? worker = _workers.GetValueOrDefault(pool.Id);
                 if (worker is not { Running.IsCompleted: false } && HasWork(state, pool.Id, worker?.Directory))
                 {
                     _client ??= createClient();
-                    _workers[pool.Id] = worker ??= new Worker(new VolumeDirectorySynchronizer(_client, pool.Id, node, proposer, feed));
+                    _workers[pool.Id] = worker ??= new Worker(
+                        new VolumeDirectorySynchronizer(_client, pool.Id, node, proposer, feed)
+                    );
                     (worker.Since, worker.Error) = (time.GetTimestamp(), null);
                     worker.Running = Task.Run(() => SynchronizeAsync(pool.Id, worker));
                 }
@@ -81,7 +103,12 @@ internal sealed class VolumeDirectoryTask(
             Wake();
             lock (_gate)
             {
-                if (claimed.All(p => _workers.GetValueOrDefault(p)?.Directory.SavedVersion >= catalog.Pools.GetValueOrDefault(p)?.Version))
+                if (
+                    claimed.All(p =>
+                        _workers.GetValueOrDefault(p)?.Directory.SavedVersion
+                        >= catalog.Pools.GetValueOrDefault(p)?.Version
+                    )
+                )
                 {
                     return;
                 }
@@ -99,13 +126,22 @@ internal sealed class VolumeDirectoryTask(
             return
             [
                 .. from worker in _workers
-                   let pool = state.Map!.Pools.GetValueOrDefault(worker.Key)
-                   where pool is not null && !worker.Value.Running.IsCompleted && time.GetElapsedTime(worker.Value.Since) > WarningDelay
-                   select (state.Volumes.Pools.GetValueOrDefault(pool.Id) is { IsLoaded: true }
-                           ? $"recent changes to the volumes of pool '{pool.Name}' would not survive the loss of all monitors"
-                           : $"the volumes of pool '{pool.Name}' cannot be opened, and no snapshot of a volume can be removed")
-                       + ": " + (worker.Value.Error ?? "the PG that stores the backup of the volume catalog is unavailable, full or "
-                            + $"paused; run 'cairn osd map {pool.Name} volumes' to identify the PG"),
+                let pool = state.Map!.Pools.GetValueOrDefault(worker.Key)
+                where
+                    pool is not null
+                    && !worker.Value.Running.IsCompleted
+                    && time.GetElapsedTime(worker.Value.Since) > WarningDelay
+                select (
+                    state.Volumes.Pools.GetValueOrDefault(pool.Id) is { IsLoaded: true }
+                        ? $"recent changes to the volumes of pool '{pool.Name}' would not survive the loss of all monitors"
+                        : $"the volumes of pool '{pool.Name}' cannot be opened, and no snapshot of a volume can be removed"
+                )
+                    + ": "
+                    + (
+                        worker.Value.Error
+                        ?? "the PG that stores the backup of the volume catalog is unavailable, full or "
+                            + $"paused; run 'cairn osd map {pool.Name} volumes' to identify the PG"
+                    ),
             ];
         }
     }
@@ -114,9 +150,14 @@ internal sealed class VolumeDirectoryTask(
         state.Map!.Pools.GetValueOrDefault(pool)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true;
 
     private bool HasWork(MonitorState state, long pool, VolumeDirectorySynchronizer? directory) =>
-        node.IsLeader && !hasLostHistory() && !_stopping.IsCancellationRequested && state.Map!.Pools.ContainsKey(pool)
-        && (state.Volumes.Pools.GetValueOrDefault(pool) is not { IsLoaded: true } catalog
-            || (IsClaimed(state, pool) && directory?.SavedVersion != catalog.Version));
+        node.IsLeader
+        && !hasLostHistory()
+        && !_stopping.IsCancellationRequested
+        && state.Map!.Pools.ContainsKey(pool)
+        && (
+            state.Volumes.Pools.GetValueOrDefault(pool) is not { IsLoaded: true } catalog
+            || (IsClaimed(state, pool) && directory?.SavedVersion != catalog.Version)
+        );
 
     private async Task SynchronizeAsync(long pool, Worker worker)
     {
@@ -126,13 +167,17 @@ internal sealed class VolumeDirectoryTask(
             {
                 await worker.Directory.RunOnceAsync(_stopping.Token);
                 (worker.Since, worker.Error) = (time.GetTimestamp(), null);
-                Interlocked.Exchange(ref _progress, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+                Interlocked
+                    .Exchange(ref _progress, new(TaskCreationOptions.RunContinuationsAsynchronously))
+                    .SetResult();
             }
             catch (Exception e)
             {
-                // The backup must not stop the monitor, whatever the directory contains. A persistent error raises a health check.
+                // The backup must not stop the monitor, whatever the directory contains. A persistent error raises a
+                // health check.
                 worker.Error = e.Message;
-                await Task.Delay(RetryDelay, time, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(RetryDelay, time, _stopping.Token)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
 

@@ -10,13 +10,22 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.Volumes;
 
-/// <summary>Handles volume commands on the leader, and serializes the calls to its <see cref="VolumeService"/>.</summary>
-internal sealed class VolumeRpcHandler(RaftNode node, Proposer proposer, StateFeed feed, VolumeDirectoryTask directories, TimeProvider time)
+/// <summary>
+/// Handles volume commands on the leader, and serializes the calls to its <see cref="VolumeService"/>.
+/// </summary>
+internal sealed class VolumeRpcHandler(
+    RaftNode node,
+    Proposer proposer,
+    StateFeed feed,
+    VolumeDirectoryTask directories,
+    TimeProvider time
+)
 {
     private readonly Lock _gate = new();
     private readonly VolumeService _service = new();
 
-    public IReadOnlyList<(VolumeKey Volume, string Reason)> BlockedVolumes => WithService(static service => service.GetBlockedVolumes());
+    public IReadOnlyList<(VolumeKey Volume, string Reason)> BlockedVolumes =>
+        WithService(static service => service.GetBlockedVolumes());
 
     public IReadOnlyList<string> CatalogProblems => directories.GetProblems();
 
@@ -27,7 +36,10 @@ internal sealed class VolumeRpcHandler(RaftNode node, Proposer proposer, StateFe
     {
         VolumeCommand command = envelope.Volume;
         bool isQuery = VolumeService.IsQuery(command);
-        if ((isQuery && VolumeService.NeedsReadBarrier(command)) || VolumeService.CheckHistory(feed.State, command) is not null)
+        if (
+            (isQuery && VolumeService.NeedsReadBarrier(command))
+            || VolumeService.CheckHistory(feed.State, command) is not null
+        )
         {
             await node.ConfirmLeadershipAsync(cancellationToken);
         }
@@ -42,7 +54,10 @@ internal sealed class VolumeRpcHandler(RaftNode node, Proposer proposer, StateFe
             return WithService(service => service.Answer(feed.State, sender.Entity, command, time.GetMonotonicMs()));
         }
 
-        ChangeResult result = await proposer.ProposeAsync(new Change { Command = envelope, Sender = sender }, cancellationToken);
+        ChangeResult result = await proposer.ProposeAsync(
+            new Change { Command = envelope, Sender = sender },
+            cancellationToken
+        );
         CommandResult reply = VolumeService.Complete(feed.State, sender.Entity, command, result.ToWire());
         if (result.Status == CommandStatus.Ok && command is { Open: null, Close: null, SnapshotCreate: null })
         {
@@ -61,7 +76,9 @@ internal sealed class VolumeRpcHandler(RaftNode node, Proposer proposer, StateFe
         }
     }
 
-    /// <summary>Returns the changes that are due, and starts loading or saving the volume directories that need it.</summary>
+    /// <summary>
+    /// Returns the changes that are due, and starts loading or saving the volume directories that need it.
+    /// </summary>
     public IReadOnlyList<Change> Evaluate(MonitorState state)
     {
         directories.Wake();

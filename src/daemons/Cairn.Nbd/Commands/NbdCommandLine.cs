@@ -14,7 +14,9 @@ namespace Cairn.Nbd.Commands;
 /// <summary>The command line of <c>cairn-nbd</c>.</summary>
 internal static class NbdCommandLine
 {
-    /// <summary>EX_CONFIG. The unit is not restarted, which would repeat the instructions in its log ten times per second.</summary>
+    /// <summary>
+    /// EX_CONFIG. The unit is not restarted, which would repeat the instructions in its log ten times per second.
+    /// </summary>
     private const int NoRestartExitCode = 78;
 
     /// <summary>The server normally stops sooner. If it does not, the caller should not have to wait forever.</summary>
@@ -34,13 +36,15 @@ internal static class NbdCommandLine
 
     private static readonly Option<string> Id = new("--id")
     {
-        Description = $"Authenticate with the certificate of client.ID. '{HostIdentity.Placeholder}' selects client.HOSTNAME.",
+        Description =
+            $"Authenticate with the certificate of client.ID. '{HostIdentity.Placeholder}' selects client.HOSTNAME.",
         DefaultValueFactory = static _ => "admin",
     };
 
     private static readonly Option<string[]> Sockets = new("--socket")
     {
-        Description = "Listen on a Unix socket. Can be repeated. Default: /run/cairn.sock for root, "
+        Description =
+            "Listen on a Unix socket. Can be repeated. Default: /run/cairn.sock for root, "
             + "and $XDG_RUNTIME_DIR/cairn.sock or ~/.cairn.sock for other users.",
         HelpName = "PATH",
     };
@@ -51,7 +55,10 @@ internal static class NbdCommandLine
         HelpName = "ADDRESS:PORT",
     };
 
-    private static readonly Option<bool> ReadOnly = new("--read-only") { Description = "Export all volumes read-only." };
+    private static readonly Option<bool> ReadOnly = new("--read-only")
+    {
+        Description = "Export all volumes read-only.",
+    };
     private static readonly Option<bool> Shared = new("--shared")
     {
         Description =
@@ -60,13 +67,15 @@ internal static class NbdCommandLine
 
     private static readonly Option<bool> Attach = new("--attach")
     {
-        Description = "Allow volumes to be attached to this host as block devices with 'cairn volume attach'. Requires root privileges.",
+        Description =
+            "Allow volumes to be attached to this host as block devices with 'cairn volume attach'. Requires root privileges.",
     };
 
     private static readonly Option<bool> Tls = new("--tls") { Description = "Require TLS for local clients as well." };
     private static readonly Option<bool> AllowAllLocalUsers = new("--allow-all-local-users")
     {
-        Description = "Accept plain TCP on loopback addresses. Every local user can then read and write all exported volumes.",
+        Description =
+            "Accept plain TCP on loopback addresses. Every local user can then read and write all exported volumes.",
     };
 
     private static readonly Option<string[]> Set = new("--set")
@@ -76,7 +85,8 @@ internal static class NbdCommandLine
 
     private static readonly Option<bool> Json = new("--json")
     {
-        Description = "Print the listening addresses as JSON when the server is ready. Fatal errors are also printed as JSON.",
+        Description =
+            "Print the listening addresses as JSON when the server is ready. Fatal errors are also printed as JSON.",
     };
 
     /// <param name="driver">See <see cref="NbdOptions.Driver"/>.</param>
@@ -84,57 +94,92 @@ internal static class NbdCommandLine
     {
         RootCommand root = new("Export Cairn volumes as block devices over the NBD protocol.")
         {
-            Volumes, Conf, Id, Sockets, Addresses, Attach, ReadOnly, Shared, Tls, AllowAllLocalUsers, Set, Json,
+            Volumes,
+            Conf,
+            Id,
+            Sockets,
+            Addresses,
+            Attach,
+            ReadOnly,
+            Shared,
+            Tls,
+            AllowAllLocalUsers,
+            Set,
+            Json,
         };
-        root.SetAction(async (parsed, stopping) =>
-        {
-            try
+        root.SetAction(
+            async (parsed, stopping) =>
             {
-                string? id = parsed.GetValue(Id) == HostIdentity.Placeholder ? SelectHostIdentity(parsed) : parsed.GetValue(Id);
-                NbdOptions options = new()
+                try
                 {
-                    Config = LoadConfig(parsed, id),
-                    Volumes = [.. (parsed.GetValue(Volumes) ?? []).Select(ParseVolume)],
-                    Sockets = [.. (parsed.GetValue(Sockets) ?? []).Select(KernelPath.ResolveParents)],
-                    Addresses = [.. (parsed.GetValue(Addresses) ?? []).Select(HostPort.Parse)],
-                    AllowsAttach = parsed.GetValue(Attach),
-                    Driver = driver ?? new KernelNbdDriver(),
-                    IsReadOnly = parsed.GetValue(ReadOnly),
-                    IsShared = parsed.GetValue(Shared),
-                    Tls = new TlsPolicy(parsed.GetValue(Tls), parsed.GetValue(AllowAllLocalUsers)),
-                    OnReady = parsed.GetValue(Json) ? list => parsed.InvocationConfiguration.Output.WriteLine(FormatReady(list)) : null,
-                };
-                await ServeCommand.RunAsync(options, stopping);
-                return 0;
+                    string? id =
+                        parsed.GetValue(Id) == HostIdentity.Placeholder
+                            ? SelectHostIdentity(parsed)
+                            : parsed.GetValue(Id);
+                    NbdOptions options = new()
+                    {
+                        Config = LoadConfig(parsed, id),
+                        Volumes = [.. (parsed.GetValue(Volumes) ?? []).Select(ParseVolume)],
+                        Sockets = [.. (parsed.GetValue(Sockets) ?? []).Select(KernelPath.ResolveParents)],
+                        Addresses = [.. (parsed.GetValue(Addresses) ?? []).Select(HostPort.Parse)],
+                        AllowsAttach = parsed.GetValue(Attach),
+                        Driver = driver ?? new KernelNbdDriver(),
+                        IsReadOnly = parsed.GetValue(ReadOnly),
+                        IsShared = parsed.GetValue(Shared),
+                        Tls = new TlsPolicy(parsed.GetValue(Tls), parsed.GetValue(AllowAllLocalUsers)),
+                        OnReady = parsed.GetValue(Json)
+                            ? list => parsed.InvocationConfiguration.Output.WriteLine(FormatReady(list))
+                            : null,
+                    };
+                    await ServeCommand.RunAsync(options, stopping);
+                    return 0;
+                }
+                catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+                {
+                    return 0;
+                }
+                catch (Exception e)
+                    when (e
+                            is ConfigException
+                                or IdentityException
+                                or MonitorException
+                                or IOException
+                                or FormatException
+                                or UnauthorizedAccessException
+                    )
+                {
+                    ErrorCode code = CairnException.GetErrorCode(e);
+                    await parsed.InvocationConfiguration.Error.WriteLineAsync(
+                        parsed.GetValue(Json)
+                            ? $"{{\"code\":{Quote(code.GetName())},\"message\":{Quote(e.Message)}}}"
+                            : code.Format($"cairn-nbd: {e.Message}")
+                    );
+                    return e is ConfigException { Code: ErrorCode.CertificateInvalid } ? NoRestartExitCode : 1;
+                }
             }
-            catch (OperationCanceledException) when (stopping.IsCancellationRequested)
-            {
-                return 0;
-            }
-            catch (Exception e) when (e is ConfigException or IdentityException or MonitorException
-                or IOException or FormatException or UnauthorizedAccessException)
-            {
-                ErrorCode code = CairnException.GetErrorCode(e);
-                await parsed.InvocationConfiguration.Error.WriteLineAsync(parsed.GetValue(Json)
-                    ? $"{{\"code\":{Quote(code.GetName())},\"message\":{Quote(e.Message)}}}"
-                    : code.Format($"cairn-nbd: {e.Message}"));
-                return e is ConfigException { Code: ErrorCode.CertificateInvalid } ? NoRestartExitCode : 1;
-            }
-        });
+        );
         root.HelpName = "cairn-nbd";
         return root;
     }
 
-    public static string FormatReady(IEnumerable<string> addresses) => $"{{\"listening\":[{string.Join(',', addresses.Select(Quote))}]}}";
+    public static string FormatReady(IEnumerable<string> addresses) =>
+        $"{{\"listening\":[{string.Join(',', addresses.Select(Quote))}]}}";
 
     private static string Quote(string text) => $"\"{JsonEncodedText.Encode(text)}\"";
 
     private static CairnConfig LoadConfig(ParseResult parsed, string? id) =>
-        KnownOptions.LoadConfig(parsed.GetValue(Conf), $"client.{id}", NbdOptions.ParseOverrides(parsed.GetValue(Set) ?? []));
+        KnownOptions.LoadConfig(
+            parsed.GetValue(Conf),
+            $"client.{id}",
+            NbdOptions.ParseOverrides(parsed.GetValue(Set) ?? [])
+        );
 
-    private static string SelectHostIdentity(ParseResult parsed) => HostIdentity.Select(
-        Environment.MachineName, id => File.Exists(Path.Combine(LoadConfig(parsed, id).TlsDirectory, $"client.{id}.key")));
+    private static string SelectHostIdentity(ParseResult parsed) =>
+        HostIdentity.Select(Environment.MachineName, id =>
+            File.Exists(Path.Combine(LoadConfig(parsed, id).TlsDirectory, $"client.{id}.key"))
+        );
 
     private static ExportName ParseVolume(string text) =>
-        ExportName.Parse(text) ?? throw new FormatException($"invalid volume name '{text}': expected POOL/NAME or POOL/NAME:shared");
+        ExportName.Parse(text)
+        ?? throw new FormatException($"invalid volume name '{text}': expected POOL/NAME or POOL/NAME:shared");
 }

@@ -8,12 +8,14 @@ namespace Cairn.Nbd.Commands;
 internal sealed record NbdOptions
 {
     /// <summary>
-    /// The server itself limits the requests in flight for each volume. The client library's limits are lifted, because one stalled volume
-    /// could otherwise block all others. There is no timeout, because a block device has none.
+    /// The server itself limits the requests in flight for each volume. The client library's limits are lifted, because
+    /// one stalled volume could otherwise block all others. There is no timeout, because a block device has none.
     /// </summary>
     private static readonly KeyValuePair<string, string>[] ForcedOptions =
     [
-        new("objecter_inflight_ops", "1000000"), new("objecter_inflight_op_bytes", "64GiB"), new("rados_osd_op_timeout", "0"),
+        new("objecter_inflight_ops", "1000000"),
+        new("objecter_inflight_op_bytes", "64GiB"),
+        new("rados_osd_op_timeout", "0"),
     ];
 
     public required CairnConfig Config { get; init; }
@@ -43,8 +45,14 @@ internal sealed record NbdOptions
 
     /// <exception cref="ConfigException">An override is not of the form NAME=VALUE.</exception>
     public static IEnumerable<KeyValuePair<string, string>> ParseOverrides(IEnumerable<string> pairs) =>
-        pairs.Select(static pair => pair.Split('=', 2) is [var name, var value]
-            ? new KeyValuePair<string, string>(name, value)
-            : throw new ConfigException(ErrorCode.ConfigSyntax, $"invalid --set value '{pair}': expected NAME=VALUE")).Concat(
-                ForcedOptions);
+        pairs
+            .Select(static pair =>
+                pair.Split('=', 2) is [var name, var value]
+                    ? new KeyValuePair<string, string>(name, value)
+                    : throw new ConfigException(
+                        ErrorCode.ConfigSyntax,
+                        $"invalid --set value '{pair}': expected NAME=VALUE"
+                    )
+            )
+            .Concat(ForcedOptions);
 }

@@ -40,8 +40,11 @@ internal static class ServeCommand
             SystemdNotifier systemd = new();
             RequestBudget budget = new(BufferBytes);
             LocalWriterRegistry writers = new();
-            TaskCompletionSource<IDeviceVolumeProvider> connected = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            // Start this before connecting, so that devices can be detached while the cluster is down. Their users may be waiting for that.
+            TaskCompletionSource<IDeviceVolumeProvider> connected = new(
+                TaskCreationOptions.RunContinuationsAsynchronously
+            );
+            // Start this before connecting, so that devices can be detached while the cluster is down. Their users may
+            // be waiting for that.
             await using AttachServer? attachServer = options.AllowsAttach
                 ? await AttachServer.StartAsync(options.Driver, connected.Task, budget, writers, time, logger, stopping)
                 : null;
@@ -51,11 +54,23 @@ internal static class ServeCommand
             }
 
             CairnClientOptions cluster = new(options.Config) { LoggerFactory = logging, Time = time };
-            await using CairnClient client = await ConnectAsync(cluster, retryForever: attachServer is not null, logger, stopping);
+            await using CairnClient client = await ConnectAsync(
+                cluster,
+                retryForever: attachServer is not null,
+                logger,
+                stopping
+            );
             systemd.Notify(ServiceState.Ready);
             options.OnReady?.Invoke(listening.Select(static socket => $"{socket.LocalEndPoint}"));
             ExportManager exportManager = new(
-                client, options.Volumes, options.IsReadOnly, options.IsShared, endpointId, writers, logger);
+                client,
+                options.Volumes,
+                options.IsReadOnly,
+                options.IsShared,
+                endpointId,
+                writers,
+                logger
+            );
             if (attachServer is not null)
             {
                 LocalClientIdSet ids = LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id);
@@ -82,7 +97,10 @@ internal static class ServeCommand
         using EntityIdentity identity = EntityIdentity.Load(options.Config.TlsDirectory, options.Config.Entity);
         foreach (IPEndPoint address in listening.Select(static s => s.LocalEndPoint).OfType<IPEndPoint>())
         {
-            if (options.Tls.IsRequired(address) && !TlsPolicy.CanServe(identity.Certificate, $"{identity.Name}", address.Address))
+            if (
+                options.Tls.IsRequired(address)
+                && !TlsPolicy.CanServe(identity.Certificate, $"{identity.Name}", address.Address)
+            )
             {
                 logger.CertificateLacksAddress($"{address}", $"{identity.Name}", $"{identity.Name}");
             }
@@ -91,12 +109,21 @@ internal static class ServeCommand
 
     /// <returns>The listening sockets, and the paths that were created for them.</returns>
     private static async Task<(List<Socket> Listening, IReadOnlyList<string> Paths)> ListenAsync(
-        NbdOptions options, CancellationToken stopping)
+        NbdOptions options,
+        CancellationToken stopping
+    )
     {
         List<Socket> listening = [.. ListenerSocketFactory.GetSystemdSockets()];
-        IReadOnlyList<string> paths = options.AllowsAttach || options.Sockets.Count + options.Addresses.Count + listening.Count > 0
-            ? options.Sockets
-            : [ListenerSocketFactory.GetDefaultPath(Environment.IsPrivilegedProcess, Environment.GetEnvironmentVariable)];
+        IReadOnlyList<string> paths =
+            options.AllowsAttach || options.Sockets.Count + options.Addresses.Count + listening.Count > 0
+                ? options.Sockets
+                :
+                [
+                    ListenerSocketFactory.GetDefaultPath(
+                        Environment.IsPrivilegedProcess,
+                        Environment.GetEnvironmentVariable
+                    ),
+                ];
         listening.AddRange(paths.Select(ListenerSocketFactory.ListenUnix));
         foreach (HostPort address in options.Addresses)
         {
@@ -108,7 +135,11 @@ internal static class ServeCommand
 
     /// <param name="retryForever">Whether to keep retrying through an outage, however long it lasts.</param>
     private static async Task<CairnClient> ConnectAsync(
-        CairnClientOptions options, bool retryForever, ILogger logger, CancellationToken stopping)
+        CairnClientOptions options,
+        bool retryForever,
+        ILogger logger,
+        CancellationToken stopping
+    )
     {
         while (true)
         {
@@ -127,6 +158,8 @@ internal static class ServeCommand
     {
         logging.SetMinimumLevel(LogLevel.Information);
         logging.AddSystemdConsole(static options => options.TimestampFormat = "yyyy-MM-ddTHH:mm:ss.fff ");
-        logging.Services.Configure<ConsoleLoggerOptions>(static options => options.LogToStandardErrorThreshold = LogLevel.Trace);
+        logging.Services.Configure<ConsoleLoggerOptions>(static options =>
+            options.LogToStandardErrorThreshold = LogLevel.Trace
+        );
     }
 }

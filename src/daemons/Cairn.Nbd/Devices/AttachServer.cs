@@ -9,12 +9,14 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// Attaches volumes as block devices of this host. It accepts requests whether or not the cluster is reachable. Only one process per host
-/// does this.
+/// Attaches volumes as block devices of this host. It accepts requests whether or not the cluster is reachable. Only
+/// one process per host does this.
 /// </summary>
 internal sealed class AttachServer : IAsyncDisposable
 {
-    /// <summary>The file that stores <see cref="LocalClientIdSet"/>. All its parent directories belong to root.</summary>
+    /// <summary>
+    /// The file that stores <see cref="LocalClientIdSet"/>. All its parent directories belong to root.
+    /// </summary>
     public const string ProcessesPath = "/var/lib/cairn-nbd/processes";
 
     /// <summary>The file that lists the frozen file systems, in case this process is killed.</summary>
@@ -38,7 +40,9 @@ internal sealed class AttachServer : IAsyncDisposable
         _devices = devices;
     }
 
-    /// <exception cref="IOException">Another process is already attaching volumes, or a directory is not writable.</exception>
+    /// <exception cref="IOException">
+    /// Another process is already attaching volumes, or a directory is not writable.
+    /// </exception>
     public static async Task<AttachServer> StartAsync(
         INbdDriver driver,
         Task<IDeviceVolumeProvider> cluster,
@@ -46,14 +50,23 @@ internal sealed class AttachServer : IAsyncDisposable
         LocalWriterRegistry writers,
         TimeProvider time,
         ILogger logger,
-        CancellationToken stopping)
+        CancellationToken stopping
+    )
     {
-        Directory.CreateDirectory(RunDirectory, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-        FileStream processLock = await AcquireHostLockAsync(Path.Combine(RunDirectory, "lock"), time, stopping).ConfigureAwait(false);
+        Directory.CreateDirectory(
+            RunDirectory,
+            UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute
+        );
+        FileStream processLock = await AcquireHostLockAsync(Path.Combine(RunDirectory, "lock"), time, stopping)
+            .ConfigureAwait(false);
         DeviceContext deviceContext = new(driver, budget, writers, time, logger, stopping);
         FreezeSession.ThawAfterCrash(FrozenPath);
         DeviceManager devices = new(
-            deviceContext, new DeviceSymlinkManager(deviceContext, LinkDirectory, UdevControlPath), new(RunDirectory), cluster);
+            deviceContext,
+            new DeviceSymlinkManager(deviceContext, LinkDirectory, UdevControlPath),
+            new(RunDirectory),
+            cluster
+        );
         devices.Start();
         string socket = Path.Combine(RunDirectory, "control");
         File.Delete(socket);
@@ -76,10 +89,14 @@ internal sealed class AttachServer : IAsyncDisposable
     }
 
     /// <summary>
-    /// Acquires the host-wide lock, because two processes would take over each other's volumes. It waits for a while, since a process that
-    /// was just killed may not have exited yet.
+    /// Acquires the host-wide lock, because two processes would take over each other's volumes. It waits for a while,
+    /// since a process that was just killed may not have exited yet.
     /// </summary>
-    private static async Task<FileStream> AcquireHostLockAsync(string path, TimeProvider time, CancellationToken cancellationToken)
+    private static async Task<FileStream> AcquireHostLockAsync(
+        string path,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
     {
         using TimeoutSource timeout = new(LockTimeout, time, cancellationToken);
         while (true)
@@ -90,11 +107,15 @@ internal sealed class AttachServer : IAsyncDisposable
             }
             catch (IOException e) when (timeout.IsCancellationRequested)
             {
-                throw new IOException($"another cairn-nbd process is already managing attached volumes on this host: {e.Message}", e);
+                throw new IOException(
+                    $"another cairn-nbd process is already managing attached volumes on this host: {e.Message}",
+                    e
+                );
             }
             catch (IOException)
             {
-                await Task.Delay(PollInterval, time, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(PollInterval, time, timeout.Token)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }

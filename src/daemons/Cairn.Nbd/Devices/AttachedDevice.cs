@@ -5,12 +5,13 @@ using Cairn.Nbd.Serving;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// A volume that is attached as a block device of this host. It serves the kernel's requests over a socket and offers a new socket whenever
-/// that one closes. The kernel accepts the new socket only if the previous one is dead; otherwise it closes it immediately, and another is
-/// offered.
+/// A volume that is attached as a block device of this host. It serves the kernel's requests over a socket and offers a
+/// new socket whenever that one closes. The kernel accepts the new socket only if the previous one is dead; otherwise
+/// it closes it immediately, and another is offered.
 /// </summary>
 /// <remarks>
-/// There is only one socket. With several, the kernel declares a socket dead if a request on it times out, which happens during an outage.
+/// There is only one socket. With several, the kernel declares a socket dead if a request on it times out, which
+/// happens during an outage.
 /// </remarks>
 internal sealed class AttachedDevice
 {
@@ -45,7 +46,8 @@ internal sealed class AttachedDevice
     public long Size => Interlocked.Read(ref _size);
 
     /// <summary>
-    /// The reason why all requests fail, if another host took over the volume while no process was serving this device. Otherwise null.
+    /// The reason why all requests fail, if another host took over the volume while no process was serving this device.
+    /// Otherwise null.
     /// </summary>
     public string? LockLostReason { get; private init; }
 
@@ -59,9 +61,14 @@ internal sealed class AttachedDevice
         : "";
 
     /// <summary>The error code for <see cref="Problem"/>, or null if the device works.</summary>
-    public ErrorCode? Code => IsLockLost ? ErrorCode.VolumeFenced : Export.Volume.WaitReason is null ? null : ErrorCode.Unavailable;
+    public ErrorCode? Code =>
+        IsLockLost ? ErrorCode.VolumeFenced
+        : Export.Volume.WaitReason is null ? null
+        : ErrorCode.Unavailable;
 
-    /// <summary>Completes when serving has stopped, because the device was stopped or removed, or this process is shutting down.</summary>
+    /// <summary>
+    /// Completes when serving has stopped, because the device was stopped or removed, or this process is shutting down.
+    /// </summary>
     public Task Stopped { get; private set; } = Task.CompletedTask;
 
     /// <summary>Completes when this device no longer holds the volume open.</summary>
@@ -72,7 +79,11 @@ internal sealed class AttachedDevice
     /// <param name="sources">The endpoints for <see cref="Handover"/>, if any.</param>
     /// <exception cref="IOException">The kernel rejected the request.</exception>
     public static async Task<AttachedDevice> ConnectAsync(
-        DeviceContext context, DeviceBackendId backend, Export export, params string[] sources)
+        DeviceContext context,
+        DeviceBackendId backend,
+        Export export,
+        params string[] sources
+    )
     {
         AttachedDevice device = new(context, backend, export, sources) { _size = export.Volume.Size };
         (Socket serverEnd, Socket kernelEnd) = SocketPair.Create();
@@ -82,7 +93,8 @@ internal sealed class AttachedDevice
             try
             {
                 NbdDeviceConfig setup = new(backend.ToString(), device._size, backend.IsReadOnly);
-                device.Number = await RunBlockingAsync(() => context.Driver.Connect(setup, kernelEnd)).ConfigureAwait(false);
+                device.Number = await RunBlockingAsync(() => context.Driver.Connect(setup, kernelEnd))
+                    .ConfigureAwait(false);
             }
             catch
             {
@@ -98,9 +110,19 @@ internal sealed class AttachedDevice
     /// <summary>Resumes a device that an earlier process was serving.</summary>
     /// <inheritdoc cref="ConnectAsync" path="/param"/>
     public static AttachedDevice Resume(
-        DeviceContext context, int number, DeviceBackendId backend, Export export, string? lockLostReason, params string[] sources)
+        DeviceContext context,
+        int number,
+        DeviceBackendId backend,
+        Export export,
+        string? lockLostReason,
+        params string[] sources
+    )
     {
-        AttachedDevice device = new(context, backend, export, sources) { Number = number, LockLostReason = lockLostReason };
+        AttachedDevice device = new(context, backend, export, sources)
+        {
+            Number = number,
+            LockLostReason = lockLostReason,
+        };
         device.Stopped = device.RunReconnectLoopAsync(Task.CompletedTask);
         return device;
     }
@@ -116,7 +138,8 @@ internal sealed class AttachedDevice
 
         try
         {
-            await RunBlockingAsync(() => _context.Driver.Resize(Number, Backend.ToString(), size)).ConfigureAwait(false);
+            await RunBlockingAsync(() => _context.Driver.Resize(Number, Backend.ToString(), size))
+                .ConfigureAwait(false);
             Interlocked.Exchange(ref _size, size);
             _context.Logger.DeviceResized(Number, Volume, size);
         }
@@ -129,7 +152,9 @@ internal sealed class AttachedDevice
     /// <summary>Stops serving, even with requests in flight. The caller must then disconnect the device.</summary>
     public void Stop() => _stopping.Cancel();
 
-    /// <summary>Calls the kernel on a separate thread, because the call may wait for the very device that is served here.</summary>
+    /// <summary>
+    /// Calls the kernel on a separate thread, because the call may wait for the very device that is served here.
+    /// </summary>
     public static Task<T> RunBlockingAsync<T>(Func<T> call) =>
         Task.Factory.StartNew(call, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
@@ -139,7 +164,10 @@ internal sealed class AttachedDevice
 
     private async Task RunReconnectLoopAsync(Task serving)
     {
-        using CancellationTokenSource linked = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, _context.Stopping);
+        using CancellationTokenSource linked = CancellationTokenSource.CreateLinkedTokenSource(
+            _stopping.Token,
+            _context.Stopping
+        );
         while (true)
         {
             await serving.ConfigureAwait(false);
@@ -160,13 +188,14 @@ internal sealed class AttachedDevice
                 serving = ServeAsync(serverEnd);
                 using (kernelEnd)
                 {
-                    await RunBlockingAsync(() => _context.Driver.Reconnect(Number, Backend.ToString(), kernelEnd)).ConfigureAwait(false);
+                    await RunBlockingAsync(() => _context.Driver.Reconnect(Number, Backend.ToString(), kernelEnd))
+                        .ConfigureAwait(false);
                 }
             }
             catch (IOException e)
             {
-                // The kernel rejected the request, or this process has too many open files. That is temporary, and I/O on the device blocks
-                // in the meantime.
+                // The kernel rejected the request, or this process has too many open files. That is temporary, and I/O
+                // on the device blocks in the meantime.
                 _context.Logger.DeviceError(Number, Volume, e.Message);
                 pause = ReconnectDelayAfterError;
             }
@@ -186,13 +215,24 @@ internal sealed class AttachedDevice
         using LoopChannel channel = new(socket, loop);
         RequestBudget.Share share = _context.Budget.CreateShare();
         ReplySender sender = new(channel, loop, share.Release);
-        using CancellationTokenSource linked = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, _context.Stopping);
+        using CancellationTokenSource linked = CancellationTokenSource.CreateLinkedTokenSource(
+            _stopping.Token,
+            _context.Stopping
+        );
         Func<Task>? admit = Handover is { } handover ? () => handover.AdmitAsync(linked.Token) : null;
 
-        // Reads also fail once the lock is lost. Otherwise a file system would mix its cached state with the volume's new contents.
+        // Reads also fail once the lock is lost. Otherwise a file system would mix its cached state with the volume's
+        // new contents.
         TransmissionLoop transmission = new(
-            new BufferedChannelReader(channel), sender, Export, default, share, () => !IsLockLost, admit,
-            onFirstIoError: reason => _context.Logger.RequestFailed($"{Export.Volume.Info}", reason));
+            new BufferedChannelReader(channel),
+            sender,
+            Export,
+            default,
+            share,
+            () => !IsLockLost,
+            admit,
+            onFirstIoError: reason => _context.Logger.RequestFailed($"{Export.Volume.Info}", reason)
+        );
         using (_context.Stopping.UnsafeRegister(static s => NbdConnection.ShutdownReceive((Socket)s!), socket))
         using (_stopping.Token.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))
         {

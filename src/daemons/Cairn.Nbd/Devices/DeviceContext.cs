@@ -6,7 +6,14 @@ namespace Cairn.Nbd.Devices;
 /// <summary>The state shared by all devices of this process.</summary>
 /// <param name="Writers">The writers in this process, both attached devices and NBD clients.</param>
 /// <param name="Stopping">
-/// Signals that the process is shutting down. Requests already received are completed, and the devices remain for the next process.
+/// Signals that the process is shutting down. Requests already received are completed, and the devices remain for the
+/// next process.
 /// </param>
 internal sealed record DeviceContext(
-    INbdDriver Driver, RequestBudget Budget, LocalWriterRegistry Writers, TimeProvider Time, ILogger Logger, CancellationToken Stopping);
+    INbdDriver Driver,
+    RequestBudget Budget,
+    LocalWriterRegistry Writers,
+    TimeProvider Time,
+    ILogger Logger,
+    CancellationToken Stopping
+);

@@ -7,17 +7,25 @@ using Cairn.Volumes;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// Serves the volumes that are attached as block devices of this host. The kernel maintains the list of devices, even after the process
-/// that created them has exited. This class tracks what serves each of them.
+/// Serves the volumes that are attached as block devices of this host. The kernel maintains the list of devices, even
+/// after the process that created them has exited. This class tracks what serves each of them.
 /// </summary>
-/// <param name="cluster">Completes when the cluster is connected. Work that does not need the cluster does not wait for it.</param>
+/// <param name="cluster">
+/// Completes when the cluster is connected. Work that does not need the cluster does not wait for it.
+/// </param>
 internal sealed class DeviceManager(
-    DeviceContext context, DeviceSymlinkManager links, DeviceMarkers markers, Task<IDeviceVolumeProvider> cluster)
+    DeviceContext context,
+    DeviceSymlinkManager links,
+    DeviceMarkers markers,
+    Task<IDeviceVolumeProvider> cluster
+)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(5);
 
-    /// <summary>The same limit as for other clients. The kernel resends unanswered requests to the next process.</summary>
+    /// <summary>
+    /// The same limit as for other clients. The kernel resends unanswered requests to the next process.
+    /// </summary>
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(8);
 
     private readonly SemaphoreSlim _attachGate = new(1, 1);
@@ -29,7 +37,8 @@ internal sealed class DeviceManager(
     {
         foreach ((int number, DeviceBackendId backend) in ListKernelDevices())
         {
-            // Lost and detached devices no longer write. All others must be registered before the first client connects.
+            // Lost and detached devices no longer write. All others must be registered before the first client
+            // connects.
             if (backend.IsExclusive && !markers.Lost.Contains(number) && !markers.Detached.Contains(number))
             {
                 context.Writers.TryAddDevice(backend, (backend.Pool, backend.Id));
@@ -54,16 +63,30 @@ internal sealed class DeviceManager(
     /// <exception cref="AttachException">The volume cannot be attached.</exception>
     /// <exception cref="IOException">The kernel rejected the request.</exception>
     public async Task<DeviceStatus> AttachAsync(
-        string volume, bool isReadOnly, bool takeOver, CancellationToken cancellationToken, Guest? guest = null)
+        string volume,
+        bool isReadOnly,
+        bool takeOver,
+        CancellationToken cancellationToken,
+        Guest? guest = null
+    )
     {
         IDeviceVolumeProvider volumes = await cluster.WaitAsync(cancellationToken).ConfigureAwait(false);
         Export? export = await volumes.OpenAsync(volume, cancellationToken).ConfigureAwait(false);
         VolumeInfo info = export.Volume.Info;
 
         // The caller may know the volume by a name from before a move, and expects that path.
-        string name = ExportName.Parse(volume) is { } given && (guest is not null || info.SnapshotId == 0) ? $"{given}" : $"{info}";
+        string name =
+            ExportName.Parse(volume) is { } given && (guest is not null || info.SnapshotId == 0)
+                ? $"{given}"
+                : $"{info}";
         DeviceBackendId backend = new(
-            name, info.Identity.Pool, info.Identity.Id, isReadOnly || info.SnapshotId != 0, export.Volume.IsShared, info.SnapshotId)
+            name,
+            info.Identity.Pool,
+            info.Identity.Id,
+            isReadOnly || info.SnapshotId != 0,
+            export.Volume.IsShared,
+            info.SnapshotId
+        )
         {
             IsForGuests = guest is not null,
         };
@@ -73,11 +96,16 @@ internal sealed class DeviceManager(
             if (backend.IsExclusive && !context.Writers.TryAddDevice(backend, (backend.Pool, backend.Id)))
             {
                 throw new AttachException(
-                    ErrorCode.VolumeInUse, $"volume {volume} is open for writing by an NBD client on this host; stop that client first");
+                    ErrorCode.VolumeInUse,
+                    $"volume {volume} is open for writing by an NBD client on this host; stop that client first"
+                );
             }
 
-            string[] sources = backend.IsReadOnly || FindServed(backend)?.Handover is not null ? []
-                : await LockAsync(volumes, export, backend, guest, takeOver, cancellationToken).ConfigureAwait(false);
+            string[] sources =
+                backend.IsReadOnly || FindServed(backend)?.Handover is not null
+                    ? []
+                    : await LockAsync(volumes, export, backend, guest, takeOver, cancellationToken)
+                        .ConfigureAwait(false);
             await _attachGate.WaitAsync(cancellationToken).ConfigureAwait(false);
             try
             {
@@ -93,7 +121,10 @@ internal sealed class DeviceManager(
                     context.Logger.DeviceAttached(device.Number, volume);
                 }
 
-                markers.Guests.Add(device.Number, markers.Guests.Get(device.Number).Union(guest is null ? [] : [guest.Name]));
+                markers.Guests.Add(
+                    device.Number,
+                    markers.Guests.Get(device.Number).Union(guest is null ? [] : [guest.Name])
+                );
                 await links.AddAsync(device.Number, device.Backend).ConfigureAwait(false);
                 return GetStatus(device.Number, device.Backend);
             }
@@ -116,13 +147,19 @@ internal sealed class DeviceManager(
     /// <param name="volume">The name under which one volume was attached, or an empty string for all.</param>
     public async Task ReleaseAsync(string guest, string volume)
     {
-        bool IsUsed((int Number, DeviceBackendId Backend) d) => !markers.Detached.Contains(d.Number)
-            && (volume.Length == 0 || d.Backend.Volume == volume) && markers.Guests.Get(d.Number).Contains(guest);
+        bool IsUsed((int Number, DeviceBackendId Backend) d) =>
+            !markers.Detached.Contains(d.Number)
+            && (volume.Length == 0 || d.Backend.Volume == volume)
+            && markers.Guests.Get(d.Number).Contains(guest);
         if (!ListKernelDevices().Any(IsUsed))
         {
-            _ = volume.Length == 0 ? 0 : throw new AttachException(
-                ErrorCode.VolumeNotAttached,
-                $"volume {volume} is not attached for {guest} under that name; see 'cairn volume attached'");
+            _ =
+                volume.Length == 0
+                    ? 0
+                    : throw new AttachException(
+                        ErrorCode.VolumeNotAttached,
+                        $"volume {volume} is not attached for {guest} under that name; see 'cairn volume attached'"
+                    );
             return;
         }
 
@@ -133,7 +170,11 @@ internal sealed class DeviceManager(
             foreach ((int number, DeviceBackendId backend) in ListKernelDevices().Where(IsUsed).ToArray())
             {
                 string[] others = [.. markers.Guests.Get(number).Except([guest])];
-                closing.Add(others.Length > 0 ? Task.CompletedTask : await DisconnectAsync(number, backend).ConfigureAwait(false));
+                closing.Add(
+                    others.Length > 0
+                        ? Task.CompletedTask
+                        : await DisconnectAsync(number, backend).ConfigureAwait(false)
+                );
                 markers.Guests.Add(number, others);
             }
         }
@@ -146,20 +187,35 @@ internal sealed class DeviceManager(
     }
 
     /// <summary>Detaches a device.</summary>
-    /// <param name="volume">The volume's name when it was attached, or its current name. A snapshot can also be given by its ID.</param>
-    /// <param name="force">Whether to detach the device even if it is in use. In that case, nothing waits for the cluster.</param>
+    /// <param name="volume">
+    /// The volume's name when it was attached, or its current name. A snapshot can also be given by its ID.
+    /// </param>
+    /// <param name="force">
+    /// Whether to detach the device even if it is in use. In that case, nothing waits for the cluster.
+    /// </param>
     /// <param name="id">The volume's ID, or an empty string for any.</param>
     /// <exception cref="AttachException">The volume is not attached, or is in use.</exception>
     /// <exception cref="IOException">The kernel rejected the request.</exception>
-    public async Task DetachAsync(string volume, bool force, string id = "", CancellationToken cancellationToken = default)
+    public async Task DetachAsync(
+        string volume,
+        bool force,
+        string id = "",
+        CancellationToken cancellationToken = default
+    )
     {
         volume = ExportName.Parse(volume)?.ToString() ?? volume;
         (int Number, DeviceBackendId Backend)[] all =
-            [.. ListKernelDevices().Where(d => !markers.Detached.Contains(d.Number) && (id == "" || GetId(d.Number, d.Backend) == id))];
-        (int number, DeviceBackendId? backend) = Array.Find(all, d => d.Backend.Volume == volume) is { Backend: not null } match
+        [
+            .. ListKernelDevices()
+                .Where(d => !markers.Detached.Contains(d.Number) && (id == "" || GetId(d.Number, d.Backend) == id)),
+        ];
+        (int number, DeviceBackendId? backend) = Array.Find(all, d => d.Backend.Volume == volume)
+            is { Backend: not null } match
             ? match
-            : Array.Find(all, d => _served.GetValueOrDefault(d.Number)?.Volume == volume
-                || (d.Backend.Snapshot != 0 && volume == $"{d.Backend.Volume.Split('@')[0]}@{d.Backend.Snapshot}"));
+            : Array.Find(all, d =>
+                _served.GetValueOrDefault(d.Number)?.Volume == volume
+                || (d.Backend.Snapshot != 0 && volume == $"{d.Backend.Volume.Split('@')[0]}@{d.Backend.Snapshot}")
+            );
         if (backend is null)
         {
             throw new AttachException(ErrorCode.VolumeNotAttached, $"volume {volume} is not attached to this host");
@@ -169,14 +225,24 @@ internal sealed class DeviceManager(
         {
             throw new AttachException(
                 ErrorCode.VolumeMounted,
-                $"virtual machine {guest} uses {volume}; if it no longer does, run 'cairn volume detach {backend.Volume} --vm {guest}'");
+                $"virtual machine {guest} uses {volume}; if it no longer does, run 'cairn volume detach {backend.Volume} --vm {guest}'"
+            );
         }
 
         // If another process has taken over the volume, dirty data can no longer be written.
         bool flush = _served.GetValueOrDefault(number) is not { IsLockLost: true };
         Task closing;
-        using (force ? null : await AttachedDevice.RunBlockingAsync(() => context.Driver.OpenExclusive(number, flush)).ConfigureAwait(false)
-            ?? throw new AttachException(ErrorCode.VolumeMounted, $"volume {volume} is in use; unmount {links.GetLinkPath(backend)} first"))
+        using (
+            force
+                ? null
+                : await AttachedDevice
+                    .RunBlockingAsync(() => context.Driver.OpenExclusive(number, flush))
+                    .ConfigureAwait(false)
+                    ?? throw new AttachException(
+                        ErrorCode.VolumeMounted,
+                        $"volume {volume} is in use; unmount {links.GetLinkPath(backend)} first"
+                    )
+        )
         {
             // The flush can outlast the caller, which may since have given the device to a new user.
             cancellationToken.ThrowIfCancellationRequested();
@@ -186,44 +252,65 @@ internal sealed class DeviceManager(
         await (force ? Task.CompletedTask : closing).ConfigureAwait(false);
     }
 
-    /// <summary>During shutdown, waits a limited time for the kernel's requests to complete. The devices remain attached.</summary>
+    /// <summary>
+    /// During shutdown, waits a limited time for the kernel's requests to complete. The devices remain attached.
+    /// </summary>
     public async Task WhenStoppedAsync()
     {
         Task all = Task.WhenAll(_served.Values.Select(static d => d.Stopped));
-        await all.WaitAsync(ShutdownTimeout, context.Time, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await all.WaitAsync(ShutdownTimeout, context.Time, CancellationToken.None)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <returns>The endpoints from which the lock is taken over later, or none if it has been acquired.</returns>
     private static async Task<string[]> LockAsync(
-        IDeviceVolumeProvider volumes, Export export, DeviceBackendId backend, Guest? guest, bool takeOver, CancellationToken token)
+        IDeviceVolumeProvider volumes,
+        Export export,
+        DeviceBackendId backend,
+        Guest? guest,
+        bool takeOver,
+        CancellationToken token
+    )
     {
         if (guest is not null && backend.IsExclusive && !takeOver)
         {
-            // The volume is already open here, so of two hosts that start the same guest at once, at least one sees the other.
+            // The volume is already open here, so of two hosts that start the same guest at once, at least one sees the
+            // other.
             VolumeHandle[] others = await volumes.ListOtherWritersAsync(export, token).ConfigureAwait(false);
             string[] sources = [.. export.Volume.Objects.GetLock().Owners.Select(static o => o.Endpoint)];
             if (guest.IsIncoming)
             {
                 // If the name has passed to another volume, the running guest must not get that one.
-                return others.Length > 0 && sources.Length > 0 && !sources.Contains("") ? sources : throw new AttachException(
-                    ErrorCode.Refused, $"cannot receive {guest.Name}: no other host has locked volume {backend.Volume}; was it renamed?");
+                return others.Length > 0 && sources.Length > 0 && !sources.Contains("")
+                    ? sources
+                    : throw new AttachException(
+                        ErrorCode.Refused,
+                        $"cannot receive {guest.Name}: no other host has locked volume {backend.Volume}; was it renamed?"
+                    );
             }
 
-            takeOver = others is not [var other, ..] ? true : throw new AttachException(
-                ErrorCode.VolumeInUse,
-                $"volume {backend.Volume} is open for writing on {other.Client.Host}; stop its user there. If that host has failed, wait a "
-                + $"minute, or run 'cairn volume break-lock {export.Volume.Info}'");
+            takeOver = others is not [var other, ..]
+                ? true
+                : throw new AttachException(
+                    ErrorCode.VolumeInUse,
+                    $"volume {backend.Volume} is open for writing on {other.Client.Host}; stop its user there. If that host has failed, wait a "
+                        + $"minute, or run 'cairn volume break-lock {export.Volume.Info}'"
+                );
         }
 
-        return await volumes.AcquireLockOrGetConflictAsync(export, takeOver, token).ConfigureAwait(false) is not { } conflict ? []
+        return
+            await volumes.AcquireLockOrGetConflictAsync(export, takeOver, token).ConfigureAwait(false)
+                is not { } conflict
+            ? []
             : throw new AttachException(
                 ErrorCode.VolumeInUse,
-                $"volume {backend.Volume} {conflict}; detach it on that host, or use --break-lock to take over the lock");
+                $"volume {backend.Volume} {conflict}; detach it on that host, or use --break-lock to take over the lock"
+            );
     }
 
     /// <returns>
-    /// A task that completes when the volume has been closed, or after a timeout. Without it, a host that is shutting down could power off
-    /// before the cluster learns that the lock was released.
+    /// A task that completes when the volume has been closed, or after a timeout. Without it, a host that is shutting
+    /// down could power off before the cluster learns that the lock was released.
     /// </returns>
     private async Task<Task> DisconnectAsync(int number, DeviceBackendId backend)
     {
@@ -237,37 +324,56 @@ internal sealed class DeviceManager(
         await AttachedDevice.RunBlockingAsync(() => context.Driver.Disconnect(number)).ConfigureAwait(false);
         links.Remove(number, backend);
         context.Logger.DeviceDetached(number, backend.Volume);
-        return Task.WhenAny(device?.Closed.WaitAsync(ShutdownTimeout, context.Time, CancellationToken.None) ?? Task.CompletedTask);
+        return Task.WhenAny(
+            device?.Closed.WaitAsync(ShutdownTimeout, context.Time, CancellationToken.None) ?? Task.CompletedTask
+        );
     }
 
-    /// <summary>Requires that the volume's device, if it has one, can also serve this request, and that no other has its path.</summary>
+    /// <summary>
+    /// Requires that the volume's device, if it has one, can also serve this request, and that no other has its path.
+    /// </summary>
     private void RequireCompatible(AttachedDevice? device, DeviceBackendId wanted, Guest? guest)
     {
         DeviceBackendId? has = device?.Backend;
-        string[] others = device is null ? [] : [.. markers.Guests.Get(device.Number).Where(name => name != guest?.Name)];
+        string[] others = device is null
+            ? []
+            : [.. markers.Guests.Get(device.Number).Where(name => name != guest?.Name)];
         string? problem = has is null
-            ? _served.Values.FirstOrDefault(d => d.Backend.Volume == wanted.Volume && (wanted.IsForGuests || d.Backend.IsForGuests))
+            ? _served.Values.FirstOrDefault(d =>
+                d.Backend.Volume == wanted.Volume && (wanted.IsForGuests || d.Backend.IsForGuests)
+            )
                 is { } old
                 ? $"has the path of {old.Volume}, which was attached under that name"
                 : null
-            : others.Length > 0 && (guest is null || has.IsExclusive) ? $"is attached for virtual machine {others[0]}"
-            : has.IsReadOnly != wanted.IsReadOnly ? $"is already attached {(has.IsReadOnly ? "read-only" : "read-write")}; detach it first"
-            : has.IsForGuests != wanted.IsForGuests || (guest is not null && has != wanted)
-                ? $"is already attached as {links.GetLinkPath(has)}; detach it first"
-            : null;
-        _ = problem is null ? 0 : throw new AttachException(ErrorCode.VolumeAttached, $"volume {wanted.Volume} {problem}");
+            : others.Length > 0 && (guest is null || has.IsExclusive)
+                ? $"is attached for virtual machine {others[0]}"
+                : has.IsReadOnly != wanted.IsReadOnly
+                    ? $"is already attached {(has.IsReadOnly ? "read-only" : "read-write")}; detach it first"
+                    : has.IsForGuests != wanted.IsForGuests || (guest is not null && has != wanted)
+                        ? $"is already attached as {links.GetLinkPath(has)}; detach it first"
+                        : null;
+        _ = problem is null
+            ? 0
+            : throw new AttachException(ErrorCode.VolumeAttached, $"volume {wanted.Volume} {problem}");
     }
 
     /// <summary>Returns the ID that the volume has now, if that is known.</summary>
-    private string GetId(int number, DeviceBackendId backend) => _served.GetValueOrDefault(number)?.Export.Volume.Info.Id ?? backend.Id;
+    private string GetId(int number, DeviceBackendId backend) =>
+        _served.GetValueOrDefault(number)?.Export.Volume.Info.Id ?? backend.Id;
 
-    private async Task RequireAttachableAsync(string volume, DeviceBackendId backend, Guest? guest, CancellationToken cancellationToken)
+    private async Task RequireAttachableAsync(
+        string volume,
+        DeviceBackendId backend,
+        Guest? guest,
+        CancellationToken cancellationToken
+    )
     {
         if (!backend.HasSafeName)
         {
             throw new AttachException(
                 ErrorCode.InvalidName,
-                $"cannot attach {volume}: '{backend.Volume}' is not a valid path in /dev/cairn; rename the pool or the volume");
+                $"cannot attach {volume}: '{backend.Volume}' is not a valid path in /dev/cairn; rename the pool or the volume"
+            );
         }
 
         if (guest is not null && !backend.Id.StartsWith(guest.ExpectedId, StringComparison.Ordinal))
@@ -275,10 +381,14 @@ internal sealed class DeviceManager(
             throw new AttachException(
                 ErrorCode.VolumeNotFound,
                 $"{volume} is not the volume that {guest.Name} was defined with; its own may have been moved or renamed. To use this one, "
-                + $"replace the disk with the output of 'cairn vm disk {backend.Volume}', and restart {guest.Name}");
+                    + $"replace the disk with the output of 'cairn vm disk {backend.Volume}', and restart {guest.Name}"
+            );
         }
 
-        await _resuming.GetValueOrDefault(backend.Key, Task.CompletedTask).WaitAsync(cancellationToken).ConfigureAwait(false);
+        await _resuming
+            .GetValueOrDefault(backend.Key, Task.CompletedTask)
+            .WaitAsync(cancellationToken)
+            .ConfigureAwait(false);
         if (FindServed(backend) is { IsLockLost: true } before)
         {
             throw new AttachException(ErrorCode.VolumeFenced, $"volume {volume} {before.Problem}");
@@ -287,15 +397,28 @@ internal sealed class DeviceManager(
         RequireCompatible(FindServed(backend), backend, guest);
     }
 
-    private AttachedDevice? FindServed(DeviceBackendId backend) => _served.Values.FirstOrDefault(d => d.Backend.Key == backend.Key);
+    private AttachedDevice? FindServed(DeviceBackendId backend) =>
+        _served.Values.FirstOrDefault(d => d.Backend.Key == backend.Key);
 
     private DeviceStatus GetStatus(int number, DeviceBackendId backend)
     {
         AttachedDevice? device = _served.GetValueOrDefault(number);
         bool isDetached = markers.Detached.Contains(number);
-        string unservedProblem = isDetached ? "forcibly detached but still in use; unmount it" : "waiting for the cluster";
-        ErrorCode? code = device is not null ? device.Code : isDetached ? ErrorCode.VolumeMounted : ErrorCode.Unavailable;
-        return new DeviceStatus(number, backend, links.GetLinkPath(backend), device?.Size ?? 0, device?.Problem ?? unservedProblem, code)
+        string unservedProblem = isDetached
+            ? "forcibly detached but still in use; unmount it"
+            : "waiting for the cluster";
+        ErrorCode? code =
+            device is not null ? device.Code
+            : isDetached ? ErrorCode.VolumeMounted
+            : ErrorCode.Unavailable;
+        return new DeviceStatus(
+            number,
+            backend,
+            links.GetLinkPath(backend),
+            device?.Size ?? 0,
+            device?.Problem ?? unservedProblem,
+            code
+        )
         {
             Id = GetId(number, backend),
         };
@@ -354,15 +477,16 @@ internal sealed class DeviceManager(
             IDeviceVolumeProvider volumes = await cluster.WaitAsync(context.Stopping).ConfigureAwait(false);
             Export export = await volumes.OpenAsync(backend, context.Stopping).ConfigureAwait(false);
             string[] sources = markers.Lost.Contains(number) ? [] : markers.Incoming.Get(number);
-            string? lockLostReason = markers.Lost.Contains(number) ? "was taken over by another process"
+            string? lockLostReason =
+                markers.Lost.Contains(number) ? "was taken over by another process"
                 : backend.IsReadOnly || sources.Length > 0 ? null
                 : await ReacquireLockAsync(volumes, export).ConfigureAwait(false);
             RegisterDevice(volumes, AttachedDevice.Resume(context, number, backend, export, lockLostReason, sources));
         }
         catch (VolumeNotFoundException e)
         {
-            // The volume was removed after the lock was lost, or while it was attached read-only. Nothing will serve the device's users any
-            // more, and they need I/O errors in order to release it.
+            // The volume was removed after the lock was lost, or while it was attached read-only. Nothing will serve
+            // the device's users any more, and they need I/O errors in order to release it.
             context.Logger.DeviceError(number, backend.Volume, e.Message);
             markers.Detached.Add(number);
             return await TryResumeAsync(number, backend).ConfigureAwait(false);
@@ -401,9 +525,13 @@ internal sealed class DeviceManager(
 
         async Task MarkWhenLockLostAsync()
         {
-            await (device.Handover?.RunAsync(() => markers.Incoming.Remove(device.Number), device.Stopped) ?? Task.CompletedTask)
-                .ConfigureAwait(false);
-            await (device.IsLockLost ? Task.CompletedTask : Task.WhenAny(device.Export.Volume.Lost, device.Stopped)).ConfigureAwait(false);
+            await (
+                device.Handover?.RunAsync(() => markers.Incoming.Remove(device.Number), device.Stopped)
+                ?? Task.CompletedTask
+            ).ConfigureAwait(false);
+            await (
+                device.IsLockLost ? Task.CompletedTask : Task.WhenAny(device.Export.Volume.Lost, device.Stopped)
+            ).ConfigureAwait(false);
             if (device.IsLockLost && _served.GetValueOrDefault(device.Number) == device)
             {
                 markers.Lost.Add(device.Number);
@@ -414,7 +542,8 @@ internal sealed class DeviceManager(
         async Task CloseAsync()
         {
             await device.Stopped.ConfigureAwait(false);
-            // When this process shuts down, it keeps the lock, so that no other host acquires it before the next process starts.
+            // When this process shuts down, it keeps the lock, so that no other host acquires it before the next
+            // process starts.
             if (!context.Stopping.IsCancellationRequested)
             {
                 _served.TryRemove(new(device.Number, device));
@@ -444,7 +573,14 @@ internal sealed class DeviceManager(
 /// <summary>The current status of an attached device.</summary>
 /// <param name="Size">The size in bytes, or 0 if it is not known yet.</param>
 /// <param name="Problem">The device's current problem, or an empty string if it is healthy.</param>
-internal sealed record DeviceStatus(int Number, DeviceBackendId Backend, string Path, long Size, string Problem, ErrorCode? Code)
+internal sealed record DeviceStatus(
+    int Number,
+    DeviceBackendId Backend,
+    string Path,
+    long Size,
+    string Problem,
+    ErrorCode? Code
+)
 {
     /// <summary>The volume's present ID.</summary>
     public string Id { get; init; } = "";

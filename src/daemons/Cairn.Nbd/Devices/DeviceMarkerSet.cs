@@ -4,7 +4,9 @@ namespace Cairn.Nbd.Devices;
 /// <param name="directory">The directory for the markers.</param>
 internal sealed class DeviceMarkers(string directory)
 {
-    /// <summary>Detached while still in use. The kernel keeps such a device until it is released, and accepts sockets for it.</summary>
+    /// <summary>
+    /// Detached while still in use. The kernel keeps such a device until it is released, and accepts sockets for it.
+    /// </summary>
     public DeviceMarkerSet Detached { get; } = new(Path.Combine(directory, "ended"));
 
     /// <summary>The volume was taken over by another host.</summary>
@@ -28,7 +30,8 @@ internal sealed class DeviceMarkerSet
     /// <param name="markerDirectory">
     /// The directory that contains one file per marked device. Like the devices, it does not survive a reboot.
     /// </param>
-    public DeviceMarkerSet(string markerDirectory) => _markerDirectory = Directory.CreateDirectory(markerDirectory).FullName;
+    public DeviceMarkerSet(string markerDirectory) =>
+        _markerDirectory = Directory.CreateDirectory(markerDirectory).FullName;
 
     public void Add(int device, params IEnumerable<string> values)
     {

@@ -1,8 +1,8 @@
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// Manages the <c>/dev/cairn/POOL/VOLUME</c> symlinks. Normally udev creates them, so that systemd knows the devices by these paths. If it
-/// does not, they are created here.
+/// Manages the <c>/dev/cairn/POOL/VOLUME</c> symlinks. Normally udev creates them, so that systemd knows the devices by
+/// these paths. If it does not, they are created here.
 /// </summary>
 /// <param name="directory">The directory of the symlinks, normally /dev/cairn.</param>
 /// <param name="udev">A path that exists while udev is running.</param>
@@ -11,9 +11,14 @@ internal sealed class DeviceSymlinkManager(DeviceContext context, string directo
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan UdevTimeout = TimeSpan.FromSeconds(5);
 
-    /// <summary>Returns the symlink's path. A device whose backend attribute has an unsafe name is linked by its IDs.</summary>
+    /// <summary>
+    /// Returns the symlink's path. A device whose backend attribute has an unsafe name is linked by its IDs.
+    /// </summary>
     public string GetLinkPath(DeviceBackendId backend) =>
-        Path.Combine(directory, backend.HasSafeName ? backend.Volume : $"@{backend.Pool}-{Uri.EscapeDataString(backend.Id)}");
+        Path.Combine(
+            directory,
+            backend.HasSafeName ? backend.Volume : $"@{backend.Pool}-{Uri.EscapeDataString(backend.Id)}"
+        );
 
     public static string GetDevicePath(int device) => $"/dev/nbd{device}";
 
@@ -24,7 +29,8 @@ internal sealed class DeviceSymlinkManager(DeviceContext context, string directo
         using CancellationTokenSource timeout = new(File.Exists(udev) ? UdevTimeout : TimeSpan.Zero, context.Time);
         while (!LinkPointsToDevice(device, backend) && !timeout.IsCancellationRequested)
         {
-            await Task.Delay(PollInterval, context.Time, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(PollInterval, context.Time, timeout.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         string path = GetLinkPath(backend);

@@ -7,7 +7,8 @@ using Cairn.Volumes.Writing;
 namespace Cairn.Nbd.Devices;
 
 /// <inheritdoc/>
-internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalClientIdSet localClientIds) : IDeviceVolumeProvider
+internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalClientIdSet localClientIds)
+    : IDeviceVolumeProvider
 {
     public Task<Export> OpenAsync(string volume, CancellationToken cancellationToken) =>
         exportManager.OpenAsync(volume, caller: null, isNewClient: static () => true, resumed: null, cancellationToken);
@@ -17,16 +18,22 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
 
     public Task CloseAsync(Export export) => exportManager.CloseAsync(export);
 
-    public async Task<string?> AcquireLockOrGetConflictAsync(Export export, bool force, CancellationToken cancellationToken)
+    public async Task<string?> AcquireLockOrGetConflictAsync(
+        Export export,
+        bool force,
+        CancellationToken cancellationToken
+    )
     {
         string? conflict = await AcquireLockOrGetConflictAsync(
-            export,
-            state =>
-            {
-                exportManager.WriterAdmissionPolicy.DisplaceStaleClients(export.Volume, state);
-                return force ? null : FindAcquireConflict(state, export.Volume.IsShared, localClientIds);
-            },
-            cancellationToken).ConfigureAwait(false);
+                export,
+                state =>
+                {
+                    exportManager.WriterAdmissionPolicy.DisplaceStaleClients(export.Volume, state);
+                    return force ? null : FindAcquireConflict(state, export.Volume.IsShared, localClientIds);
+                },
+                cancellationToken
+            )
+            .ConfigureAwait(false);
         if (conflict is null)
         {
             exportManager.WriterAdmissionPolicy.DisplaceAbsentWriters(export.Volume);
@@ -36,39 +43,50 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
     }
 
     public async Task<VolumeHandle[]> ListOtherWritersAsync(Export export, CancellationToken cancellationToken) =>
-    [
-        .. (await exportManager.ListWritableHandlesAsync(export, cancellationToken).ConfigureAwait(false))
-            .Where(h => !localClientIds.Contains(h.Client.Id)),
-    ];
+        [
+            .. (await exportManager.ListWritableHandlesAsync(export, cancellationToken).ConfigureAwait(false)).Where(
+                h => !localClientIds.Contains(h.Client.Id)
+            ),
+        ];
 
     public Task<string?> ReacquireLockOrGetConflictAsync(Export export, CancellationToken cancellationToken) =>
         AcquireLockOrGetConflictAsync(
-            export, state => FindResumeConflict(state, export.Volume.IsShared, localClientIds), cancellationToken);
+            export,
+            state => FindResumeConflict(state, export.Volume.IsShared, localClientIds),
+            cancellationToken
+        );
 
     /// <summary>
-    /// Describes the other lock owners that may still be alive and do not share the volume with this host. Returns null if there are none.
+    /// Describes the other lock owners that may still be alive and do not share the volume with this host. Returns null
+    /// if there are none.
     /// </summary>
     public static string? FindAcquireConflict(NamespaceLock state, bool isShared, LocalClientIdSet localClientIds) =>
-        state.Owners.Where(w => !localClientIds.Contains(w.ClientId) && !(isShared && w.IsShared)).ToArray() is [_, ..] others
+        state.Owners.Where(w => !localClientIds.Contains(w.ClientId) && !(isShared && w.IsShared)).ToArray()
+            is [_, ..] others
             ? $"is locked by {ExclusiveLock.FormatOwners(others)}"
             : null;
 
     /// <summary>
-    /// A device may resume only if this host owned the lock the entire time. If the volume is now unlocked, another client may have written
-    /// to it in between, and the kernel's cached data would be stale.
+    /// A device may resume only if this host owned the lock the entire time. If the volume is now unlocked, another
+    /// client may have written to it in between, and the kernel's cached data would be stale.
     /// </summary>
     public static string? FindResumeConflict(NamespaceLock state, bool isShared, LocalClientIdSet localClientIds) =>
         FindAcquireConflict(state, isShared, localClientIds)
-            ?? (state.Owners.Any(w => localClientIds.Contains(w.ClientId)) ? null : "was taken over by another process");
+        ?? (state.Owners.Any(w => localClientIds.Contains(w.ClientId)) ? null : "was taken over by another process");
 
     private static async Task<string?> AcquireLockOrGetConflictAsync(
-        Export export, Func<NamespaceLock, string?> findConflict, CancellationToken cancellationToken)
+        Export export,
+        Func<NamespaceLock, string?> findConflict,
+        CancellationToken cancellationToken
+    )
     {
         string? conflict = null;
         try
         {
-            await export.Volume.AcquireLockAsync(state => conflict = findConflict(state)).WaitAsync(cancellationToken).ConfigureAwait(
-                false);
+            await export
+                .Volume.AcquireLockAsync(state => conflict = findConflict(state))
+                .WaitAsync(cancellationToken)
+                .ConfigureAwait(false);
             return null;
         }
         catch (VolumeLockException) when (conflict is not null)

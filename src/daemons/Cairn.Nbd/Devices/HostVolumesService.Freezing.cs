@@ -7,11 +7,16 @@ namespace Cairn.Nbd.Devices;
 /// <summary>Serves <c>cairn volume snapshot create --freeze</c>.</summary>
 internal sealed partial class HostVolumesService
 {
-    /// <summary>Only one freeze runs at a time. Two snapshots of the same device would thaw each other's file systems.</summary>
+    /// <summary>
+    /// Only one freeze runs at a time. Two snapshots of the same device would thaw each other's file systems.
+    /// </summary>
     private static readonly SemaphoreSlim FreezeGate = new(1, 1);
 
     public override async Task Freeze(
-        IAsyncStreamReader<FreezeRequest> requestStream, IServerStreamWriter<FreezeReply> responseStream, ServerCallContext context)
+        IAsyncStreamReader<FreezeRequest> requestStream,
+        IServerStreamWriter<FreezeReply> responseStream,
+        ServerCallContext context
+    )
     {
         if (!await requestStream.MoveNext(context.CancellationToken))
         {
@@ -23,10 +28,13 @@ internal sealed partial class HostVolumesService
         try
         {
             List<string> mountPoints = await TranslateErrorsAsync(() => Task.FromResult(FindMounts(volumes)));
-            using FreezeSession frozen = await TranslateErrorsAsync(() => AttachedDevice.RunBlockingAsync(
-                () => FreezeSession.Freeze(mountPoints, AttachServer.FrozenPath, time)));
+            using FreezeSession frozen = await TranslateErrorsAsync(() =>
+                AttachedDevice.RunBlockingAsync(() => FreezeSession.Freeze(mountPoints, AttachServer.FrozenPath, time))
+            );
             await responseStream.WriteAsync(new FreezeReply { MountPoints = { mountPoints } });
-            await requestStream.MoveNext(context.CancellationToken); // Completes when the caller is done or has disconnected.
+
+            // Completes when the caller is done or has disconnected.
+            await requestStream.MoveNext(context.CancellationToken);
             await responseStream.WriteAsync(new FreezeReply { StayedFrozen = frozen.Thaw() });
         }
         finally
@@ -45,12 +53,19 @@ internal sealed partial class HostVolumesService
                 ?? throw new AttachException(
                     ErrorCode.VolumeNotAttached,
                     $"cannot freeze {volume}: it is not attached to this host; freeze it where it is in use, "
-                    + "for example with the virtual machine's guest agent");
-            IReadOnlyList<string> mounts = table.FindMounts(Path.GetFileName(DeviceSymlinkManager.GetDevicePath(state.Number)));
-            all.AddRange(mounts.Count > 0
-                ? mounts
-                : throw new AttachException(
-                    ErrorCode.VolumeNotMounted, $"cannot freeze {volume}: it has no mounted file system on this host"));
+                        + "for example with the virtual machine's guest agent"
+                );
+            IReadOnlyList<string> mounts = table.FindMounts(
+                Path.GetFileName(DeviceSymlinkManager.GetDevicePath(state.Number))
+            );
+            all.AddRange(
+                mounts.Count > 0
+                    ? mounts
+                    : throw new AttachException(
+                        ErrorCode.VolumeNotMounted,
+                        $"cannot freeze {volume}: it has no mounted file system on this host"
+                    )
+            );
         }
 
         return all;

@@ -3,8 +3,8 @@ using System.Net.Sockets;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// The kernel's nbd driver and its devices, each identified by its number N in <c>/dev/nbdN</c>. Calls may block for a long time. Tests
-/// implement this without a kernel.
+/// The kernel's nbd driver and its devices, each identified by its number N in <c>/dev/nbdN</c>. Calls may block for a
+/// long time. Tests implement this without a kernel.
 /// </summary>
 internal interface INbdDriver
 {
@@ -19,7 +19,9 @@ internal interface INbdDriver
     /// <exception cref="IOException">The kernel rejected the request.</exception>
     int Connect(NbdDeviceConfig setup, Socket socket);
 
-    /// <summary>Gives a device a new socket. If its previous socket is still alive, the kernel closes the new one immediately.</summary>
+    /// <summary>
+    /// Gives a device a new socket. If its previous socket is still alive, the kernel closes the new one immediately.
+    /// </summary>
     /// <inheritdoc cref="Connect" path="/exception"/>
     void Reconnect(int device, string backend, Socket socket);
 

@@ -14,17 +14,21 @@ internal sealed class KernelNbdDriver : INbdDriver
     private const string SysBlockPath = "/sys/block";
     private const string Name = "nbd";
     private const int NoSuchFamily = 2; // ENOENT
-    private const int ReadExclusively = 0x80 | 0x80000; // O_EXCL, which for a block device means that it is not mounted, and O_CLOEXEC.
+    // O_EXCL, which for a block device means that it is not mounted, and O_CLOEXEC.
+    private const int ReadExclusively = 0x80 | 0x80000;
     private const int Busy = 16;
     private const int NoSuchDevice = 19;
 
     /// <summary>
-    /// Requests that were in flight when their socket died are resent at the kernel's next timeout check, by default after 30 s. A shorter
-    /// timeout has a cost during an outage: each check logs a kernel message for each waiting request.
+    /// Requests that were in flight when their socket died are resent at the kernel's next timeout check, by default
+    /// after 30 s. A shorter timeout has a cost during an outage: each check logs a kernel message for each waiting
+    /// request.
     /// </summary>
     private const string IoTimeoutMs = "5000";
 
-    /// <summary>A larger request costs the cluster hardly more than a small one. The kernel's default limit is 128.</summary>
+    /// <summary>
+    /// A larger request costs the cluster hardly more than a small one. The kernel's default limit is 128.
+    /// </summary>
     private const string RequestKiB = "1024";
 
     public IReadOnlyDictionary<int, string> ListDevices()
@@ -33,8 +37,10 @@ internal sealed class KernelNbdDriver : INbdDriver
         foreach (string directory in Directory.EnumerateDirectories(SysBlockPath, $"{Name}*"))
         {
             ReadOnlySpan<char> number = Path.GetFileName(directory.AsSpan())[Name.Length..];
-            if (int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int device)
-                && ReadBackend(directory) is { } backend)
+            if (
+                int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int device)
+                && ReadBackend(directory) is { } backend
+            )
             {
                 found.Add(device, backend);
             }
@@ -45,8 +51,9 @@ internal sealed class KernelNbdDriver : INbdDriver
 
     public int Connect(NbdDeviceConfig setup, Socket socket)
     {
-        NetlinkReply reply = SendRequest(
-            "create an NBD device", (family, sequence) => NbdNetlinkCodec.BuildConnectRequest(family, sequence, setup, (int)socket.Handle));
+        NetlinkReply reply = SendRequest("create an NBD device", (family, sequence) =>
+            NbdNetlinkCodec.BuildConnectRequest(family, sequence, setup, (int)socket.Handle)
+        );
         int device = NbdNetlinkCodec.ReadDeviceIndex(reply)
             ?? throw new IOException("the kernel created an NBD device but did not return its number");
         SetQueueAttribute(device, "io_timeout", IoTimeoutMs);
@@ -56,16 +63,19 @@ internal sealed class KernelNbdDriver : INbdDriver
     }
 
     public void Reconnect(int device, string backend, Socket socket) =>
-        SendRequest(
-            $"reconnect {Name}{device}",
-            (family, sequence) => NbdNetlinkCodec.BuildReconnectRequest(family, sequence, device, backend, (int)socket.Handle));
+        SendRequest($"reconnect {Name}{device}", (family, sequence) =>
+            NbdNetlinkCodec.BuildReconnectRequest(family, sequence, device, backend, (int)socket.Handle)
+        );
 
     public void Resize(int device, string backend, long size) =>
-        SendRequest(
-            $"resize {Name}{device}", (family, sequence) => NbdNetlinkCodec.BuildResizeRequest(family, sequence, device, backend, size));
+        SendRequest($"resize {Name}{device}", (family, sequence) =>
+            NbdNetlinkCodec.BuildResizeRequest(family, sequence, device, backend, size)
+        );
 
     public void Disconnect(int device) =>
-        SendRequest($"disconnect {Name}{device}", (family, sequence) => NbdNetlinkCodec.BuildDisconnectRequest(family, sequence, device));
+        SendRequest($"disconnect {Name}{device}", (family, sequence) =>
+            NbdNetlinkCodec.BuildDisconnectRequest(family, sequence, device)
+        );
 
     public IDisposable? OpenExclusive(int device, bool flush)
     {

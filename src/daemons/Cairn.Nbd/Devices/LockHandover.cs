@@ -4,8 +4,9 @@ using Cairn.Volumes;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// Acquires the lock for a virtual machine that is migrating to this host. Its old host writes until the migration completes, which shows
-/// only in that host's releasing the lock, or in the first write here. A lock that any other host has acquired meanwhile is never taken.
+/// Acquires the lock for a virtual machine that is migrating to this host. Its old host writes until the migration
+/// completes, which shows only in that host's releasing the lock, or in the first write here. A lock that any other
+/// host has acquired meanwhile is never taken.
 /// </summary>
 /// <param name="sources">The endpoints that owned the lock when the migration began.</param>
 internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider time)
@@ -33,7 +34,9 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
             string? GetRefusalReason(NamespaceLock state)
             {
                 isLost = state.Owners.Any(o => !sources.Contains(o.Endpoint) && o.Endpoint != volume.Handle!.Endpoint);
-                return isLost || (!isWritten && state.Owners.Any(o => sources.Contains(o.Endpoint))) ? "is locked by another host" : null;
+                return isLost || (!isWritten && state.Owners.Any(o => sources.Contains(o.Endpoint)))
+                    ? "is locked by another host"
+                    : null;
             }
 
             try
@@ -56,7 +59,8 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
                 // A strict lock has to be released first, or the device is being detached.
             }
 
-            await Task.WhenAny(Task.Delay(PollInterval, time), isWritten ? stopped : _written.Task).ConfigureAwait(false);
+            await Task.WhenAny(Task.Delay(PollInterval, time), isWritten ? stopped : _written.Task)
+                .ConfigureAwait(false);
         }
     }
 }

@@ -4,8 +4,9 @@ using Cairn.Linux;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// Keeps this process from deadlocking during memory reclaim. Under memory pressure, the kernel writes dirty pages to the attached devices.
-/// Serving those writes needs memory, which the kernel must not try to reclaim by writing to the same devices.
+/// Keeps this process from deadlocking during memory reclaim. Under memory pressure, the kernel writes dirty pages to
+/// the attached devices. Serving those writes needs memory, which the kernel must not try to reclaim by writing to the
+/// same devices.
 /// </summary>
 internal static class ReclaimDeadlockGuard
 {
@@ -14,7 +15,8 @@ internal static class ReclaimDeadlockGuard
     private const int LockAllOnFault = 1 | 2 | 4; // MCL_CURRENT, MCL_FUTURE and MCL_ONFAULT.
 
     /// <summary>
-    /// Call this at startup. It re-executes the process, because threads inherit the flag only from the thread that creates them.
+    /// Call this at startup. It re-executes the process, because threads inherit the flag only from the thread that
+    /// creates them.
     /// </summary>
     /// <returns>A warning if the protection could not be enabled, and otherwise null.</returns>
     public static string? Enable()

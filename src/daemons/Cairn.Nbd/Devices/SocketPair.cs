@@ -16,7 +16,9 @@ internal static class SocketPair
         int* descriptors = stackalloc int[2];
         return Libc.socketpair(Unix, StreamCloseOnExec, 0, descriptors) == 0
             ? (Wrap(descriptors[0]), Wrap(descriptors[1]))
-            : throw new IOException($"cannot create a socket pair: {Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError())}");
+            : throw new IOException(
+                $"cannot create a socket pair: {Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError())}"
+            );
     }
 
     private static Socket Wrap(int descriptor) => new(new SafeSocketHandle(descriptor, ownsHandle: true));

@@ -13,14 +13,21 @@ internal sealed record ExportInfo(string Name, long Size, bool IsReadOnly)
     public const uint MaxPayloadBytes = 32 << 20;
 
     /// <summary>
-    /// Returns the transmission flags. They apply with any number of connections, because an acknowledged write is durable and visible on
-    /// all of them.
+    /// Returns the transmission flags. They apply with any number of connections, because an acknowledged write is
+    /// durable and visible on all of them.
     /// </summary>
     /// <param name="structured">
     /// Whether the client negotiated structured replies. Without them, it cannot request an unfragmented read.
     /// </param>
     public ExportFlags GetFlags(bool structured) =>
-        ExportFlags.HasFlags | ExportFlags.SendFlush | ExportFlags.SendFua | ExportFlags.SendTrim | ExportFlags.SendWriteZeroes
-        | ExportFlags.CanMultiConnect | ExportFlags.SendCache | ExportFlags.SendFastZero
-        | (structured ? ExportFlags.SendDontFragment : 0) | (IsReadOnly ? ExportFlags.ReadOnly : 0);
+        ExportFlags.HasFlags
+        | ExportFlags.SendFlush
+        | ExportFlags.SendFua
+        | ExportFlags.SendTrim
+        | ExportFlags.SendWriteZeroes
+        | ExportFlags.CanMultiConnect
+        | ExportFlags.SendCache
+        | ExportFlags.SendFastZero
+        | (structured ? ExportFlags.SendDontFragment : 0)
+        | (IsReadOnly ? ExportFlags.ReadOnly : 0);
 }

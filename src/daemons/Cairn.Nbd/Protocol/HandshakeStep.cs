@@ -8,9 +8,13 @@ internal abstract record HandshakeStep(ReadOnlyMemory<byte> Reply);
 /// <summary>Continues reading.</summary>
 internal sealed record ContinueStep(ReadOnlyMemory<byte> Reply) : HandshakeStep(Reply);
 
-/// <summary>Looks up an export, and then calls <see cref="NbdHandshake.OnExportFound"/> or <see cref="NbdHandshake.Reject"/>.</summary>
+/// <summary>
+/// Looks up an export, and then calls <see cref="NbdHandshake.OnExportFound"/> or <see cref="NbdHandshake.Reject"/>.
+/// </summary>
 /// <param name="IsForTransmission">Whether the client wants to use the export rather than only query it.</param>
-/// <param name="IncludeSnapshots">Whether the client needs <see cref="ExportInfo.Snapshots"/>, which takes extra work to list.</param>
+/// <param name="IncludeSnapshots">
+/// Whether the client needs <see cref="ExportInfo.Snapshots"/>, which takes extra work to list.
+/// </param>
 internal sealed record FindExportStep(string Name, bool IsForTransmission, bool IncludeSnapshots = false)
     : HandshakeStep(default(ReadOnlyMemory<byte>));
 
@@ -21,7 +25,8 @@ internal sealed record ListExportsStep() : HandshakeStep(default(ReadOnlyMemory<
 internal sealed record StartTlsStep(ReadOnlyMemory<byte> Reply) : HandshakeStep(Reply);
 
 /// <summary>Enters the transmission phase with the export that was found last.</summary>
-internal sealed record StartTransmissionStep(ReadOnlyMemory<byte> Reply, NegotiatedOptions NegotiatedOptions) : HandshakeStep(Reply);
+internal sealed record StartTransmissionStep(ReadOnlyMemory<byte> Reply, NegotiatedOptions NegotiatedOptions)
+    : HandshakeStep(Reply);
 
 /// <summary>Closes the connection.</summary>
 internal sealed record DisconnectStep(ReadOnlyMemory<byte> Reply) : HandshakeStep(Reply);

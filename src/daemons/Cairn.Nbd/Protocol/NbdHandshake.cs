@@ -5,13 +5,17 @@ using System.Text;
 namespace Cairn.Nbd.Protocol;
 
 /// <summary>
-/// The server side of the fixed newstyle handshake. It consumes bytes and returns the next step. It never blocks and does no I/O, so tests
-/// can feed it arbitrary input.
+/// The server side of the fixed newstyle handshake. It consumes bytes and returns the next step. It never blocks and
+/// does no I/O, so tests can feed it arbitrary input.
 /// </summary>
-/// <param name="requiresTls">Whether the client may only request TLS or abort until <see cref="OnTlsStarted"/> is called.</param>
+/// <param name="requiresTls">
+/// Whether the client may only request TLS or abort until <see cref="OnTlsStarted"/> is called.
+/// </param>
 internal sealed class NbdHandshake(bool requiresTls)
 {
-    /// <summary>Large enough for the longest export name and a few metadata contexts. A longer option is read and rejected.</summary>
+    /// <summary>
+    /// Large enough for the longest export name and a few metadata contexts. A longer option is read and rejected.
+    /// </summary>
     public const int MaxOptionBytes = 16 << 10;
 
     private const string AllocationContext = "base:allocation";
@@ -44,13 +48,16 @@ internal sealed class NbdHandshake(bool requiresTls)
 
     public static ReadOnlyMemory<byte> Greeting { get; } = OptionWriter.BuildGreeting(FixedNewstyle | NoZeroes);
 
-    /// <summary>The number of bytes to pass to <see cref="Process"/> next. If 0, it continues with the data it has.</summary>
-    public int BytesNeeded => _state switch
-    {
-        State.Flags => sizeof(uint),
-        State.Header => OptionHeaderBytes,
-        _ => (int)Math.Min(_remaining, MaxOptionBytes),
-    };
+    /// <summary>
+    /// The number of bytes to pass to <see cref="Process"/> next. If 0, it continues with the data it has.
+    /// </summary>
+    public int BytesNeeded =>
+        _state switch
+        {
+            State.Flags => sizeof(uint),
+            State.Header => OptionHeaderBytes,
+            _ => (int)Math.Min(_remaining, MaxOptionBytes),
+        };
 
     public HandshakeStep Process(ReadOnlySpan<byte> bytes)
     {
@@ -77,14 +84,18 @@ internal sealed class NbdHandshake(bool requiresTls)
                 _remaining -= bytes.Length;
                 return _remaining > 0
                     ? new ContinueStep(default(ReadOnlyMemory<byte>))
-                    : Reject(OptionReplyType.TooBig, $"the option exceeds the maximum length of {MaxOptionBytes} bytes");
+                    : Reject(
+                        OptionReplyType.TooBig,
+                        $"the option exceeds the maximum length of {MaxOptionBytes} bytes"
+                    );
             default:
                 return HandleOption(bytes);
         }
     }
 
     /// <summary>
-    /// Records that TLS has been established. Everything negotiated earlier is discarded, because an attacker may have tampered with it.
+    /// Records that TLS has been established. Everything negotiated earlier is discarded, because an attacker may have
+    /// tampered with it.
     /// </summary>
     public void OnTlsStarted()
     {
@@ -98,12 +109,17 @@ internal sealed class NbdHandshake(bool requiresTls)
         {
             case OptionCode.ExportName:
                 OptionWriter old = new OptionWriter().Add((ulong)export.Size).Add((ushort)export.GetFlags(_structured));
-                return new StartTransmissionStep((_omitsZeroes ? old : old.AddZeroes(124)).Written, GetNegotiatedOptions(_export));
+                return new StartTransmissionStep(
+                    (_omitsZeroes ? old : old.AddZeroes(124)).Written,
+                    GetNegotiatedOptions(_export)
+                );
             case OptionCode.Info:
                 return ReplyAndContinue(WriteInfoReplies(export).AddReply(_option, OptionReplyType.Ack));
             case OptionCode.Go:
                 return new StartTransmissionStep(
-                    WriteInfoReplies(export).AddReply(_option, OptionReplyType.Ack).Written, GetNegotiatedOptions(_export));
+                    WriteInfoReplies(export).AddReply(_option, OptionReplyType.Ack).Written,
+                    GetNegotiatedOptions(_export)
+                );
             default:
                 return ReplyAndContinue(WriteMetaContextReplies(export).AddReply(_option, OptionReplyType.Ack));
         }
@@ -114,9 +130,13 @@ internal sealed class NbdHandshake(bool requiresTls)
     /// <param name="reason">The human-readable error message.</param>
     public HandshakeStep Reject(OptionReplyType reply, string reason) =>
         // NBD_OPT_EXPORT_NAME has no way to report an error.
-        _option == OptionCode.ExportName ? new DisconnectStep(default(ReadOnlyMemory<byte>)) : ReplyWithError(reply, reason);
+        _option == OptionCode.ExportName
+            ? new DisconnectStep(default(ReadOnlyMemory<byte>))
+            : ReplyWithError(reply, reason);
 
-    /// <summary>Continues with one part of the list of exports. After the last part, the next option can be read.</summary>
+    /// <summary>
+    /// Continues with one part of the list of exports. After the last part, the next option can be read.
+    /// </summary>
     public HandshakeStep OnExportsListed(IEnumerable<string> names, bool isLast = true)
     {
         OptionWriter list = new();
@@ -172,7 +192,8 @@ internal sealed class NbdHandshake(bool requiresTls)
         }
 
         _bytesNeeded = requested;
-        return data.IsComplete ? BeginExportLookup(name, isForTransmission: _option == OptionCode.Go)
+        return data.IsComplete
+            ? BeginExportLookup(name, isForTransmission: _option == OptionCode.Go)
             : ReplyWithError(OptionReplyType.Invalid, "the option is malformed");
     }
 
@@ -190,10 +211,14 @@ internal sealed class NbdHandshake(bool requiresTls)
         _contextExport = _option == OptionCode.SetMetaContext ? null : _contextExport;
         _queries = queries;
         return !data.IsComplete || !_structured
-            ? ReplyWithError(OptionReplyType.Invalid, "the option is malformed, or structured replies have not been negotiated")
+            ? ReplyWithError(
+                OptionReplyType.Invalid,
+                "the option is malformed, or structured replies have not been negotiated"
+            )
             : BeginExportLookup(name, isForTransmission: false) with
             {
-                IncludeSnapshots = queries.Exists(static q => q.StartsWith("qemu:", StringComparison.Ordinal))
+                IncludeSnapshots =
+                    queries.Exists(static q => q.StartsWith("qemu:", StringComparison.Ordinal))
                     || (queries.Count == 0 && _option == OptionCode.ListMetaContext),
             };
     }
@@ -210,22 +235,35 @@ internal sealed class NbdHandshake(bool requiresTls)
         OptionWriter replies = new OptionWriter().AddReply(
             _option,
             OptionReplyType.Info,
-            new OptionWriter().Add((ushort)InfoKind.Export).Add((ulong)export.Size).Add((ushort)export.GetFlags(_structured)));
+            new OptionWriter()
+                .Add((ushort)InfoKind.Export)
+                .Add((ulong)export.Size)
+                .Add((ushort)export.GetFlags(_structured))
+        );
         if (_bytesNeeded.Contains(InfoKind.Name))
         {
-            replies.AddReply(_option, OptionReplyType.Info, new OptionWriter().Add((ushort)InfoKind.Name).Add(export.Name));
+            replies.AddReply(
+                _option,
+                OptionReplyType.Info,
+                new OptionWriter().Add((ushort)InfoKind.Name).Add(export.Name)
+            );
         }
 
         return replies.AddReply(
             _option,
             OptionReplyType.Info,
-            new OptionWriter().Add((ushort)InfoKind.BlockSize)
-                .Add(ExportInfo.MinBlockBytes).Add(ExportInfo.BlockBytesPreferred).Add(ExportInfo.MaxPayloadBytes));
+            new OptionWriter()
+                .Add((ushort)InfoKind.BlockSize)
+                .Add(ExportInfo.MinBlockBytes)
+                .Add(ExportInfo.BlockBytesPreferred)
+                .Add(ExportInfo.MaxPayloadBytes)
+        );
     }
 
     /// <summary>
-    /// Replies to a metadata context query. The contexts are block allocation and, for backup software, the changes since each snapshot. A
-    /// context matches by its full name, and in a listing also by a prefix. A listing without a query returns all contexts.
+    /// Replies to a metadata context query. The contexts are block allocation and, for backup software, the changes
+    /// since each snapshot. A context matches by its full name, and in a listing also by a prefix. A listing without a
+    /// query returns all contexts.
     /// </summary>
     private OptionWriter WriteMetaContextReplies(ExportInfo export)
     {
@@ -244,18 +282,33 @@ internal sealed class NbdHandshake(bool requiresTls)
 
         if (!isList)
         {
-            (_contextExport, _hasAllocation, _dirtyBitmaps) = (_export, hasAllocation, changes.Count > 0 ? [.. changes] : default);
+            (_contextExport, _hasAllocation, _dirtyBitmaps) = (
+                _export,
+                hasAllocation,
+                changes.Count > 0 ? [.. changes] : default
+            );
         }
 
         return replies;
 
         bool Add(string context, uint number)
         {
-            bool isMatch = _queries.Contains(context) || (isList && (_queries.Count == 0
-                || _queries.Any(q => q.EndsWith(':') && context.StartsWith(q, StringComparison.Ordinal))));
+            bool isMatch =
+                _queries.Contains(context)
+                || (
+                    isList
+                    && (
+                        _queries.Count == 0
+                        || _queries.Any(q => q.EndsWith(':') && context.StartsWith(q, StringComparison.Ordinal))
+                    )
+                );
             if (isMatch)
             {
-                replies.AddReply(_option, OptionReplyType.MetaContext, new OptionWriter().Add(isList ? 0 : number).Add(context));
+                replies.AddReply(
+                    _option,
+                    OptionReplyType.MetaContext,
+                    new OptionWriter().Add(isList ? 0 : number).Add(context)
+                );
             }
 
             return isMatch;
@@ -264,7 +317,9 @@ internal sealed class NbdHandshake(bool requiresTls)
 
     // Contexts that were selected for one export do not apply to another.
     private NegotiatedOptions GetNegotiatedOptions(string export) =>
-        _contextExport == export ? new(_structured, _hasAllocation) { DirtyBitmaps = _dirtyBitmaps } : new(_structured, false);
+        _contextExport == export
+            ? new(_structured, _hasAllocation) { DirtyBitmaps = _dirtyBitmaps }
+            : new(_structured, false);
 
     private ContinueStep ReplyWithError(OptionReplyType reply, string text) =>
         ReplyAndContinue(new OptionWriter().AddReply(_option, reply, text));

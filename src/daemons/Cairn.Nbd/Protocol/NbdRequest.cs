@@ -4,7 +4,13 @@ namespace Cairn.Nbd.Protocol;
 
 /// <summary>An NBD request in the transmission phase.</summary>
 /// <param name="Cookie">The client's ID for the request, which is echoed in the reply.</param>
-internal readonly record struct NbdRequest(CommandFlags Flags, CommandCode Command, ulong Cookie, ulong Offset, uint Length)
+internal readonly record struct NbdRequest(
+    CommandFlags Flags,
+    CommandCode Command,
+    ulong Cookie,
+    ulong Offset,
+    uint Length
+)
 {
     public const int Bytes = 28;
 
@@ -21,7 +27,8 @@ internal readonly record struct NbdRequest(CommandFlags Flags, CommandCode Comma
             (CommandCode)BinaryPrimitives.ReadUInt16BigEndian(bytes[6..]),
             BinaryPrimitives.ReadUInt64BigEndian(bytes[8..]),
             BinaryPrimitives.ReadUInt64BigEndian(bytes[16..]),
-            BinaryPrimitives.ReadUInt32BigEndian(bytes[24..]));
+            BinaryPrimitives.ReadUInt32BigEndian(bytes[24..])
+        );
         return BinaryPrimitives.ReadUInt32BigEndian(bytes) == Magic;
     }
 
@@ -30,9 +37,11 @@ internal readonly record struct NbdRequest(CommandFlags Flags, CommandCode Comma
     public NbdError Validate(long size, bool isReadOnly, NegotiatedOptions negotiatedOptions)
     {
         bool isWrite = Command is CommandCode.Write or CommandCode.Trim or CommandCode.WriteZeroes;
-        if ((Flags & ~GetAllowedFlags(negotiatedOptions)) != 0
+        if (
+            (Flags & ~GetAllowedFlags(negotiatedOptions)) != 0
             || Command > CommandCode.BlockStatus
-            || (Command == CommandCode.BlockStatus && (!negotiatedOptions.HasContexts || Length == 0)))
+            || (Command == CommandCode.BlockStatus && (!negotiatedOptions.HasContexts || Length == 0))
+        )
         {
             return NbdError.Invalid;
         }
@@ -47,16 +56,21 @@ internal readonly record struct NbdRequest(CommandFlags Flags, CommandCode Comma
             return NbdError.Invalid;
         }
 
-        bool isInBounds = Command is CommandCode.Flush or CommandCode.Disconnect
+        bool isInBounds =
+            Command is CommandCode.Flush or CommandCode.Disconnect
             || (Offset <= (ulong)size && Length <= (ulong)size - Offset);
-        return isInBounds ? NbdError.None : Command is CommandCode.Write or CommandCode.WriteZeroes ? NbdError.NoSpace : NbdError.Invalid;
+        return isInBounds ? NbdError.None
+            : Command is CommandCode.Write or CommandCode.WriteZeroes ? NbdError.NoSpace
+            : NbdError.Invalid;
     }
 
-    private CommandFlags GetAllowedFlags(NegotiatedOptions negotiatedOptions) => CommandFlags.ForceUnitAccess | Command switch
-    {
-        CommandCode.Read when negotiatedOptions.Structured => CommandFlags.DontFragment,
-        CommandCode.WriteZeroes => CommandFlags.NoHole | CommandFlags.FastZero,
-        CommandCode.BlockStatus => CommandFlags.RequestOne,
-        _ => CommandFlags.None,
-    };
+    private CommandFlags GetAllowedFlags(NegotiatedOptions negotiatedOptions) =>
+        CommandFlags.ForceUnitAccess
+        | Command switch
+        {
+            CommandCode.Read when negotiatedOptions.Structured => CommandFlags.DontFragment,
+            CommandCode.WriteZeroes => CommandFlags.NoHole | CommandFlags.FastZero,
+            CommandCode.BlockStatus => CommandFlags.RequestOne,
+            _ => CommandFlags.None,
+        };
 }

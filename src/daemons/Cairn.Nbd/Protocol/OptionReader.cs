@@ -4,7 +4,8 @@ using System.Text;
 namespace Cairn.Nbd.Protocol;
 
 /// <summary>
-/// Reads the data of an option. Missing fields read as zero or empty, and <see cref="IsComplete"/> reports that at the end.
+/// Reads the data of an option. Missing fields read as zero or empty, and <see cref="IsComplete"/> reports that at the
+/// end.
 /// </summary>
 internal ref struct OptionReader(ReadOnlySpan<byte> data)
 {
@@ -14,7 +15,8 @@ internal ref struct OptionReader(ReadOnlySpan<byte> data)
     /// <summary>Whether all fields were present and no data remains.</summary>
     public readonly bool IsComplete => !_isTruncated && _rest.IsEmpty;
 
-    public uint ReadUInt32() => ReadBytes(sizeof(uint)) is { IsEmpty: false } bytes ? BinaryPrimitives.ReadUInt32BigEndian(bytes) : 0;
+    public uint ReadUInt32() =>
+        ReadBytes(sizeof(uint)) is { IsEmpty: false } bytes ? BinaryPrimitives.ReadUInt32BigEndian(bytes) : 0;
 
     public ushort ReadUInt16() =>
         ReadBytes(sizeof(ushort)) is { IsEmpty: false } bytes ? BinaryPrimitives.ReadUInt16BigEndian(bytes) : (ushort)0;

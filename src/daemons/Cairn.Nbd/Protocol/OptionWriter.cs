@@ -27,7 +27,8 @@ internal sealed class OptionWriter
         return this;
     }
 
-    public OptionWriter AddReply(OptionCode option, OptionReplyType reply, OptionWriter data) => AddReply(option, reply, data.Written.Span);
+    public OptionWriter AddReply(OptionCode option, OptionReplyType reply, OptionWriter data) =>
+        AddReply(option, reply, data.Written.Span);
 
     public OptionWriter AddReply(OptionCode option, OptionReplyType reply, string text) =>
         AddReply(option, reply, Encoding.UTF8.GetBytes(text));

@@ -1,7 +1,9 @@
 namespace Cairn.Nbd.Protocol;
 
 /// <summary>The options that a client may send during the handshake.</summary>
-/// <remarks>All constants in this directory are defined by the NBD protocol (the <c>nbd</c> project, <c>doc/proto.md</c>).</remarks>
+/// <remarks>
+/// All constants in this directory are defined by the NBD protocol (the <c>nbd</c> project, <c>doc/proto.md</c>).
+/// </remarks>
 internal enum OptionCode : uint
 {
     ExportName = 1,

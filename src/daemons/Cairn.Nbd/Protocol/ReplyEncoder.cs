@@ -3,7 +3,9 @@ using System.Text;
 
 namespace Cairn.Nbd.Protocol;
 
-/// <summary>Encodes replies, except for their payload. The methods that take a span return the number of bytes written.</summary>
+/// <summary>
+/// Encodes replies, except for their payload. The methods that take a span return the number of bytes written.
+/// </summary>
 internal static class ReplyEncoder
 {
     /// <summary>Large enough for any header, excluding an error message.</summary>
@@ -51,7 +53,13 @@ internal static class ReplyEncoder
     /// <summary>Writes a hole chunk, for a range that reads as zeros.</summary>
     public static int WriteHoleChunk(Span<byte> destination, ulong cookie, ulong offset, int length, bool isLast)
     {
-        int headerLength = WriteChunkHeader(destination, cookie, ChunkType.OffsetHole, sizeof(ulong) + sizeof(uint), isLast);
+        int headerLength = WriteChunkHeader(
+            destination,
+            cookie,
+            ChunkType.OffsetHole,
+            sizeof(ulong) + sizeof(uint),
+            isLast
+        );
         BinaryPrimitives.WriteUInt64BigEndian(destination[headerLength..], offset);
         BinaryPrimitives.WriteUInt32BigEndian(destination[(headerLength + sizeof(ulong))..], (uint)length);
         return headerLength + sizeof(ulong) + sizeof(uint);
@@ -69,7 +77,13 @@ internal static class ReplyEncoder
     {
         byte[] message = Encoding.UTF8.GetBytes(text);
         byte[] reply = new byte[MaxHeaderBytes + message.Length];
-        int at = WriteChunkHeader(reply, cookie, ChunkType.Error, sizeof(uint) + sizeof(ushort) + message.Length, isLast: true);
+        int at = WriteChunkHeader(
+            reply,
+            cookie,
+            ChunkType.Error,
+            sizeof(uint) + sizeof(ushort) + message.Length,
+            isLast: true
+        );
         BinaryPrimitives.WriteUInt32BigEndian(reply.AsSpan(at), (uint)error);
         BinaryPrimitives.WriteUInt16BigEndian(reply.AsSpan(at + 4), (ushort)message.Length);
         message.CopyTo(reply, at + 6);
@@ -77,9 +91,15 @@ internal static class ReplyEncoder
     }
 
     /// <summary>
-    /// Builds the block status for one context: consecutive extents starting at the request's offset, each with its length and status.
+    /// Builds the block status for one context: consecutive extents starting at the request's offset, each with its
+    /// length and status.
     /// </summary>
-    public static byte[] BuildBlockStatusChunk(ulong cookie, uint context, IReadOnlyList<(uint Length, uint Status)> extents, bool isLast)
+    public static byte[] BuildBlockStatusChunk(
+        ulong cookie,
+        uint context,
+        IReadOnlyList<(uint Length, uint Status)> extents,
+        bool isLast
+    )
     {
         byte[] reply = new byte[MaxHeaderBytes + (extents.Count * 8)];
         int at = WriteChunkHeader(reply, cookie, ChunkType.BlockStatus, sizeof(uint) + (extents.Count * 8), isLast);

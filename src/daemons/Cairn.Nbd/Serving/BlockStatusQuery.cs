@@ -9,7 +9,11 @@ internal static class BlockStatusQuery
     /// <summary>Finds the allocated and unallocated extents of a range.</summary>
     /// <param name="max">The maximum number of extents to return. A client that needs more sends another query.</param>
     public static async Task<IReadOnlyList<(uint Length, uint Status)>> GetAllocationExtentsAsync(
-        Volume volume, long offset, long length, int max)
+        Volume volume,
+        long offset,
+        long length,
+        int max
+    )
     {
         List<(uint Length, uint Status)> extents = [];
         await foreach (VolumeExtent extent in volume.MapAsync(offset, length).ConfigureAwait(false))
@@ -27,7 +31,12 @@ internal static class BlockStatusQuery
     /// <summary>Finds the extents that have changed since a snapshot.</summary>
     /// <inheritdoc cref="GetAllocationExtentsAsync"/>
     public static async Task<IReadOnlyList<(uint Length, uint Status)>> GetDirtyExtentsAsync(
-        Volume volume, long since, long offset, long length, int max)
+        Volume volume,
+        long since,
+        long offset,
+        long length,
+        int max
+    )
     {
         List<(uint Length, uint Status)> extents = [];
         long at = offset;

@@ -3,7 +3,8 @@ using Cairn.Messaging.DataPlane.Transport;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Reads data from a client. Small reads are served from a buffer, and large ones are received directly into their destination.
+/// Reads data from a client. Small reads are served from a buffer, and large ones are received directly into their
+/// destination.
 /// </summary>
 internal sealed class BufferedChannelReader(IByteChannel channel)
 {

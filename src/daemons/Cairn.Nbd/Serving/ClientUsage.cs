@@ -6,7 +6,9 @@ internal sealed class ClientUsage
     /// <summary>Guarded by the lock of <see cref="ConnectionLimiter"/>.</summary>
     public int Connections { get; set; }
 
-    /// <summary>The bytes charged to the <see cref="RequestBudget"/>, excluding its reserve. Guarded by its lock.</summary>
+    /// <summary>
+    /// The bytes charged to the <see cref="RequestBudget"/>, excluding its reserve. Guarded by its lock.
+    /// </summary>
     public long Bytes { get; set; }
 
     /// <summary>The bytes charged to the reserve. Guarded by the same lock.</summary>

@@ -5,16 +5,24 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Limits handshakes and established connections. When there are too many handshakes, the client with the most loses its oldest, so a flood
-/// only displaces itself. An established connection is never closed, because its guest would get I/O errors. Instead, a client may have at
-/// most as many as it leaves free, and further ones wait at the end of their handshake. Thread-safe.
+/// Limits handshakes and established connections. When there are too many handshakes, the client with the most loses
+/// its oldest, so a flood only displaces itself. An established connection is never closed, because its guest would get
+/// I/O errors. Instead, a client may have at most as many as it leaves free, and further ones wait at the end of their
+/// handshake. Thread-safe.
 /// </summary>
-internal sealed class ConnectionLimiter(Func<int> maxConnections, Func<int> maxHandshakes, TimeProvider time, ILogger logger)
+internal sealed class ConnectionLimiter(
+    Func<int> maxConnections,
+    Func<int> maxHandshakes,
+    TimeProvider time,
+    ILogger logger
+)
 {
     /// <summary>The time until a peer must have authenticated. A TLS handshake takes milliseconds.</summary>
     public static readonly TimeSpan AuthenticationTimeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>This is long because the client may be an interactive shell, or the cluster may be unavailable.</summary>
+    /// <summary>
+    /// This is long because the client may be an interactive shell, or the cluster may be unavailable.
+    /// </summary>
     public static readonly TimeSpan HandshakeTimeout = TimeSpan.FromMinutes(5);
 
     private readonly Lock _lock = new();
@@ -106,19 +114,24 @@ internal sealed class ConnectionLimiter(Func<int> maxConnections, Func<int> maxH
         }
     }
 
-    /// <summary>One connection's place, first among the handshakes and then among the established connections.</summary>
+    /// <summary>
+    /// One connection's place, first among the handshakes and then among the established connections.
+    /// </summary>
     internal sealed class Ticket(ConnectionLimiter limiter, string peer, TimeoutSource timeout) : IDisposable
     {
         /// <summary>The name under which the connection is counted.</summary>
         public string Client { get; private set; } = peer;
 
-        /// <summary>Canceled if the handshake times out, is displaced, or the server stops. It is not canceled after admission.</summary>
+        /// <summary>
+        /// Canceled if the handshake times out, is displaced, or the server stops. It is not canceled after admission.
+        /// </summary>
         public CancellationToken HandshakeCanceled { get; } = timeout.Token;
 
         /// <summary>Guarded by the limiter's lock, as is the completion of <see cref="Admission"/>.</summary>
         public bool IsWaiting { get; set; }
 
-        public TaskCompletionSource<ClientUsage> Admission { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        public TaskCompletionSource<ClientUsage> Admission { get; } =
+            new(TaskCreationOptions.RunContinuationsAsynchronously);
 
         /// <summary>Records that the peer has authenticated, or does not have to.</summary>
         public void SetAuthenticated(string client)
@@ -127,7 +140,9 @@ internal sealed class ConnectionLimiter(Func<int> maxConnections, Func<int> maxH
             timeout.Restart(HandshakeTimeout);
         }
 
-        /// <summary>Waits indefinitely until the client may have another connection. The client must be authorized.</summary>
+        /// <summary>
+        /// Waits indefinitely until the client may have another connection. The client must be authorized.
+        /// </summary>
         public async Task<ClientUsage> AdmitAsync()
         {
             timeout.Restart(Timeout.InfiniteTimeSpan);

@@ -4,14 +4,22 @@ using Cairn.Volumes;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Keeps a volume open on behalf of a client of the previous server. An idle virtual machine does not notice a restart of the server until
-/// its next request. Until then, its volume must still count as open, and it must still own the lock.
+/// Keeps a volume open on behalf of a client of the previous server. An idle virtual machine does not notice a restart
+/// of the server until its next request. Until then, its volume must still count as open, and it must still own the
+/// lock.
 /// </summary>
-internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry registry, ExportBinding binding, TimeProvider time)
+internal sealed class IdleClientProxy(
+    ExportManager exports,
+    ReconnectRegistry registry,
+    ExportBinding binding,
+    TimeProvider time
+)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>How long a client that has noticed the loss of its connection may take to return. QEMU backs off for up to 16 s.</summary>
+    /// <summary>
+    /// How long a client that has noticed the loss of its connection may take to return. QEMU backs off for up to 16 s.
+    /// </summary>
     private static readonly TimeSpan ReconnectTimeout = TimeSpan.FromSeconds(18);
 
     private readonly TaskCompletionSource _ready = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -32,7 +40,12 @@ internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry r
             }
             catch (Exception e) when (e is CairnException or ExportException or OperationCanceledException)
             {
-                if (e is ExportException or VolumeNotFoundException or VolumeException { Reason: ErrorCode.VolumeInvalidated })
+                if (
+                    e
+                    is ExportException
+                        or VolumeNotFoundException
+                        or VolumeException { Reason: ErrorCode.VolumeInvalidated }
+                )
                 {
                     break; // The client gets the same error when it reconnects.
                 }
@@ -53,28 +66,39 @@ internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry r
             return true;
         }
 
-        return time.GetElapsedTime(_lastUsedAt) < ReconnectTimeout && binding.Process.IsRunning
+        return time.GetElapsedTime(_lastUsedAt) < ReconnectTimeout
+            && binding.Process.IsRunning
             && registry.FindInterrupted(binding.Process, binding.Name) is not null;
     }
 
     private async Task KeepVolumeOpenAsync(CancellationToken stopping)
     {
-        Export export = await exports.OpenAsync(binding.Name, null, static () => false, binding, stopping).ConfigureAwait(false);
+        Export export = await exports
+            .OpenAsync(binding.Name, null, static () => false, binding, stopping)
+            .ConfigureAwait(false);
         VolumeClient client = exports.WriterAdmissionPolicy.Register(
-            export.Volume, () => binding.Process.StartTime, PeerName.OfProcess(binding.Process.Id));
+            export.Volume,
+            () => binding.Process.StartTime,
+            PeerName.OfProcess(binding.Process.Id)
+        );
         (client.Record, client.IsProxy) = ((registry, binding), true);
         if (binding.Role == ClientRole.Writer && !export.Volume.IsReadOnly)
         {
-            await exports.WriterAdmissionPolicy.AdmitAsync(client).WaitAsync(stopping)
+            await exports
+                .WriterAdmissionPolicy.AdmitAsync(client)
+                .WaitAsync(stopping)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        using CancellationTokenRegistration watch =
-            export.Volume.ExclusiveLock.LostToken.Register(() => client.AdvanceRole(ClientRole.Displaced));
+        using CancellationTokenRegistration watch = export.Volume.ExclusiveLock.LostToken.Register(() =>
+            client.AdvanceRole(ClientRole.Displaced)
+        );
         _ready.TrySetResult();
         for (Task changed = registry.Changed; IsNeeded() && !export.Volume.Lost.IsCompleted; changed = registry.Changed)
         {
-            await changed.WaitAsync(PollInterval, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await changed
+                .WaitAsync(PollInterval, time, stopping)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             stopping.ThrowIfCancellationRequested(); // The handle remains registered until the next server replaces it.
         }
 

@@ -22,22 +22,38 @@ internal static class ListenerSocketFactory
     {
         bool isForUs = Environment.GetEnvironmentVariable("LISTEN_PID") == $"{Environment.ProcessId}";
         return isForUs && int.TryParse(Environment.GetEnvironmentVariable("LISTEN_FDS"), out int count)
-            ? [.. Enumerable.Range(FirstDescriptor, count).Select(static d => new Socket(new SafeSocketHandle(d, ownsHandle: true)))]
+            ?
+            [
+                .. Enumerable
+                    .Range(FirstDescriptor, count)
+                    .Select(static d => new Socket(new SafeSocketHandle(d, ownsHandle: true))),
+            ]
             : [];
     }
 
     /// <summary>
-    /// Returns a cluster-wide unique identifier of the address at which clients reach this server. The next server that listens there takes
-    /// over its clients. While they are running, it keeps the identifier even if the host or the socket is now known by another name.
+    /// Returns a cluster-wide unique identifier of the address at which clients reach this server. The next server that
+    /// listens there takes over its clients. While they are running, it keeps the identifier even if the host or the
+    /// socket is now known by another name.
     /// </summary>
-    /// <param name="entity">Distinguishes servers that have neither a socket nor a machine ID, as in the pods of different nodes.</param>
+    /// <param name="entity">
+    /// Distinguishes servers that have neither a socket nor a machine ID, as in the pods of different nodes.
+    /// </param>
     public static string GetEndpointId(IReadOnlyList<Socket> listeners, string entity = "")
     {
-        foreach (string path in listeners.Where(static s => s.AddressFamily == AddressFamily.Unix).Select(static s => $"{s.LocalEndPoint}"))
+        foreach (
+            string path in listeners
+                .Where(static s => s.AddressFamily == AddressFamily.Unix)
+                .Select(static s => $"{s.LocalEndPoint}")
+        )
         {
-            // The previous server's other sockets may now belong to different servers, which must not have the same identifier.
-            if (ReconnectRegistry.FindEndpointId(path) is { } id && id.Split(' ', 4) is [_, _, _, var first]
-                && FileStatus.IsSameFile(first, path))
+            // The previous server's other sockets may now belong to different servers, which must not have the same
+            // identifier.
+            if (
+                ReconnectRegistry.FindEndpointId(path) is { } id
+                && id.Split(' ', 4) is [_, _, _, var first]
+                && FileStatus.IsSameFile(first, path)
+            )
             {
                 return id;
             }
@@ -49,7 +65,8 @@ internal static class ListenerSocketFactory
         // Each network namespace has its own loopback interface.
         string? network = address is IPEndPoint ? new FileInfo(NetworkPath).LinkTarget : "";
         string name = address is null or IPEndPoint ? $"{address}" : Path.GetFullPath($"{address}");
-        name = name.Length <= MaxAddressLength ? name : Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(name)));
+        name =
+            name.Length <= MaxAddressLength ? name : Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(name)));
         return $"{Environment.MachineName} {(machine + name == "" ? entity : machine)} {network} {name}";
     }
 
@@ -60,13 +77,21 @@ internal static class ListenerSocketFactory
     {
         if (File.Exists(path) && !FileStatus.IsSocket(path))
         {
-            throw new ConfigException(ErrorCode.WrongFileType, $"cannot listen on {path}: the file exists and is not a socket");
+            throw new ConfigException(
+                ErrorCode.WrongFileType,
+                $"cannot listen on {path}: the file exists and is not a socket"
+            );
         }
 
         RemoveIfStale(path);
         return File.Exists(path)
-            ? throw new IOException($"cannot listen on {path}: another server is using this socket; choose another path with --socket")
-            : BindAndListen(new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified), new PersistentUnixEndPoint(path));
+            ? throw new IOException(
+                $"cannot listen on {path}: another server is using this socket; choose another path with --socket"
+            )
+            : BindAndListen(
+                new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified),
+                new PersistentUnixEndPoint(path)
+            );
     }
 
     /// <summary>Deletes the path only if it is a socket on which no process listens.</summary>
@@ -88,7 +113,9 @@ internal static class ListenerSocketFactory
         }
     }
 
-    /// <summary>Returns the socket to use if no address is specified. It is in a directory that other users cannot write to.</summary>
+    /// <summary>
+    /// Returns the socket to use if no address is specified. It is in a directory that other users cannot write to.
+    /// </summary>
     /// <param name="getVariable">Returns an environment variable.</param>
     /// <exception cref="ConfigException">The user has no such directory.</exception>
     public static string GetDefaultPath(bool isRoot, Func<string, string?> getVariable) =>
@@ -96,7 +123,9 @@ internal static class ListenerSocketFactory
         : getVariable("XDG_RUNTIME_DIR") is { Length: > 0 } runtime ? Path.Combine(runtime, "cairn.sock")
         : getVariable("HOME") is { Length: > 0 } home ? Path.Combine(home, ".cairn.sock")
         : throw new ConfigException(
-            ErrorCode.Usage, "cannot determine the default socket path: neither XDG_RUNTIME_DIR nor HOME is set; use --socket PATH");
+            ErrorCode.Usage,
+            "cannot determine the default socket path: neither XDG_RUNTIME_DIR nor HOME is set; use --socket PATH"
+        );
 
     /// <exception cref="IOException">The address cannot be bound.</exception>
     public static async Task<Socket> ListenTcpAsync(HostPort address, CancellationToken cancellationToken)
@@ -114,9 +143,12 @@ internal static class ListenerSocketFactory
             socket.Bind(address);
             if (address is PersistentUnixEndPoint)
             {
-                // Only the owner and the group may use the volumes, subject to the directory's permissions. Nobody can connect yet.
+                // Only the owner and the group may use the volumes, subject to the directory's permissions. Nobody can
+                // connect yet.
                 File.SetUnixFileMode(
-                    address.ToString()!, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite);
+                    address.ToString()!,
+                    UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite
+                );
             }
 
             socket.Listen(Backlog);
@@ -130,8 +162,8 @@ internal static class ListenerSocketFactory
     }
 
     /// <summary>
-    /// A socket that is bound to a <see cref="UnixDomainSocketEndPoint"/> deletes the path when it is disposed, whatever is there by then.
-    /// One that is bound to this wrapper does not.
+    /// A socket that is bound to a <see cref="UnixDomainSocketEndPoint"/> deletes the path when it is disposed,
+    /// whatever is there by then. One that is bound to this wrapper does not.
     /// </summary>
     private sealed class PersistentUnixEndPoint(string path) : EndPoint
     {

@@ -1,8 +1,9 @@
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Tracks the writers of volumes in this process. The cluster sees them all as one writer, so this class ensures that an attached device
-/// and NBD clients never write to the same volume, since each would run its own file system on it. Thread-safe.
+/// Tracks the writers of volumes in this process. The cluster sees them all as one writer, so this class ensures that
+/// an attached device and NBD clients never write to the same volume, since each would run its own file system on it.
+/// Thread-safe.
 /// </summary>
 internal sealed class LocalWriterRegistry
 {
@@ -10,7 +11,8 @@ internal sealed class LocalWriterRegistry
     private readonly HashSet<VolumeClient> _clients = [];
 
     /// <summary>
-    /// The volume ID of each device. Keys are compared by reference, because two attempts to attach a volume may be in progress.
+    /// The volume ID of each device. Keys are compared by reference, because two attempts to attach a volume may be in
+    /// progress.
     /// </summary>
     private readonly Dictionary<object, (long Pool, string Id)> _devices = new(ReferenceEqualityComparer.Instance);
 

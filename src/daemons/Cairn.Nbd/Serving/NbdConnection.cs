@@ -21,11 +21,20 @@ namespace Cairn.Nbd.Serving;
 /// <param name="reconnects">The registry of a Unix socket, or null for TCP.</param>
 /// <param name="ticket">The connection's place within the limits, which this connection owns.</param>
 internal sealed class NbdConnection(
-    Socket socket, EventLoop loop, EntityIdentity? identity, ExportManager exportManager, ReconnectRegistry? reconnects,
-    RequestBudget budget, ConnectionLimiter.Ticket ticket, ILogger logger)
+    Socket socket,
+    EventLoop loop,
+    EntityIdentity? identity,
+    ExportManager exportManager,
+    ReconnectRegistry? reconnects,
+    RequestBudget budget,
+    ConnectionLimiter.Ticket ticket,
+    ILogger logger
+)
 {
-    private readonly string _client = socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
-    private readonly bool _isLocal = socket.RemoteEndPoint is not IPEndPoint { Address: var address } || IPAddress.IsLoopback(address);
+    private readonly string _client =
+        socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
+    private readonly bool _isLocal =
+        socket.RemoteEndPoint is not IPEndPoint { Address: var address } || IPAddress.IsLoopback(address);
     private IByteChannel _channel = new LoopChannel(socket, loop);
     private ClientPermissions? _caller;
     private Export? _export;
@@ -33,7 +42,9 @@ internal sealed class NbdConnection(
     private ExportBinding? _binding;
     private ClientUsage? _usage;
 
-    /// <summary>Whether the connection ended without the client requesting it, so that the client may reconnect and resume.</summary>
+    /// <summary>
+    /// Whether the connection ended without the client requesting it, so that the client may reconnect and resume.
+    /// </summary>
     private bool _mayReconnect;
 
     /// <summary>Breaks the connection, so that all pending sends and receives fail.</summary>
@@ -44,13 +55,22 @@ internal sealed class NbdConnection(
     {
         try
         {
-            if (await NegotiateAsync(ticket.HandshakeCanceled).ConfigureAwait(false) is (var negotiatedOptions, { } input))
+            if (
+                await NegotiateAsync(ticket.HandshakeCanceled).ConfigureAwait(false) is
+                (var negotiatedOptions, { } input)
+            )
             {
                 await ServeAsync(input, negotiatedOptions, stopping).ConfigureAwait(false);
             }
         }
-        catch (Exception e) when (e is IOException or SocketException or ObjectDisposedException
-            or AuthenticationException or OperationCanceledException)
+        catch (Exception e)
+            when (e
+                    is IOException
+                        or SocketException
+                        or ObjectDisposedException
+                        or AuthenticationException
+                        or OperationCanceledException
+            )
         {
             logger.ConnectionLost(_client, e.Message);
         }
@@ -68,14 +88,21 @@ internal sealed class NbdConnection(
             {
                 logger.ClientDisconnected(_client, export.Volume.Info.ToString());
 
-                // A strict lock is not released for a restart of the server. The next server takes it over, as after a crash.
+                // A strict lock is not released for a restart of the server. The next server takes it over, as after a
+                // crash.
                 bool keepsLock = _mayReconnect && stopping.IsCancellationRequested && export.Volume.Info.HasStrictLock;
-                await (keepsLock ? Task.CompletedTask : exportManager.CloseAsync(export, _mayReconnect)).ConfigureAwait(false);
+                await (keepsLock ? Task.CompletedTask : exportManager.CloseAsync(export, _mayReconnect)).ConfigureAwait(
+                    false
+                );
             }
         }
     }
 
-    private async Task ServeAsync(BufferedChannelReader input, NegotiatedOptions negotiatedOptions, CancellationToken stopping)
+    private async Task ServeAsync(
+        BufferedChannelReader input,
+        NegotiatedOptions negotiatedOptions,
+        CancellationToken stopping
+    )
     {
         Export export = _export!;
         logger.ClientConnected(_client, export.Volume.Info.ToString());
@@ -85,10 +112,15 @@ internal sealed class NbdConnection(
         string peer = socket.RemoteEndPoint is IPEndPoint remote
             ? $"{_caller?.Entity} {remote.Address}"
             : PeerName.OfProcess(ClientProcess.GetCredentials(socket).Process);
-        VolumeClient client = exportManager.WriterAdmissionPolicy.Register(export.Volume, () => ClientProcess.FindStartTime(socket), peer);
+        VolumeClient client = exportManager.WriterAdmissionPolicy.Register(
+            export.Volume,
+            () => ClientProcess.FindStartTime(socket),
+            peer
+        );
         client.Record = _binding is null ? null : (reconnects!, _binding);
-        using CancellationTokenRegistration watch =
-            export.Volume.ExclusiveLock.LostToken.Register(() => client.AdvanceRole(ClientRole.Displaced));
+        using CancellationTokenRegistration watch = export.Volume.ExclusiveLock.LostToken.Register(() =>
+            client.AdvanceRole(ClientRole.Displaced)
+        );
         TransmissionLoop transmission = new(
             input,
             sender,
@@ -98,7 +130,8 @@ internal sealed class NbdConnection(
             () => exportManager.IsAuthorized(export.Volume, _caller),
             () => exportManager.WriterAdmissionPolicy.AdmitAsync(client),
             OnLockLostAsync,
-            reason => logger.RequestFailed($"{export.Volume.Info}", reason));
+            reason => logger.RequestFailed($"{export.Volume.Info}", reason)
+        );
         // On shutdown, reading stops, but requests that were already received are completed.
         using (stopping.UnsafeRegister(static s => ShutdownReceive((Socket)s!), socket))
         {
@@ -116,8 +149,9 @@ internal sealed class NbdConnection(
     }
 
     /// <summary>
-    /// Disconnects a client that wrote to a volume that another process has taken over. An idle client is left connected, because a virtual
-    /// machine that has migrated to another host may migrate back. So is one whose handle is invalid: it gets errors until it disconnects.
+    /// Disconnects a client that wrote to a volume that another process has taken over. An idle client is left
+    /// connected, because a virtual machine that has migrated to another host may migrate back. So is one whose handle
+    /// is invalid: it gets errors until it disconnects.
     /// </summary>
     private async Task OnLockLostAsync(string reason)
     {
@@ -131,7 +165,9 @@ internal sealed class NbdConnection(
     }
 
     /// <returns>The negotiated options and the reader, or null if the client disconnected.</returns>
-    private async Task<(NegotiatedOptions Terms, BufferedChannelReader Input)?> NegotiateAsync(CancellationToken cancellationToken)
+    private async Task<(NegotiatedOptions Terms, BufferedChannelReader Input)?> NegotiateAsync(
+        CancellationToken cancellationToken
+    )
     {
         BufferedChannelReader input = new(_channel);
         NbdHandshake nbdHandshake = new(requiresTls: identity is not null);
@@ -150,7 +186,8 @@ internal sealed class NbdConnection(
                 if (FindProcess() is { } process)
                 {
                     uint peer = UnixSocketDiagnostics.FindPeer(socket.SafeHandle);
-                    ClientRole role = process.StartTime > ClientProcess.OwnStartTime ? ClientRole.Reader : ClientRole.Unknown;
+                    ClientRole role =
+                        process.StartTime > ClientProcess.OwnStartTime ? ClientRole.Reader : ClientRole.Unknown;
                     reconnects!.Add(_binding = _export!.Bind(process, _exportName) with { Socket = peer, Role = role });
                 }
             }
@@ -180,20 +217,35 @@ internal sealed class NbdConnection(
     }
 
     private async Task<HandshakeStep> HandleLookupAsync(
-        NbdHandshake nbdHandshake, HandshakeStep lookup, CancellationToken cancellationToken)
+        NbdHandshake nbdHandshake,
+        HandshakeStep lookup,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
             switch (lookup)
             {
                 case FindExportStep { IsForTransmission: true } use:
-                    return nbdHandshake.OnExportFound(await OpenAsync(use.Name, cancellationToken).ConfigureAwait(false));
+                    return nbdHandshake.OnExportFound(
+                        await OpenAsync(use.Name, cancellationToken).ConfigureAwait(false)
+                    );
                 case FindExportStep find:
-                    return nbdHandshake.OnExportFound(await exportManager
-                        .GetExportInfoAsync(find.Name, _caller, find.IncludeSnapshots, FindInterrupted(find.Name), cancellationToken)
-                        .ConfigureAwait(false));
+                    return nbdHandshake.OnExportFound(
+                        await exportManager
+                            .GetExportInfoAsync(
+                                find.Name,
+                                _caller,
+                                find.IncludeSnapshots,
+                                FindInterrupted(find.Name),
+                                cancellationToken
+                            )
+                            .ConfigureAwait(false)
+                    );
                 default:
-                    await foreach (string[] page in exportManager.ListAsync(_caller, cancellationToken).ConfigureAwait(false))
+                    await foreach (
+                        string[] page in exportManager.ListAsync(_caller, cancellationToken).ConfigureAwait(false)
+                    )
                     {
                         HandshakeStep part = nbdHandshake.OnExportsListed(page, isLast: false);
                         await _channel.SendAsync(part.Reply, cancellationToken).ConfigureAwait(false);
@@ -207,8 +259,13 @@ internal sealed class NbdConnection(
             ticket.LogRejection(e.Message);
             return nbdHandshake.Reject(
                 (e as ExportException)?.Reply
-                    ?? (e is VolumeNotFoundException or PoolNotFoundException ? OptionReplyType.Unknown : OptionReplyType.Policy),
-                e.Message);
+                    ?? (
+                        e is VolumeNotFoundException or PoolNotFoundException
+                            ? OptionReplyType.Unknown
+                            : OptionReplyType.Policy
+                    ),
+                e.Message
+            );
         }
     }
 
@@ -220,7 +277,8 @@ internal sealed class NbdConnection(
             await exportManager.CloseAsync(previous).ConfigureAwait(false);
         }
 
-        _export = await exportManager.OpenAsync(name, _caller, IsNewProcess, FindInterrupted(name), cancellationToken)
+        _export = await exportManager
+            .OpenAsync(name, _caller, IsNewProcess, FindInterrupted(name), cancellationToken)
             .ConfigureAwait(false);
         _exportName = name;
         return _export.Info;
@@ -229,7 +287,8 @@ internal sealed class NbdConnection(
     private ProcessIdentity? FindProcess() =>
         reconnects is null ? null : ClientProcess.Identify(ClientProcess.GetCredentials(socket).Process);
 
-    private ExportBinding? FindInterrupted(string name) => FindProcess() is { } process ? reconnects!.FindInterrupted(process, name) : null;
+    private ExportBinding? FindInterrupted(string name) =>
+        FindProcess() is { } process ? reconnects!.FindInterrupted(process, name) : null;
 
     private bool IsNewProcess() => ClientProcess.FindStartTime(socket) > ClientProcess.OwnStartTime;
 
@@ -238,20 +297,23 @@ internal sealed class NbdConnection(
         TlsChannel channel = new(_channel);
         _channel = channel;
         Credential peer = default;
-        await channel.Tls.AuthenticateAsServerAsync(
-            new SslServerAuthenticationOptions
-            {
-                ServerCertificateContext = identity!.TlsContext,
-                ClientCertificateRequired = true,
-                EnabledSslProtocols = SslProtocols.Tls13,
-                RemoteCertificateValidationCallback = identity.CreatePeerValidator(holder =>
+        await channel
+            .Tls.AuthenticateAsServerAsync(
+                new SslServerAuthenticationOptions
                 {
-                    // A daemon's certificate would grant access to all volumes, and no daemon needs that.
-                    peer = holder;
-                    return holder.Name.Type == EntityType.Client;
-                }),
-            },
-            cancellationToken).ConfigureAwait(false);
+                    ServerCertificateContext = identity!.TlsContext,
+                    ClientCertificateRequired = true,
+                    EnabledSslProtocols = SslProtocols.Tls13,
+                    RemoteCertificateValidationCallback = identity.CreatePeerValidator(holder =>
+                    {
+                        // A daemon's certificate would grant access to all volumes, and no daemon needs that.
+                        peer = holder;
+                        return holder.Name.Type == EntityType.Client;
+                    }),
+                },
+                cancellationToken
+            )
+            .ConfigureAwait(false);
         _caller = new ClientPermissions(peer.Name.ToString(), peer.Generation, peer.KeyId);
         ticket.SetAuthenticated(PeerName.Of(peer));
     }

@@ -9,19 +9,29 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>Accepts clients on the given sockets until it is stopped.</summary>
-/// <param name="identity">The TLS identity for remote clients, which must use TLS with a certificate from the cluster CA.</param>
+/// <param name="identity">
+/// The TLS identity for remote clients, which must use TLS with a certificate from the cluster CA.
+/// </param>
 /// <param name="tls">Determines which clients must use TLS.</param>
 internal sealed class NbdServer(
-    ExportManager exportManager, RequestBudget budget, EntityIdentity identity, TlsPolicy tls, ILogger logger)
+    ExportManager exportManager,
+    RequestBudget budget,
+    EntityIdentity identity,
+    TlsPolicy tls,
+    ILogger logger
+)
 {
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// About as long as systemd and administrators are willing to wait. Clients resend unanswered requests when they reconnect.
+    /// About as long as systemd and administrators are willing to wait. Clients resend unanswered requests when they
+    /// reconnect.
     /// </summary>
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(8);
 
-    /// <summary>How long new clients wait until the volumes of the previous server's clients have been reopened and locked.</summary>
+    /// <summary>
+    /// How long new clients wait until the volumes of the previous server's clients have been reopened and locked.
+    /// </summary>
     private static readonly TimeSpan ReopenTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>Each connection has buffers of up to 200 KiB, in addition to its requests.</summary>
@@ -29,7 +39,8 @@ internal sealed class NbdServer(
         maxConnections: static () => Math.Min(2048, OpenFileLimit.Max / 4),
         maxHandshakes: static () => Math.Min(1024, OpenFileLimit.Max / 8),
         identity.Time,
-        logger);
+        logger
+    );
 
     private readonly Lock _lock = new();
     private readonly HashSet<Task> _connections = [];
@@ -41,7 +52,8 @@ internal sealed class NbdServer(
         Task[] accepting = [.. listening.Select(socket => AcceptLoopAsync(socket, stopping))];
         await Task.WhenAll(accepting).ConfigureAwait(false);
         // There may be no listening sockets at all, so wait for the stop explicitly.
-        await Task.Delay(Timeout.InfiniteTimeSpan, identity.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.Delay(Timeout.InfiniteTimeSpan, identity.Time, stopping)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         logger.Stopping();
         Task[] connections;
         lock (_lock)
@@ -49,7 +61,8 @@ internal sealed class NbdServer(
             connections = [.. _connections];
         }
 
-        await Task.WhenAll(connections).WaitAsync(ShutdownTimeout, identity.Time, CancellationToken.None)
+        await Task.WhenAll(connections)
+            .WaitAsync(ShutdownTimeout, identity.Time, CancellationToken.None)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await report.ConfigureAwait(false);
     }
@@ -57,13 +70,22 @@ internal sealed class NbdServer(
     private async Task AcceptLoopAsync(Socket listening, CancellationToken stopping)
     {
         logger.Listening(listening.LocalEndPoint!.ToString()!);
-        ReconnectRegistry? reconnects = listening.AddressFamily == AddressFamily.Unix
-            ? exportManager.WriterAdmissionPolicy.OpenRegistry(listening.LocalEndPoint.ToString()!, logger)
-            : null;
+        ReconnectRegistry? reconnects =
+            listening.AddressFamily == AddressFamily.Unix
+                ? exportManager.WriterAdmissionPolicy.OpenRegistry(listening.LocalEndPoint.ToString()!, logger)
+                : null;
         IdleClientProxy[] proxies =
-            [.. (reconnects?.Inherited ?? []).Select(b => new IdleClientProxy(exportManager, reconnects!, b, identity.Time))];
+        [
+            .. (reconnects?.Inherited ?? []).Select(b => new IdleClientProxy(
+                exportManager,
+                reconnects!,
+                b,
+                identity.Time
+            )),
+        ];
         Array.ForEach(proxies, proxy => Track(proxy.RunAsync(stopping)));
-        await Task.WhenAll(proxies.Select(static p => p.Ready)).WaitAsync(ReopenTimeout, identity.Time, stopping)
+        await Task.WhenAll(proxies.Select(static p => p.Ready))
+            .WaitAsync(ReopenTimeout, identity.Time, stopping)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         using (listening)
         {
@@ -79,9 +101,11 @@ internal sealed class NbdServer(
                 }
                 catch (SocketException e)
                 {
-                    // The process is out of file descriptors, or a client disconnected immediately. Keep accepting others.
+                    // The process is out of file descriptors, or a client disconnected immediately. Keep accepting
+                    // others.
                     _limiter.LogRejection("a client", e.Message);
-                    await Task.Delay(ReportInterval, identity.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                    await Task.Delay(ReportInterval, identity.Time, stopping)
+                        .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
             }
         }
@@ -96,7 +120,8 @@ internal sealed class NbdServer(
         }
         else
         {
-            LocalSocket.Configure(socket); // With the default buffer size, the reply to a large read is sent in many fragments.
+            // With the default buffer size, the reply to a large read is sent in many fragments.
+            LocalSocket.Configure(socket);
         }
 
         bool requiresTls = tls.IsRequired(socket.LocalEndPoint!);
@@ -107,8 +132,17 @@ internal sealed class NbdServer(
         }
 
         NbdConnection connection = new(
-            socket, EventLoop.GetNextClientLoop(), requiresTls ? identity : null, exportManager, reconnects, budget, ticket, logger);
-        // This also ends a send to a peer that does not read, and frees the descriptor before the next connection is accepted.
+            socket,
+            EventLoop.GetNextClientLoop(),
+            requiresTls ? identity : null,
+            exportManager,
+            reconnects,
+            budget,
+            ticket,
+            logger
+        );
+        // This also ends a send to a peer that does not read, and frees the descriptor before the next connection is
+        // accepted.
         ticket.HandshakeCanceled.Register(connection.Abort);
         Track(Task.Run(() => connection.RunAsync(stopping), CancellationToken.None));
     }

@@ -22,7 +22,14 @@ internal enum ClientRole
 /// <summary>What a local process has opened under an export name.</summary>
 /// <param name="Snapshot">The snapshot ID, or 0 for the live volume.</param>
 /// <param name="Version">The version of the volume's record when it was opened.</param>
-internal sealed record ExportBinding(ProcessIdentity Process, string Name, long Pool, string Id, long Snapshot, ulong Version)
+internal sealed record ExportBinding(
+    ProcessIdentity Process,
+    string Name,
+    long Pool,
+    string Id,
+    long Snapshot,
+    ulong Version
+)
 {
     /// <summary>The inode number of the client's socket, or 0 if it is unknown.</summary>
     public uint Socket { get; init; }
@@ -37,8 +44,9 @@ internal sealed record ExportBinding(ProcessIdentity Process, string Name, long 
 }
 
 /// <summary>
-/// Records the connections to one Unix socket in a file beside it. NBD has no session ID: a client reconnects by name, which may refer to
-/// other content by then. With this record, it gets what it had open or an error, even from the next server. Thread-safe.
+/// Records the connections to one Unix socket in a file beside it. NBD has no session ID: a client reconnects by name,
+/// which may refer to other content by then. With this record, it gets what it had open or an error, even from the next
+/// server. Thread-safe.
 /// </summary>
 /// <remarks>The file is not synced, because the clients do not survive a crash of the host either.</remarks>
 internal sealed class ReconnectRegistry
@@ -69,22 +77,35 @@ internal sealed class ReconnectRegistry
     /// <summary>Completes at the next change.</summary>
     public Task Changed => Volatile.Read(ref _changed).Task;
 
-    /// <summary>Returns the endpoint ID of the previous server, or null if none of its clients is still running.</summary>
-    public static string? FindEndpointId(string socketPath) => ReadLines(GetPath(socketPath))
-        .Where(static line => Parse(line) is { Process.IsRunning: true }).Select(static line => Uri.UnescapeDataString(line.Split(' ')[^1]))
-        .FirstOrDefault();
+    /// <summary>
+    /// Returns the endpoint ID of the previous server, or null if none of its clients is still running.
+    /// </summary>
+    public static string? FindEndpointId(string socketPath) =>
+        ReadLines(GetPath(socketPath))
+            .Where(static line => Parse(line) is { Process.IsRunning: true })
+            .Select(static line => Uri.UnescapeDataString(line.Split(' ')[^1]))
+            .FirstOrDefault();
 
-    /// <summary>Whether the client has reconnected and is still connected, or has not yet noticed that its connection was lost.</summary>
+    /// <summary>
+    /// Whether the client has reconnected and is still connected, or has not yet noticed that its connection was lost.
+    /// </summary>
     public bool IsInUse(ExportBinding binding)
     {
         lock (_lock)
         {
-            return _connected.Exists(b => b.IsSameClient(binding) && b.Id == binding.Id) || (_interrupted.Contains(binding)
-                && binding.Process.IsRunning && (binding.Socket == 0 || UnixSocketDiagnostics.IsOpen(binding.Socket)));
+            return _connected.Exists(b => b.IsSameClient(binding) && b.Id == binding.Id)
+                || (
+                    _interrupted.Contains(binding)
+                    && binding.Process.IsRunning
+                    && (binding.Socket == 0 || UnixSocketDiagnostics.IsOpen(binding.Socket))
+                );
         }
     }
 
-    /// <summary>Returns what the process had open under this name when it lost its connection, or null if it is not reconnecting.</summary>
+    /// <summary>
+    /// Returns what the process had open under this name when it lost its connection, or null if it is not
+    /// reconnecting.
+    /// </summary>
     public ExportBinding? FindInterrupted(ProcessIdentity process, string name)
     {
         lock (_lock)
@@ -99,10 +120,17 @@ internal sealed class ReconnectRegistry
         lock (_lock)
         {
             // A client with several connections may have resumed one of them already.
-            IEnumerable<ExportBinding> resumed = _connected.Where(b => binding.Role == ClientRole.Unknown && b.Role > ClientRole.Unknown
-                && (b.Id, b.Version) == (binding.Id, binding.Version));
-            binding.Role =
-                _interrupted.Concat(resumed).Where(binding.IsSameClient).Select(static b => b.Role).DefaultIfEmpty(binding.Role).Max();
+            IEnumerable<ExportBinding> resumed = _connected.Where(b =>
+                binding.Role == ClientRole.Unknown
+                && b.Role > ClientRole.Unknown
+                && (b.Id, b.Version) == (binding.Id, binding.Version)
+            );
+            binding.Role = _interrupted
+                .Concat(resumed)
+                .Where(binding.IsSameClient)
+                .Select(static b => b.Role)
+                .DefaultIfEmpty(binding.Role)
+                .Max();
 
             // The process may have other connections under this name, whose loss it has not noticed yet.
             _interrupted.RemoveAll(b => b.IsSameClient(binding) && !UnixSocketDiagnostics.IsOpen(b.Socket));
@@ -154,19 +182,39 @@ internal sealed class ReconnectRegistry
         return (reader?.ReadToEnd() ?? "").Split('\n');
     }
 
-    private string Format(ExportBinding b) => string.Join(
-        ' ', BootId, b.Process.Id, b.Process.StartTime.Ticks, b.Socket, b.Pool, b.Id, b.Snapshot, b.Version, b.Role, b.IsShared,
-        Uri.EscapeDataString(b.Name), _endpoint) + '\n';
+    private string Format(ExportBinding b) =>
+        string.Join(
+            ' ',
+            BootId,
+            b.Process.Id,
+            b.Process.StartTime.Ticks,
+            b.Socket,
+            b.Pool,
+            b.Id,
+            b.Snapshot,
+            b.Version,
+            b.Role,
+            b.IsShared,
+            Uri.EscapeDataString(b.Name),
+            _endpoint
+        ) + '\n';
 
     /// <returns>Null if the line is from before a reboot, or is invalid.</returns>
     private static ExportBinding? Parse(string line) =>
-        line.Split(' ') is [var boot, _, _, _, _, var id, _, _, _, var shared, var name, _] fields && boot == BootId
-        && int.TryParse(fields[1], out int process) && long.TryParse(fields[2], out long ticks) && uint.TryParse(fields[3], out uint socket)
-        && long.TryParse(fields[4], out long pool) && long.TryParse(fields[6], out long snapshot)
-        && ulong.TryParse(fields[7], out ulong version) && Enum.TryParse(fields[8], out ClientRole role)
+        line.Split(' ') is [var boot, _, _, _, _, var id, _, _, _, var shared, var name, _] fields
+        && boot == BootId
+        && int.TryParse(fields[1], out int process)
+        && long.TryParse(fields[2], out long ticks)
+        && uint.TryParse(fields[3], out uint socket)
+        && long.TryParse(fields[4], out long pool)
+        && long.TryParse(fields[6], out long snapshot)
+        && ulong.TryParse(fields[7], out ulong version)
+        && Enum.TryParse(fields[8], out ClientRole role)
             ? new(new(process, new(ticks)), Uri.UnescapeDataString(name), pool, id, snapshot, version)
             {
-                Socket = socket, Role = role, IsShared = shared == bool.TrueString,
+                Socket = socket,
+                Role = role,
+                IsShared = shared == bool.TrueString,
             }
             : null;
 
@@ -182,7 +230,9 @@ internal sealed class ReconnectRegistry
             {
                 FileStreamOptions options = new()
                 {
-                    Mode = FileMode.CreateNew, Access = FileAccess.Write, UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
+                    Mode = FileMode.CreateNew,
+                    Access = FileAccess.Write,
+                    UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
                 };
                 using (FileStream file = new(temporaryPath, options))
                 {

@@ -5,7 +5,8 @@ using Cairn.Common;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Replies that are sent together. Small ones are copied into one buffer, and large ones are sent from their own buffers.
+/// Replies that are sent together. Small ones are copied into one buffer, and large ones are sent from their own
+/// buffers.
 /// </summary>
 internal sealed class ReplyBatch
 {
@@ -51,7 +52,9 @@ internal sealed class ReplyBatch
         }
     }
 
-    /// <summary>Adds data and takes ownership of its buffer, which is disposed once the data is sent or dropped.</summary>
+    /// <summary>
+    /// Adds data and takes ownership of its buffer, which is disposed once the data is sent or dropped.
+    /// </summary>
     public void Add(ReadOnlyMemory<byte> data, IDisposable owner)
     {
         if (data.Length < MinZeroCopyBytes || !MemoryMarshal.TryGetArray(data, out ArraySegment<byte> segment))

@@ -5,15 +5,17 @@ using Cairn.Messaging.DataPlane.Transport;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Sends a connection's replies. Replies created during one iteration of the connection's loop are sent together at its end, on the loop's
-/// thread. Other threads send directly, one at a time. Thread-safe.
+/// Sends a connection's replies. Replies created during one iteration of the connection's loop are sent together at its
+/// end, on the loop's thread. Other threads send directly, one at a time. Thread-safe.
 /// </summary>
 /// <param name="channel">The channel to send on.</param>
 /// <param name="loop">The event loop that receives from the channel, or null if it has none.</param>
 /// <param name="onCompleted">
 /// Called when replies have been sent or dropped, with the number of requests and their share of the budget.
 /// </param>
-internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<int, long> onCompleted) : IDeferredSender, ILoopWorkItem
+internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<int, long> onCompleted)
+    : IDeferredSender,
+        ILoopWorkItem
 {
     private readonly Lock _lock = new();
     private ReplyBatch _filling = new();

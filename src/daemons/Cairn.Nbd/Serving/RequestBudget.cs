@@ -1,15 +1,18 @@
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Limits the memory used by requests and their replies, across all connections and devices. A connection that exceeds its share is not
-/// read until budget is available. A client gets at most as much as it leaves free, and each of its connections at most as much as the
-/// client could still get, so a stalled connection leaves budget for all others. If that is not enough for a single request, the request is
-/// charged to a reserve, of which a client also gets at most as much as it leaves free. Thread-safe.
+/// Limits the memory used by requests and their replies, across all connections and devices. A connection that exceeds
+/// its share is not read until budget is available. A client gets at most as much as it leaves free, and each of its
+/// connections at most as much as the client could still get, so a stalled connection leaves budget for all others. If
+/// that is not enough for a single request, the request is charged to a reserve, of which a client also gets at most as
+/// much as it leaves free. Thread-safe.
 /// </summary>
 /// <param name="maxBytes">The total limit, excluding the reserve.</param>
 internal sealed class RequestBudget(long maxBytes)
 {
-    /// <summary>Even after one client has taken all it can, two others can each send a request of the maximum size.</summary>
+    /// <summary>
+    /// Even after one client has taken all it can, two others can each send a request of the maximum size.
+    /// </summary>
     public const long MaxReserveBytes = 256 << 20;
 
     /// <summary>More concurrent requests make no client faster, but make all others slower.</summary>
@@ -25,7 +28,8 @@ internal sealed class RequestBudget(long maxBytes)
 
     /// <summary>Creates the share of one connection or device.</summary>
     /// <param name="client">
-    /// The connection's client, or null for a device. A device may always have one request, because the kernel may need it to free memory.
+    /// The connection's client, or null for a device. A device may always have one request, because the kernel may need
+    /// it to free memory.
     /// </param>
     public Share CreateShare(ClientUsage? client = null) => new(this, client);
 
@@ -54,7 +58,7 @@ internal sealed class RequestBudget(long maxBytes)
         {
             long fromReserve = Math.Min(bytes, share.ReserveBytes);
             Charge(share, -requests, -bytes, -fromReserve);
-            for (var next = _waiting.First; next is not null;)
+            for (var next = _waiting.First; next is not null; )
             {
                 var waiting = next;
                 next = next.Next;
@@ -79,7 +83,10 @@ internal sealed class RequestBudget(long maxBytes)
             return true;
         }
 
-        if (share.Requests == 0 && (share.IsDevice || share.Client.ReserveBytes + bytes <= MaxReserveBytes - _reserveBytes - bytes))
+        if (
+            share.Requests == 0
+            && (share.IsDevice || share.Client.ReserveBytes + bytes <= MaxReserveBytes - _reserveBytes - bytes)
+        )
         {
             Charge(share, 1, bytes, fromReserve: bytes);
             return true;

@@ -7,8 +7,13 @@ namespace Cairn.Nbd.Serving;
 
 /// <summary>Executes a connection's requests on the volume and sends the replies.</summary>
 internal sealed class RequestExecutor(
-    ReplySender sender, Export export, NegotiatedOptions negotiatedOptions, Func<Task>? admit, Func<string, Task>? onLockLost,
-    Action<string>? onFirstIoError)
+    ReplySender sender,
+    Export export,
+    NegotiatedOptions negotiatedOptions,
+    Func<Task>? admit,
+    Func<string, Task>? onLockLost,
+    Action<string>? onFirstIoError
+)
 {
     /// <summary>A client that needs more extents sends another query.</summary>
     public const int MaxExtents = 1024;
@@ -31,14 +36,17 @@ internal sealed class RequestExecutor(
     public void SendStatusReply(NbdRequest request, long reserved, NbdError error, string reason)
     {
         // Only reads and block status queries get structured replies.
-        bool isStructured = negotiatedOptions.Structured && request.Command is CommandCode.Read or CommandCode.BlockStatus;
+        bool isStructured =
+            negotiatedOptions.Structured && request.Command is CommandCode.Read or CommandCode.BlockStatus;
         sender.Send((request.Cookie, reserved, error, reason, isStructured), static (batch, a) =>
         {
             if (a.isStructured)
             {
-                batch.Add(a.error == NbdError.None
-                    ? ReplyEncoder.BuildNoneChunk(a.Cookie)
-                    : ReplyEncoder.BuildErrorChunk(a.Cookie, a.error, a.reason));
+                batch.Add(
+                    a.error == NbdError.None
+                        ? ReplyEncoder.BuildNoneChunk(a.Cookie)
+                        : ReplyEncoder.BuildErrorChunk(a.Cookie, a.error, a.reason)
+                );
             }
             else
             {
@@ -49,7 +57,9 @@ internal sealed class RequestExecutor(
         });
     }
 
-    /// <summary>Completes when all requests have been answered. Call it once, after the last request has started.</summary>
+    /// <summary>
+    /// Completes when all requests have been answered. Call it once, after the last request has started.
+    /// </summary>
     public Task DrainAsync()
     {
         DecrementInFlight();
@@ -94,9 +104,9 @@ internal sealed class RequestExecutor(
         }
         catch (Exception e) when (e is ObjectDisposedException or OperationCanceledException)
         {
-            // This process is shutting down while the cluster cannot complete the request, as in an outage, or the client has disconnected.
-            // An error would reach the device's user, so disconnect as in a crash, and the client will resend the request to the next
-            // process.
+            // This process is shutting down while the cluster cannot complete the request, as in an outage, or the
+            // client has disconnected. An error would reach the device's user, so disconnect as in a crash, and the
+            // client will resend the request to the next process.
             sender.Abort();
             SendStatusReply(request, reserved, NbdError.ShuttingDown, "");
         }
@@ -122,8 +132,8 @@ internal sealed class RequestExecutor(
     }
 
     /// <exception cref="OperationCanceledException">
-    /// The client has disconnected. It may have resent this write over another connection, followed by newer writes that this one would
-    /// undo.
+    /// The client has disconnected. It may have resent this write over another connection, followed by newer writes
+    /// that this one would undo.
     /// </exception>
     private async ValueTask PrepareWriteAsync()
     {
@@ -139,16 +149,20 @@ internal sealed class RequestExecutor(
         }
     }
 
-    private ValueTask ExecuteWriteAsync(NbdRequest request, WritePayload writePayload) => request.Command switch
-    {
-        CommandCode.Write => export.Volume.WriteAsync((long)request.Offset, writePayload.Memory),
-        CommandCode.Trim => export.Volume.DiscardAsync((long)request.Offset, request.Length),
-        CommandCode.WriteZeroes => export.Volume.WriteZeroesAsync(
-            (long)request.Offset, request.Length, request.Flags.HasFlag(CommandFlags.NoHole)),
-        // A flush has nothing to do, because acknowledged writes are durable. A cache request is ignored, because OSDs have their own
-        // caches.
-        _ => ValueTask.CompletedTask,
-    };
+    private ValueTask ExecuteWriteAsync(NbdRequest request, WritePayload writePayload) =>
+        request.Command switch
+        {
+            CommandCode.Write => export.Volume.WriteAsync((long)request.Offset, writePayload.Memory),
+            CommandCode.Trim => export.Volume.DiscardAsync((long)request.Offset, request.Length),
+            CommandCode.WriteZeroes => export.Volume.WriteZeroesAsync(
+                (long)request.Offset,
+                request.Length,
+                request.Flags.HasFlag(CommandFlags.NoHole)
+            ),
+            // A flush has nothing to do, because acknowledged writes are durable. A cache request is ignored, because
+            // OSDs have their own caches.
+            _ => ValueTask.CompletedTask,
+        };
 
     private async ValueTask ReadAsync(NbdRequest request, long reserved)
     {
@@ -164,7 +178,7 @@ internal sealed class RequestExecutor(
         }
 
         List<Task<ObjectChunk>> chunks = [];
-        for (long end = offset + length; offset < end;)
+        for (long end = offset + length; offset < end; )
         {
             int chunk = volume.GetLengthInObject(offset, end - offset);
             chunks.Add(volume.ReadChunkAsync(offset, chunk).AsTask());
@@ -183,9 +197,21 @@ internal sealed class RequestExecutor(
             bool isUnfragmented = !a.Structured || a.request.Flags.HasFlag(CommandFlags.DontFragment);
             if (isUnfragmented)
             {
-                batch.Add(header[..(a.Structured
-                    ? ReplyEncoder.WriteDataHeader(header, a.request.Cookie, a.request.Offset, (int)a.request.Length, isLast: true)
-                    : ReplyEncoder.WriteSimpleHeader(header, a.request.Cookie, NbdError.None))]);
+                batch.Add(
+                    header[
+                        ..(
+                            a.Structured
+                                ? ReplyEncoder.WriteDataHeader(
+                                    header,
+                                    a.request.Cookie,
+                                    a.request.Offset,
+                                    (int)a.request.Length,
+                                    isLast: true
+                                )
+                                : ReplyEncoder.WriteSimpleHeader(header, a.request.Cookie, NbdError.None)
+                        )
+                    ]
+                );
             }
 
             ulong offset = a.request.Offset;
@@ -196,9 +222,27 @@ internal sealed class RequestExecutor(
                 if (!isUnfragmented)
                 {
                     bool isLast = i == a.chunks.Length - 1;
-                    batch.Add(header[..(isHole
-                        ? ReplyEncoder.WriteHoleChunk(header, a.request.Cookie, offset, chunk.Length, isLast)
-                        : ReplyEncoder.WriteDataHeader(header, a.request.Cookie, offset, chunk.Length, isLast))]);
+                    batch.Add(
+                        header[
+                            ..(
+                                isHole
+                                    ? ReplyEncoder.WriteHoleChunk(
+                                        header,
+                                        a.request.Cookie,
+                                        offset,
+                                        chunk.Length,
+                                        isLast
+                                    )
+                                    : ReplyEncoder.WriteDataHeader(
+                                        header,
+                                        a.request.Cookie,
+                                        offset,
+                                        chunk.Length,
+                                        isLast
+                                    )
+                            )
+                        ]
+                    );
                 }
 
                 int stored = chunk.Data.Length;
@@ -220,14 +264,28 @@ internal sealed class RequestExecutor(
         List<(uint Context, IReadOnlyList<(uint Length, uint Status)> Extents)> results = [];
         if (negotiatedOptions.HasAllocation)
         {
-            results.Add((ReplyEncoder.AllocationId, await BlockStatusQuery.GetAllocationExtentsAsync(
-                export.Volume, (long)request.Offset, request.Length, max).ConfigureAwait(false)));
+            results.Add(
+                (
+                    ReplyEncoder.AllocationId,
+                    await BlockStatusQuery
+                        .GetAllocationExtentsAsync(export.Volume, (long)request.Offset, request.Length, max)
+                        .ConfigureAwait(false)
+                )
+            );
         }
 
-        foreach (DirtyBitmapContext changes in negotiatedOptions.DirtyBitmaps.IsDefault ? [] : negotiatedOptions.DirtyBitmaps)
+        foreach (
+            DirtyBitmapContext changes in negotiatedOptions.DirtyBitmaps.IsDefault ? [] : negotiatedOptions.DirtyBitmaps
+        )
         {
-            results.Add((changes.Id, await BlockStatusQuery.GetDirtyExtentsAsync(
-                export.Volume, changes.Since, (long)request.Offset, request.Length, max).ConfigureAwait(false)));
+            results.Add(
+                (
+                    changes.Id,
+                    await BlockStatusQuery
+                        .GetDirtyExtentsAsync(export.Volume, changes.Since, (long)request.Offset, request.Length, max)
+                        .ConfigureAwait(false)
+                )
+            );
         }
 
         sender.Send((request.Cookie, reserved, results), static (batch, a) =>
@@ -235,7 +293,9 @@ internal sealed class RequestExecutor(
             for (int i = 0; i < a.results.Count; i++)
             {
                 (uint context, IReadOnlyList<(uint, uint)> extents) = a.results[i];
-                batch.Add(ReplyEncoder.BuildBlockStatusChunk(a.Cookie, context, extents, isLast: i == a.results.Count - 1));
+                batch.Add(
+                    ReplyEncoder.BuildBlockStatusChunk(a.Cookie, context, extents, isLast: i == a.results.Count - 1)
+                );
             }
 
             batch.RecordCompletedRequest(a.reserved);
@@ -248,11 +308,15 @@ internal sealed class RequestExecutor(
         batch.Add(header[..ReplyEncoder.WriteSimpleHeader(header, cookie, error)]);
     }
 
-    private static (NbdError Error, string Reason) MapError(Exception e) => e switch
-    {
-        VolumeLockException => (NbdError.ShuttingDown, e.Message),
-        CairnException { Status: CairnStatus.PermissionDenied or CairnStatus.Blocklisted } => (NbdError.NotPermitted, e.Message),
-        ArgumentOutOfRangeException => (NbdError.Invalid, e.Message), // The volume was shrunk concurrently.
-        _ => (NbdError.Io, e.Message),
-    };
+    private static (NbdError Error, string Reason) MapError(Exception e) =>
+        e switch
+        {
+            VolumeLockException => (NbdError.ShuttingDown, e.Message),
+            CairnException { Status: CairnStatus.PermissionDenied or CairnStatus.Blocklisted } => (
+                NbdError.NotPermitted,
+                e.Message
+            ),
+            ArgumentOutOfRangeException => (NbdError.Invalid, e.Message), // The volume was shrunk concurrently.
+            _ => (NbdError.Io, e.Message),
+        };
 }

@@ -11,7 +11,9 @@ namespace Cairn.Nbd.Serving;
 /// Awaited before the first write; it throws if the client is not allowed to write. If null, the client may write.
 /// </param>
 /// <param name="onLockLost">Called when a write was rejected because another process has taken over the volume.</param>
-/// <param name="onFirstIoError">Called with the reason when a request first fails with EIO, which clients report without one.</param>
+/// <param name="onFirstIoError">
+/// Called with the reason when a request first fails with EIO, which clients report without one.
+/// </param>
 internal sealed class TransmissionLoop(
     BufferedChannelReader input,
     ReplySender sender,
@@ -21,14 +23,24 @@ internal sealed class TransmissionLoop(
     Func<bool> isAuthorized,
     Func<Task>? admit = null,
     Func<string, Task>? onLockLost = null,
-    Action<string>? onFirstIoError = null)
+    Action<string>? onFirstIoError = null
+)
 {
-    private readonly RequestExecutor _executor = new(sender, export, negotiatedOptions, admit, onLockLost, onFirstIoError);
+    private readonly RequestExecutor _executor = new(
+        sender,
+        export,
+        negotiatedOptions,
+        admit,
+        onLockLost,
+        onFirstIoError
+    );
 
     /// <summary>The size of the largest block status reply, which has a list of extents for each context.</summary>
     private readonly long _maxStatusBytes =
         (1L + (negotiatedOptions.DirtyBitmaps.IsDefault ? 0 : negotiatedOptions.DirtyBitmaps.Length))
-        * RequestExecutor.MaxExtents * 2 * sizeof(uint);
+        * RequestExecutor.MaxExtents
+        * 2
+        * sizeof(uint);
 
     /// <summary>Whether the client has disconnected cleanly.</summary>
     public bool DisconnectedCleanly { get; private set; }
@@ -38,9 +50,7 @@ internal sealed class TransmissionLoop(
     {
         try
         {
-            while (await ReadRequestAsync().ConfigureAwait(false))
-            {
-            }
+            while (await ReadRequestAsync().ConfigureAwait(false)) { }
         }
         finally
         {
@@ -52,8 +62,10 @@ internal sealed class TransmissionLoop(
     /// <returns>False if there are no more requests.</returns>
     private async ValueTask<bool> ReadRequestAsync()
     {
-        if (await input.ReadAsync(NbdRequest.Bytes, CancellationToken.None).ConfigureAwait(false) is not { } bytes
-            || !NbdRequest.TryParse(bytes.Span, out NbdRequest request))
+        if (
+            await input.ReadAsync(NbdRequest.Bytes, CancellationToken.None).ConfigureAwait(false) is not { } bytes
+            || !NbdRequest.TryParse(bytes.Span, out NbdRequest request)
+        )
         {
             return false;
         }
@@ -65,12 +77,15 @@ internal sealed class TransmissionLoop(
         }
 
         // A write's data arrives before the request is validated, so it is always charged to the budget.
-        long reserved = Math.Min(ExportInfo.MaxPayloadBytes, request.Command switch
-        {
-            CommandCode.Read or CommandCode.Write => request.Length,
-            CommandCode.BlockStatus => _maxStatusBytes,
-            _ => 0,
-        });
+        long reserved = Math.Min(
+            ExportInfo.MaxPayloadBytes,
+            request.Command switch
+            {
+                CommandCode.Read or CommandCode.Write => request.Length,
+                CommandCode.BlockStatus => _maxStatusBytes,
+                _ => 0,
+            }
+        );
         await budget.AcquireAsync(reserved).ConfigureAwait(false);
         NbdError error;
         WritePayload writePayload = default;
@@ -78,10 +93,14 @@ internal sealed class TransmissionLoop(
         try
         {
             error = await ValidateAsync(request).ConfigureAwait(false);
-            writePayload = error == NbdError.None && request.PayloadLength > 0 ? WritePayload.Rent((int)request.PayloadLength) : default;
-            isComplete = error == NbdError.None
-                ? await input.ReadAsync(writePayload.Memory, CancellationToken.None).ConfigureAwait(false)
-                : await input.SkipAsync(request.PayloadLength, CancellationToken.None).ConfigureAwait(false);
+            writePayload =
+                error == NbdError.None && request.PayloadLength > 0
+                    ? WritePayload.Rent((int)request.PayloadLength)
+                    : default;
+            isComplete =
+                error == NbdError.None
+                    ? await input.ReadAsync(writePayload.Memory, CancellationToken.None).ConfigureAwait(false)
+                    : await input.SkipAsync(request.PayloadLength, CancellationToken.None).ConfigureAwait(false);
         }
         catch
         {
@@ -116,7 +135,10 @@ internal sealed class TransmissionLoop(
         }
 
         NbdError error = request.Validate(export.Volume.Size, export.Volume.IsReadOnly, negotiatedOptions);
-        if (error != NbdError.None && request.Validate(long.MaxValue, export.Volume.IsReadOnly, negotiatedOptions) == NbdError.None)
+        if (
+            error != NbdError.None
+            && request.Validate(long.MaxValue, export.Volume.IsReadOnly, negotiatedOptions) == NbdError.None
+        )
         {
             await export.TryRefreshAsync().ConfigureAwait(false); // The volume may have just grown.
             error = request.Validate(export.Volume.Size, export.Volume.IsReadOnly, negotiatedOptions);
@@ -144,7 +166,9 @@ internal readonly record struct WritePayload(byte[] Array, int Start, int Length
         return new WritePayload(array, start, length);
     }
 
-    /// <summary>Leaves the array to the garbage collector, so that it no longer counts against the pool's limit.</summary>
+    /// <summary>
+    /// Leaves the array to the garbage collector, so that it no longer counts against the pool's limit.
+    /// </summary>
     public void Abandon()
     {
         if (Length >= PayloadArrayPool.MinBytes)

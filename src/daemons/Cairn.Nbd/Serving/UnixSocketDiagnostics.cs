@@ -5,7 +5,9 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Nbd.Serving;
 
-/// <summary>Queries the kernel about the Unix sockets of this network namespace, which are identified by their inode numbers.</summary>
+/// <summary>
+/// Queries the kernel about the Unix sockets of this network namespace, which are identified by their inode numbers.
+/// </summary>
 /// <remarks>Source: <c>sock_diag(7)</c>. The structures are written as 32-bit words, for little-endian hosts.</remarks>
 internal static class UnixSocketDiagnostics
 {
@@ -19,9 +21,12 @@ internal static class UnixSocketDiagnostics
     private const uint ShowPeer = 4;
     private const uint PeerAttribute = 8 | (2 << 16); // Its length and type.
 
-    /// <returns>The inode number of the socket at the other end of a connection, or 0 if it cannot be determined.</returns>
+    /// <returns>
+    /// The inode number of the socket at the other end of a connection, or 0 if it cannot be determined.
+    /// </returns>
     public static uint FindPeer(SafeHandle socket) =>
-        new FileInfo($"/proc/self/fd/{socket.DangerousGetHandle()}").LinkTarget?.Split('[', ']') is ["socket:", var text, _]
+        new FileInfo($"/proc/self/fd/{socket.DangerousGetHandle()}").LinkTarget?.Split('[', ']')
+            is ["socket:", var text, _]
         && uint.TryParse(text, CultureInfo.InvariantCulture, out uint inode)
             ? Query(inode) ?? 0
             : 0;
@@ -36,11 +41,24 @@ internal static class UnixSocketDiagnostics
         const uint Any = uint.MaxValue;
         const int RequestBytes = 40;
         const int ReplyWords = 32;
-        uint* request = stackalloc uint[] { RequestBytes, ByFamily | RequestFlag, 0, 0, Unix, Any, inode, ShowPeer, Any, Any };
+        uint* request = stackalloc uint[]
+        {
+            RequestBytes,
+            ByFamily | RequestFlag,
+            0,
+            0,
+            Unix,
+            Any,
+            inode,
+            ShowPeer,
+            Any,
+            Any,
+        };
         uint* reply = stackalloc uint[ReplyWords];
-        nint received = !kernel.IsInvalid && Libc.send(kernel, (byte*)request, RequestBytes, 0) == RequestBytes
-            ? Libc.recv(kernel, (byte*)reply, ReplyWords * sizeof(uint), DontWait)
-            : -1;
+        nint received =
+            !kernel.IsInvalid && Libc.send(kernel, (byte*)request, RequestBytes, 0) == RequestBytes
+                ? Libc.recv(kernel, (byte*)reply, ReplyWords * sizeof(uint), DontWait)
+                : -1;
 
         // The header and unix_diag_msg take four words each. The first attribute follows.
         return received < 8 * sizeof(uint) || (ushort)reply[1] != ByFamily ? null

@@ -5,13 +5,14 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// Determines which clients may write. Opening a volume does not acquire its lock; a new client's first write does. However, a client that
-/// reconnects after it hung or lost this server for a while must not reclaim the lock from a newer writer, because its view of the volume
-/// is stale.
+/// Determines which clients may write. Opening a volume does not acquire its lock; a new client's first write does.
+/// However, a client that reconnects after it hung or lost this server for a while must not reclaim the lock from a
+/// newer writer, because its view of the volume is stale.
 /// </summary>
 /// <remarks>
-/// The monitors record whether a writer on another endpoint has intervened (<see cref="IsStale"/>). They cannot distinguish the writers of
-/// one endpoint, so a new one is admitted only after every local client that it displaces has been recorded as displaced.
+/// The monitors record whether a writer on another endpoint has intervened (<see cref="IsStale"/>). They cannot
+/// distinguish the writers of one endpoint, so a new one is admitted only after every local client that it displaces
+/// has been recorded as displaced.
 /// </remarks>
 /// <param name="endpointId">
 /// The identifier of the endpoint at which clients reach this server and reached its predecessor. See
@@ -28,21 +29,26 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     private readonly List<ReconnectRegistry> _registries = [];
 
     /// <summary>
-    /// The processes that had a volume open when its lock was lost, and whose connection has since ended without a clean disconnect. Each
-    /// is identified by the volume ID and its own start time.
+    /// The processes that had a volume open when its lock was lost, and whose connection has since ended without a
+    /// clean disconnect. Each is identified by the volume ID and its own start time.
     /// </summary>
     private readonly HashSet<((long, string) Volume, TimeSpan Start)> _stale = [];
 
-    /// <summary>Whether the lock's state shows that another writer may have intervened since a client of an endpoint last wrote.</summary>
-    public static bool IsStale(ClientRole role, string endpoint, NamespaceLock state) => role switch
-    {
-        ClientRole.Reader => false,
-        ClientRole.Displaced => true,
-        _ when state.TakenOverEndpoints.Contains(endpoint) => true,
+    /// <summary>
+    /// Whether the lock's state shows that another writer may have intervened since a client of an endpoint last wrote.
+    /// </summary>
+    public static bool IsStale(ClientRole role, string endpoint, NamespaceLock state) =>
+        role switch
+        {
+            ClientRole.Reader => false,
+            ClientRole.Displaced => true,
+            _ when state.TakenOverEndpoints.Contains(endpoint) => true,
 
-        // The absence of a takeover is not enough for a known writer, because breaking a lock erases that record.
-        _ => role == ClientRole.Writer && !state.Owners.Any(o => o.Endpoint == endpoint) && !state.ResumableEndpoints.Contains(endpoint),
-    };
+            // The absence of a takeover is not enough for a known writer, because breaking a lock erases that record.
+            _ => role == ClientRole.Writer
+                && !state.Owners.Any(o => o.Endpoint == endpoint)
+                && !state.ResumableEndpoints.Contains(endpoint),
+        };
 
     /// <summary>Loads the record of the clients of a Unix socket, and takes them into account from now on.</summary>
     public ReconnectRegistry OpenRegistry(string socketPath, ILogger logger)
@@ -77,7 +83,9 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         if (!writers.TryAddClient(client))
         {
             throw new VolumeLockException(
-                $"volume {client.Volume.Info} is attached to this host; run 'cairn volume detach' first", code: ErrorCode.VolumeAttached);
+                $"volume {client.Volume.Info} is attached to this host; run 'cairn volume detach' first",
+                code: ErrorCode.VolumeAttached
+            );
         }
 
         try
@@ -92,7 +100,11 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInUse && e is not VolumeLockException)
         {
             string mode = client.Volume.IsShared ? "exclusive" : "shared";
-            throw new VolumeLockException($"volume {client.Volume.Info} is already locked by this server in {mode} mode", e, e.Reason);
+            throw new VolumeLockException(
+                $"volume {client.Volume.Info} is already locked by this server in {mode} mode",
+                e,
+                e.Reason
+            );
         }
 
         lock (_lock)
@@ -104,12 +116,19 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
 
             // To the monitors, all clients of this server are one writer.
             bool isStrict = client.Volume is { Info.HasStrictLock: true, IsShared: false };
-            if (isStrict && _admitted.Any(other => other.Volume == client.Volume && other.Identity != client.Identity
-                && other is not { IsProxy: true, Record.Binding.Process.IsRunning: false }))
+            if (
+                isStrict
+                && _admitted.Any(other =>
+                    other.Volume == client.Volume
+                    && other.Identity != client.Identity
+                    && other is not { IsProxy: true, Record.Binding.Process.IsRunning: false }
+                )
+            )
             {
                 throw new VolumeLockException(
                     $"volume {client.Volume.Info} has a strict lock, which is held by another client of this server",
-                    code: ErrorCode.VolumeInUse);
+                    code: ErrorCode.VolumeInUse
+                );
             }
 
             _admitted.Add(client);
@@ -124,20 +143,24 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         }
     }
 
-    /// <summary>Call this before a new writer acquires the lock, which erases what the monitors know about its former writers.</summary>
+    /// <summary>
+    /// Call this before a new writer acquires the lock, which erases what the monitors know about its former writers.
+    /// </summary>
     public void DisplaceStaleClients(Volume volume, NamespaceLock state) =>
         Displace(volume, b => IsStale(b.Role, endpointId, state));
 
     /// <summary>Call this before a new writer's first write.</summary>
-    public void DisplaceAbsentWriters(Volume volume) => Displace(volume, b => IsAbsentWriter(b) && !(b.IsShared && volume.IsShared));
+    public void DisplaceAbsentWriters(Volume volume) =>
+        Displace(volume, b => IsAbsentWriter(b) && !(b.IsShared && volume.IsShared));
 
     /// <summary>Whether a local process that has written to the volume may still write again.</summary>
     public bool HasRecordedWriter(Volume volume)
     {
         lock (_lock)
         {
-            return _registries.Any(r => r.FindClients(volume.Info.Identity).Any(
-                b => b.Role == ClientRole.Writer && b.Process.IsRunning));
+            return _registries.Any(r =>
+                r.FindClients(volume.Info.Identity).Any(b => b.Role == ClientRole.Writer && b.Process.IsRunning)
+            );
         }
     }
 
@@ -175,20 +198,27 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         }
 
         ClientRole role = client.Role;
-        if (!IsStale(role, endpointId, state) || (role == ClientRole.Unknown && client.StartTime > ClientProcess.OwnStartTime))
+        if (
+            !IsStale(role, endpointId, state)
+            || (role == ClientRole.Unknown && client.StartTime > ClientProcess.OwnStartTime)
+        )
         {
             DisplaceStaleClients(client.Volume, state);
             return null;
         }
 
         // A client that is older than this server may have had the volume open through the previous server.
-        return role != ClientRole.Unknown ? DisplacedReason
+        return role != ClientRole.Unknown
+            ? DisplacedReason
             : "another client has written to the volume, so this client's cached data may be stale; restart this client, "
                 + "and if the error persists, run 'cairn volume break-lock'";
     }
 
-    private bool IsAbsentWriter(ExportBinding binding) => binding.Role == ClientRole.Writer
-        && !_admitted.Any(c => c.VolumeId == (binding.Pool, binding.Id) && c.Record?.Binding.Process == binding.Process);
+    private bool IsAbsentWriter(ExportBinding binding) =>
+        binding.Role == ClientRole.Writer
+        && !_admitted.Any(c =>
+            c.VolumeId == (binding.Pool, binding.Id) && c.Record?.Binding.Process == binding.Process
+        );
 
     private void Displace(Volume volume, Func<ExportBinding, bool> predicate)
     {
@@ -205,7 +235,8 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     }
 
     /// <summary>
-    /// Returns the start times of the processes that had this volume open when its lock was lost and have not disconnected cleanly.
+    /// Returns the start times of the processes that had this volume open when its lock was lost and have not
+    /// disconnected cleanly.
     /// </summary>
     private TimeSpan[] FindStaleProcesses((long, string) volume)
     {

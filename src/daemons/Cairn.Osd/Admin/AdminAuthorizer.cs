@@ -7,7 +7,8 @@ using Grpc.Core;
 namespace Cairn.Osd.Admin;
 
 /// <summary>
-/// Authorizes admin calls. A client may do what its OSD capabilities allow on all pools, and what its role allows. An OSD may do anything.
+/// Authorizes admin calls. A client may do what its OSD capabilities allow on all pools, and what its role allows. An
+/// OSD may do anything.
 /// </summary>
 internal static class AdminAuthorizer
 {
@@ -18,11 +19,18 @@ internal static class AdminAuthorizer
         EntityName caller = GetCaller(context, map);
         if (!IsAllowed(context, map, needed) && !MonCaps.Parse(ClientCaps.Get(map, caller.ToString()).Mon).Has(role))
         {
-            throw new RpcException(new Status(
-                StatusCode.PermissionDenied,
-                $"{caller} has OSD capabilities '{GetCaps(caller, map)}', "
-                + $"but this operation requires '{(needed == Access.All ? "allow *" : "allow r")}'"
-                + (role == Role.None ? "" : $" or the mon capability 'profile {(role == Role.Viewer ? "viewer" : "operator")}'")));
+            throw new RpcException(
+                new Status(
+                    StatusCode.PermissionDenied,
+                    $"{caller} has OSD capabilities '{GetCaps(caller, map)}', "
+                        + $"but this operation requires '{(needed == Access.All ? "allow *" : "allow r")}'"
+                        + (
+                            role == Role.None
+                                ? ""
+                                : $" or the mon capability 'profile {(role == Role.Viewer ? "viewer" : "operator")}'"
+                        )
+                )
+            );
         }
 
         return caller == context.GetPeerEntity() ? caller.ToString() : $"{caller} via {context.GetPeerEntity()}";
@@ -36,7 +44,8 @@ internal static class AdminAuthorizer
         context.GetClaimedUser() is not { } user ? context.GetPeerEntity()
         : MonCaps.GetActAsDenial(map, context.GetPeerEntity().ToString(), user.ToString()) is { } denial
             ? throw new RpcException(new Status(StatusCode.PermissionDenied, denial))
-            : user;
+        : user;
 
-    private static string GetCaps(EntityName caller, OsdMap map) => caller.IsOsd ? "allow *" : ClientCaps.Get(map, caller.ToString()).Osd;
+    private static string GetCaps(EntityName caller, OsdMap map) =>
+        caller.IsOsd ? "allow *" : ClientCaps.Get(map, caller.ToString()).Osd;
 }

@@ -29,7 +29,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 {
     // This output is for humans, so it is not escaped: states contain '+', and names may contain any character.
     private static readonly PgQueryJson Json = new(
-        new JsonSerializerOptions(PgQueryJson.Default.Options) { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping });
+        new JsonSerializerOptions(PgQueryJson.Default.Options) { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping }
+    );
 
     // Object names can be long, and a message holds only 4 MiB.
     private const int MaxUnfoundListed = 100;
@@ -37,12 +38,14 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     public override Task<GetNewestMapReply> GetNewestMap(GetNewestMapRequest request, ServerCallContext context)
     {
         OsdMap map = AuthorizeAndGetMap(context);
-        return Task.FromResult(new GetNewestMapReply
-        {
-            Epoch = map.Epoch.Value,
-            Digest = map.Digest,
-            Map = request.IdOnly ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(map.Encode()),
-        });
+        return Task.FromResult(
+            new GetNewestMapReply
+            {
+                Epoch = map.Epoch.Value,
+                Digest = map.Digest,
+                Map = request.IdOnly ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(map.Encode()),
+            }
+        );
     }
 
     public override Task<MapUpdate> GetKnownMaps(GetKnownMapsRequest request, ServerCallContext context)
@@ -57,11 +60,15 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         long requestedAt = daemon.Clock.Now.UnixMs;
         await PostCommandAsync(
             new PgId(request.Pool, request.Seed),
-            new ScrubCommand(request.Deep || request.Repair, request.Repair, request.FirstRequestedUnixMs));
+            new ScrubCommand(request.Deep || request.Repair, request.Repair, request.FirstRequestedUnixMs)
+        );
         return new ScrubPgReply { RequestedUnixMs = requestedAt };
     }
 
-    public override async Task<MarkUnfoundLostReply> MarkUnfoundLost(MarkUnfoundLostRequest request, ServerCallContext context)
+    public override async Task<MarkUnfoundLostReply> MarkUnfoundLost(
+        MarkUnfoundLostRequest request,
+        ServerCallContext context
+    )
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
         var pg = new PgId(request.Pool, request.Seed);
@@ -77,7 +84,9 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         List<ListOpsReply.Types.Op> ops = request.History ? daemon.SlowOps.List() : [];
         foreach (Shard shard in request.History ? [] : daemon.Shards.All)
         {
-            ops.AddRange(await QueryShardAsync(shard, s => s.OpsInFlight.Select(o => o.Request.Describe(o.Where, now)).ToList()));
+            ops.AddRange(
+                await QueryShardAsync(shard, s => s.OpsInFlight.Select(o => o.Request.Describe(o.Where, now)).ToList())
+            );
         }
 
         // A read-only caller has no need to see other clients' request ids.
@@ -94,16 +103,26 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         };
     }
 
-    public override async Task<ListInconsistentReply> ListInconsistent(ListInconsistentRequest request, ServerCallContext context)
+    public override async Task<ListInconsistentReply> ListInconsistent(
+        ListInconsistentRequest request,
+        ServerCallContext context
+    )
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
         var pg = new PgId(request.Pool, request.Seed);
-        IReadOnlyList<InconsistentObject>? found = await QueryPgAsync(pg, static g => g is { IsPrimary: true } ? g.Inconsistencies : null);
+        IReadOnlyList<InconsistentObject>? found = await QueryPgAsync(pg, static g =>
+            g is { IsPrimary: true } ? g.Inconsistencies : null
+        );
         return found is null
             ? throw new RpcException(
                 new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary for pg {pg}"),
-                ErrorCode.PgUnavailable.ToTrailers())
-            : new ListInconsistentReply { Objects = { found.Select(ToWire) }, Errors = (uint)(daemon.Stats.Find(pg)?.ScrubErrors ?? 0) };
+                ErrorCode.PgUnavailable.ToTrailers()
+            )
+            : new ListInconsistentReply
+            {
+                Objects = { found.Select(ToWire) },
+                Errors = (uint)(daemon.Stats.Find(pg)?.ScrubErrors ?? 0),
+            };
     }
 
     public override async Task<QueryPgReply> QueryPg(QueryPgRequest request, ServerCallContext context)
@@ -111,13 +130,16 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
         var pg = new PgId(request.Pool, request.Seed);
         PgStats? stats = daemon.Stats.Find(pg);
-        List<string>? unfound =
-            await QueryPgAsync(pg, static g => g?.Unfound.Take(MaxUnfoundListed).Select(static o => o.ToString()).ToList());
+        List<string>? unfound = await QueryPgAsync(pg, static g =>
+            g?.Unfound.Take(MaxUnfoundListed).Select(static o => o.ToString()).ToList()
+        );
         PeeringStatus? peering = await QueryPgAsync(pg, static g => g is null ? null : PeeringStatus.From(g));
         if (unfound is null || peering is null)
         {
             throw new RpcException(
-                new Status(StatusCode.NotFound, $"this OSD has no replica of pg {pg}"), ErrorCode.PgNotFound.ToTrailers());
+                new Status(StatusCode.NotFound, $"this OSD has no replica of pg {pg}"),
+                ErrorCode.PgNotFound.ToTrailers()
+            );
         }
 
         return new QueryPgReply
@@ -135,7 +157,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
                     BlockedBy = stats?.BlockedBy.Select(static o => o.Value),
                     Unfound = unfound,
                 }.WithPeering(peering),
-                Json.PgQuery),
+                Json.PgQuery
+            ),
         };
     }
 
@@ -151,21 +174,29 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         Credential peer = context.GetPeerCredential();
         if ((daemon.GetRefusalReason(peer) ?? peer.GetRevocationReason(daemon.NewestMap)) is { } reason)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, reason), ErrorCode.CertificateRejected.ToTrailers());
+            throw new RpcException(
+                new Status(StatusCode.PermissionDenied, reason),
+                ErrorCode.CertificateRejected.ToTrailers()
+            );
         }
 
         EntityName caller = peer.Name;
-        string requester = caller.Type == EntityType.Monitor
-            ? caller.ToString()
-            : AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
+        string requester =
+            caller.Type == EntityType.Monitor
+                ? caller.ToString()
+                : AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
         if (caller.IsOsd)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to stop other OSDs"));
+            throw new RpcException(
+                new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to stop other OSDs")
+            );
         }
 
         if (request.Osd != daemon.Id.Value)
         {
-            throw new RpcException(new Status(StatusCode.FailedPrecondition, $"this daemon is {daemon.Id}, not osd.{request.Osd}"));
+            throw new RpcException(
+                new Status(StatusCode.FailedPrecondition, $"this daemon is {daemon.Id}, not osd.{request.Osd}")
+            );
         }
 
         // The leader repeats the request until the OSD no longer responds.
@@ -189,43 +220,54 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         catch (IOException e)
         {
             throw new RpcException(
-                new Status(StatusCode.Internal, $"cannot list disks: {e.Message}; see \"journalctl -u 'cairn-disks@*'\" on the OSD host"));
+                new Status(
+                    StatusCode.Internal,
+                    $"cannot list disks: {e.Message}; see \"journalctl -u 'cairn-disks@*'\" on the OSD host"
+                )
+            );
         }
     }
 
     public override Task<OsdStatusReply> OsdStatus(OsdStatusRequest request, ServerCallContext context) =>
-        Task.FromResult(new OsdStatusReply
-        {
-            Osd = daemon.Id.Value,
-            Fsid = ByteString.CopyFrom(daemon.Fsid.ToByteArray(bigEndian: true)),
-            Epoch = daemon.Maps.Newest.Epoch.Value,
-            State = daemon.State,
-            Pgs = (uint)daemon.Shards.All.Sum(static s => s.Stats.Pgs),
-            UptimeMs = (ulong)daemon.Clock.MonotonicMs,
-            Usage = ProcessUsageSampler.Sample(),
-            AdoptedCaVersion = daemon.AdoptedCaVersion,
-        });
+        Task.FromResult(
+            new OsdStatusReply
+            {
+                Osd = daemon.Id.Value,
+                Fsid = ByteString.CopyFrom(daemon.Fsid.ToByteArray(bigEndian: true)),
+                Epoch = daemon.Maps.Newest.Epoch.Value,
+                State = daemon.State,
+                Pgs = (uint)daemon.Shards.All.Sum(static s => s.Stats.Pgs),
+                UptimeMs = (ulong)daemon.Clock.MonotonicMs,
+                Usage = ProcessUsageSampler.Sample(),
+                AdoptedCaVersion = daemon.AdoptedCaVersion,
+            }
+        );
 
     private static ListInconsistentReply.Types.Object ToWire(InconsistentObject found)
     {
         var wire = new ListInconsistentReply.Types.Object
         {
-            Namespace = found.Object.Namespace, Name = found.Object.Name, Version = found.Version.ToString(),
+            Namespace = found.Object.Namespace,
+            Name = found.Object.Name,
+            Version = found.Version.ToString(),
         };
         if (found.AuthoritativeOsd is { } good)
         {
             wire.AuthoritativeOsd = good.Osd.Value;
         }
 
-        wire.Copies.AddRange(found.ErrorsByOsd.Select(static copy => new ListInconsistentReply.Types.Copy
-        {
-            Osd = copy.Key.Osd.Value,
-            Errors =
+        wire.Copies.AddRange(
+            found.ErrorsByOsd.Select(static copy => new ListInconsistentReply.Types.Copy
             {
-                Enum.GetValues<ScrubErrors>().Where(e => e != ScrubErrors.None && copy.Value.HasFlag(e))
-                    .Select(static e => JsonNamingPolicy.SnakeCaseLower.ConvertName(e.ToString())),
-            },
-        }));
+                Osd = copy.Key.Osd.Value,
+                Errors =
+                {
+                    Enum.GetValues<ScrubErrors>()
+                        .Where(e => e != ScrubErrors.None && copy.Value.HasFlag(e))
+                        .Select(static e => JsonNamingPolicy.SnakeCaseLower.ConvertName(e.ToString())),
+                },
+            })
+        );
         return wire;
     }
 
@@ -234,31 +276,46 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         OsdMap map = daemon.Maps.Newest;
         if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
         {
-            throw new RpcException(new Status(StatusCode.NotFound, $"pg {pg} does not exist"), ErrorCode.PgNotFound.ToTrailers());
+            throw new RpcException(
+                new Status(StatusCode.NotFound, $"pg {pg} does not exist"),
+                ErrorCode.PgNotFound.ToTrailers()
+            );
         }
 
         if (map.MapPg(pg).ActingPrimary != daemon.Id)
         {
             throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary for pg {pg} in map epoch {map.Epoch}"),
-                ErrorCode.PgUnavailable.ToTrailers());
+                new Status(
+                    StatusCode.FailedPrecondition,
+                    $"osd.{daemon.Id.Value} is not the primary for pg {pg} in map epoch {map.Epoch}"
+                ),
+                ErrorCode.PgUnavailable.ToTrailers()
+            );
         }
 
         if (command is MarkUnfoundLost { Delete: false } && pool.Type == PoolType.Erasure)
         {
             throw new RpcException(
-                new Status(StatusCode.InvalidArgument, $"pg {pg} is erasure-coded, so its unfound objects can be deleted but not reverted"),
-                ErrorCode.NotSupported.ToTrailers());
+                new Status(
+                    StatusCode.InvalidArgument,
+                    $"pg {pg} is erasure-coded, so its unfound objects can be deleted but not reverted"
+                ),
+                ErrorCode.NotSupported.ToTrailers()
+            );
         }
 
-        // A scrub waits until the PG is clean, so it can be requested at any time. But an inactive PG may still find a replica, so it
-        // cannot determine which objects to mark lost.
+        // A scrub waits until the PG is clean, so it can be requested at any time. But an inactive PG may still find a
+        // replica, so it cannot determine which objects to mark lost.
         bool isReady = await QueryPgAsync(pg, g => g is not null && (g.IsActive || command is ScrubCommand));
         if (!isReady)
         {
             throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"pg {pg} is still being created or is not active yet; try again later"),
-                ErrorCode.PgUnavailable.ToTrailers());
+                new Status(
+                    StatusCode.FailedPrecondition,
+                    $"pg {pg} is still being created or is not active yet; try again later"
+                ),
+                ErrorCode.PgUnavailable.ToTrailers()
+            );
         }
 
         daemon.Shards.GetShard(pg).Post(new PgInputWorkItem(pg, command));
@@ -275,7 +332,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     }
 
     /// <summary>
-    /// Returns the newest map if the caller is allowed to see it. Monitors are always allowed, because they may have lost their own.
+    /// Returns the newest map if the caller is allowed to see it. Monitors are always allowed, because they may have
+    /// lost their own.
     /// </summary>
     private OsdMap AuthorizeAndGetMap(ServerCallContext context)
     {
@@ -285,7 +343,10 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         bool isMonitor = caller.Name.Type == EntityType.Monitor;
         if ((isMonitor ? caller.GetRevocationReason(map) : daemon.GetRpcRefusalReason(caller)) is { } reason)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, reason), ErrorCode.CertificateRejected.ToTrailers());
+            throw new RpcException(
+                new Status(StatusCode.PermissionDenied, reason),
+                ErrorCode.CertificateRejected.ToTrailers()
+            );
         }
 
         if (!isMonitor)

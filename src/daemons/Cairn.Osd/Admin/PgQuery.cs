@@ -36,34 +36,53 @@ internal sealed record PgQuery
     public uint? LastEpochClean { get; init; }
 
     /// <summary>
-    /// The intervals since the PG was last clean. Peering must query one OSD from each interval that may have accepted writes.
+    /// The intervals since the PG was last clean. Peering must query one OSD from each interval that may have accepted
+    /// writes.
     /// </summary>
     public IEnumerable<PastIntervalInfo>? PastIntervals { get; init; }
 
     public IEnumerable<PeerSummary>? Peers { get; init; }
 
-    public PgQuery WithPeering(PeeringStatus view) => this with
-    {
-        PeeringState = view.State,
-        SameIntervalSince = view.Info.History.SameIntervalSince.Value,
-        LastEpochStarted = view.Info.History.LastEpochStarted.Value,
-        LastEpochClean = view.Info.History.LastEpochClean.Value,
-        PastIntervals = view.Past.Intervals.Select(PastIntervalInfo.From),
-        Peers = view.Peers.Select(static p => new PeerSummary(
-            p.Osd.Osd.Value, $"{p.Info.LastUpdate}", $"{p.Info.LogTail}", p.Info.LastEpochStarted.Value, $"{p.Info.LastBackfill}",
-            p.Missing, p.Osd.Shard.IsValid ? p.Osd.Shard.Value : null)),
-    };
+    public PgQuery WithPeering(PeeringStatus view) =>
+        this with
+        {
+            PeeringState = view.State,
+            SameIntervalSince = view.Info.History.SameIntervalSince.Value,
+            LastEpochStarted = view.Info.History.LastEpochStarted.Value,
+            LastEpochClean = view.Info.History.LastEpochClean.Value,
+            PastIntervals = view.Past.Intervals.Select(PastIntervalInfo.From),
+            Peers = view.Peers.Select(static p => new PeerSummary(
+                p.Osd.Osd.Value,
+                $"{p.Info.LastUpdate}",
+                $"{p.Info.LogTail}",
+                p.Info.LastEpochStarted.Value,
+                $"{p.Info.LastBackfill}",
+                p.Missing,
+                p.Osd.Shard.IsValid ? p.Osd.Shard.Value : null
+            )),
+        };
 
     internal sealed record PastIntervalInfo(uint First, uint Last, IEnumerable<int> Acting, bool MaybeWentRw)
     {
         public static PastIntervalInfo From(PastInterval interval) =>
-            new(interval.First.Value, interval.Last.Value, interval.Acting.Select(static o => o.Value), interval.MaybeWentRw);
+            new(
+                interval.First.Value,
+                interval.Last.Value,
+                interval.Acting.Select(static o => o.Value),
+                interval.MaybeWentRw
+            );
     }
 
     /// <param name="Missing">The number of objects that the peer is missing, or null if it is not known yet.</param>
     internal sealed record PeerSummary(
-        int Osd, string LastUpdate, string LogTail, uint LastEpochStarted, string LastBackfill, int? Missing,
-        [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Shard);
+        int Osd,
+        string LastUpdate,
+        string LogTail,
+        uint LastEpochStarted,
+        string LastBackfill,
+        int? Missing,
+        [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Shard
+    );
 }
 
 [JsonSerializable(typeof(PgQuery))]

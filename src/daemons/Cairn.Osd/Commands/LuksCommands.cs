@@ -19,37 +19,72 @@ internal static class LuksCommands
 
     /// <param name="options">The options that select the OSD.</param>
     /// <param name="guard">Runs a command, and converts its exceptions into an error message and an exit code.</param>
-    public static IEnumerable<Command> Create(Option[] options, Func<ParseResult, CairnConfig> load, Func<Func<Task<int>>, Task<int>> guard)
+    public static IEnumerable<Command> Create(
+        Option[] options,
+        Func<ParseResult, CairnConfig> load,
+        Func<Func<Task<int>>, Task<int>> guard
+    )
     {
-        Option<Guid> uuid = new("--uuid") { Description = "UUID that the cluster assigned to the OSD.", Required = true };
+        Option<Guid> uuid = new("--uuid")
+        {
+            Description = "UUID that the cluster assigned to the OSD.",
+            Required = true,
+        };
         Option<string> recoveryKey = new("--recovery-key")
-            { Description = "Unlock with the recovery key in this file (- for standard input), and give the monitors the disk key." };
+        {
+            Description =
+                "Unlock with the recovery key in this file (- for standard input), and give the monitors the disk key.",
+        };
         Option<bool> offline = new("--offline") { Description = "With --recovery-key: do not contact the monitors." };
-        Option<bool> retry = new("--retry") { Description = "Keep trying until the devices and the monitors are available." };
+        Option<bool> retry = new("--retry")
+        {
+            Description = "Keep trying until the devices and the monitors are available.",
+        };
         yield return Define(
             new("encrypt", "Format the OSD's empty LUKS devices with a new key, and unlock them for mkfs.") { uuid },
-            (config, parsed, stop) => RunAsync(config, async monitors => await new EncryptedDisks(config).CreateAsync(
-                new StoreIdentity(config.Fsid, parsed.GetValue(uuid), GetId(config)),
-                (await DiskCommands.FetchMapAsync(monitors, stop)).Encryption, new MonitorDiskKeyStore(monitors), stop)));
+            (config, parsed, stop) =>
+                RunAsync(config, async monitors =>
+                    await new EncryptedDisks(config).CreateAsync(
+                        new StoreIdentity(config.Fsid, parsed.GetValue(uuid), GetId(config)),
+                        (await DiskCommands.FetchMapAsync(monitors, stop)).Encryption,
+                        new MonitorDiskKeyStore(monitors),
+                        stop
+                    )
+                )
+        );
         yield return Define(
-            new("unlock", "Unlock the OSD's encrypted devices with its key from the monitors.") { recoveryKey, offline, retry },
-            (config, parsed, stop) => parsed.GetValue(recoveryKey) is { } file
-                ? RecoverAsync(config, KernelPath.ResolveParents(file), parsed.GetValue(offline), stop)
-                : UnlockAsync(config, parsed.GetValue(retry), stop));
-        yield return Define(
-            new("lock", "Lock the encrypted devices of a stopped OSD."),
-            static (config, _, stop) => new EncryptedDisks(config).LockAsync(stop));
+            new("unlock", "Unlock the OSD's encrypted devices with its key from the monitors.")
+            {
+                recoveryKey,
+                offline,
+                retry,
+            },
+            (config, parsed, stop) =>
+                parsed.GetValue(recoveryKey) is { } file
+                    ? RecoverAsync(config, KernelPath.ResolveParents(file), parsed.GetValue(offline), stop)
+                    : UnlockAsync(config, parsed.GetValue(retry), stop)
+        );
+        yield return Define(new("lock", "Lock the encrypted devices of a stopped OSD."), static (config, _, stop) =>
+            new EncryptedDisks(config).LockAsync(stop)
+        );
 
         Command Define(Command command, Func<CairnConfig, ParseResult, CancellationToken, Task> run)
         {
             Array.ForEach(options, command.Add);
-            command.SetAction((parsed, stop) => guard(async () =>
-            {
-                Task running = run(load(parsed), parsed, stop);
-                await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                await (running.IsCanceled ? throw new OsdStartException(ErrorCode.Interrupted, "interrupted") : running);
-                return 0;
-            }));
+            command.SetAction(
+                (parsed, stop) =>
+                    guard(async () =>
+                    {
+                        Task running = run(load(parsed), parsed, stop);
+                        await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                        await (
+                            running.IsCanceled
+                                ? throw new OsdStartException(ErrorCode.Interrupted, "interrupted")
+                                : running
+                        );
+                        return 0;
+                    })
+            );
             return command;
         }
     }
@@ -57,7 +92,7 @@ internal static class LuksCommands
     private static async Task UnlockAsync(CairnConfig config, bool retries, CancellationToken stop)
     {
         EncryptedDisks disks = new(config);
-        for (string? reported = null; !disks.IsUnlocked;)
+        for (string? reported = null; !disks.IsUnlocked; )
         {
             try
             {
@@ -69,7 +104,9 @@ internal static class LuksCommands
             }
             catch (Exception e) when (retries && OsdCommandLine.IsOperationalError(e))
             {
-                await (e.Message == reported ? TextWriter.Null : Console.Error).WriteLineAsync($"cairn-osd: {reported = e.Message}");
+                await (e.Message == reported ? TextWriter.Null : Console.Error).WriteLineAsync(
+                    $"cairn-osd: {reported = e.Message}"
+                );
                 await Task.Delay(RetryDelay, TimeProvider.System, stop);
             }
         }
@@ -82,17 +119,31 @@ internal static class LuksCommands
         DiskKeyManager offline = disks.OpenKeys(GetId(config), store: null!);
         Secret[] keys = await offline.UnsealKeysAsync(recoveryKey, stop);
         await disks.UnlockAsync(offline, keys, stop);
-        await (isOffline ? Task.CompletedTask : RunAsync(
-            config, monitors => disks.OpenKeys(GetId(config), new MonitorDiskKeyStore(monitors)).StoreKeysAsync(keys, stop)));
+        await (
+            isOffline
+                ? Task.CompletedTask
+                : RunAsync(config, monitors =>
+                    disks.OpenKeys(GetId(config), new MonitorDiskKeyStore(monitors)).StoreKeysAsync(keys, stop)
+                )
+        );
     }
 
     /// <summary>Runs an action with the OSD's own certificate. If it fails, 'cairn health' shows the reason.</summary>
     private static async Task RunAsync(CairnConfig config, Func<MonitorSession, Task> action)
     {
-        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity, config.GetText("osd_data"));
+        using EntityIdentity identity = EntityIdentity.Load(
+            config.TlsDirectory,
+            config.Entity,
+            config.GetText("osd_data")
+        );
         HostPort[] addresses = RunCommand.GetMonitorAddresses(config);
         await using MonitorSession monitors = new(
-            addresses, identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), NullLogger.Instance);
+            addresses,
+            identity,
+            config.Fsid,
+            config.GetDuration("rados_mon_op_timeout"),
+            NullLogger.Instance
+        );
         try
         {
             await action(monitors);
@@ -104,5 +155,6 @@ internal static class LuksCommands
         }
     }
 
-    private static int GetId(CairnConfig config) => int.Parse(config.Entity.Id, System.Globalization.CultureInfo.InvariantCulture);
+    private static int GetId(CairnConfig config) =>
+        int.Parse(config.Entity.Id, System.Globalization.CultureInfo.InvariantCulture);
 }

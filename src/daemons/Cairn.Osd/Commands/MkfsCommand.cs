@@ -13,7 +13,8 @@ internal static class MkfsCommand
         ObjectStore.Create(options.DataDirectory, identity, options.ToStoreOptions());
         Console.WriteLine(
             $"created store for osd.{id} in {options.DataDirectory}{(options.StoreBlock is { } device ? $" on {device}" : "")}"
-                + $"{(options.StoreFastDevice is { } fast ? $" with WAL and index on {fast}" : "")}, uuid {identity.OsdUuid}");
+                + $"{(options.StoreFastDevice is { } fast ? $" with WAL and index on {fast}" : "")}, uuid {identity.OsdUuid}"
+        );
         return Task.FromResult(0);
     }
 }

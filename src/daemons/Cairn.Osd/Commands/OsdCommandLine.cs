@@ -26,15 +26,31 @@ internal static class OsdCommandLine
     public static RootCommand Build()
     {
         var root = new RootCommand("Run the Cairn object storage daemon, which stores objects on one disk.")
-            { IdOption, ConfOption, SetOption };
-        root.SetAction((parsed, stopping) => RunWithErrorHandlingAsync(
-            () => RunCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), stopping)));
+        {
+            IdOption,
+            ConfOption,
+            SetOption,
+        };
+        root.SetAction(
+            (parsed, stopping) =>
+                RunWithErrorHandlingAsync(() =>
+                    RunCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), stopping)
+                )
+        );
         root.Subcommands.Add(CreateMkfsCommand());
         root.Subcommands.Add(DiskCommands.CreateListCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(DiskCommands.CreateIdentifyCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(DiskCommands.CreateZapCommand(ConfOption, RunWithErrorHandlingAsync));
-        root.Subcommands.Add(StoreCommands.Create([IdOption, ConfOption, SetOption], LoadConfig, RunWithErrorHandlingAsync));
-        foreach (Command command in LuksCommands.Create([IdOption, ConfOption, SetOption], LoadConfig, RunWithErrorHandlingAsync))
+        root.Subcommands.Add(
+            StoreCommands.Create([IdOption, ConfOption, SetOption], LoadConfig, RunWithErrorHandlingAsync)
+        );
+        foreach (
+            Command command in LuksCommands.Create(
+                [IdOption, ConfOption, SetOption],
+                LoadConfig,
+                RunWithErrorHandlingAsync
+            )
+        )
         {
             root.Subcommands.Add(command);
         }
@@ -45,16 +61,32 @@ internal static class OsdCommandLine
 
     private static Command CreateMkfsCommand()
     {
-        var uuid = new Option<Guid?>("--uuid") { Description = "UUID that the cluster assigned to the OSD. Default: a new random UUID." };
-        var mkfs = new Command("mkfs", "Create an empty store in the OSD's data directory.") { IdOption, ConfOption, SetOption, uuid };
-        mkfs.SetAction((parsed, _) => RunWithErrorHandlingAsync(
-            () => MkfsCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), parsed.GetValue(uuid))));
+        var uuid = new Option<Guid?>("--uuid")
+        {
+            Description = "UUID that the cluster assigned to the OSD. Default: a new random UUID.",
+        };
+        var mkfs = new Command("mkfs", "Create an empty store in the OSD's data directory.")
+        {
+            IdOption,
+            ConfOption,
+            SetOption,
+            uuid,
+        };
+        mkfs.SetAction(
+            (parsed, _) =>
+                RunWithErrorHandlingAsync(() =>
+                    MkfsCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), parsed.GetValue(uuid))
+                )
+        );
         return mkfs;
     }
 
     private static CairnConfig LoadConfig(ParseResult parsed) =>
         KnownOptions.LoadConfig(
-            parsed.GetValue(ConfOption), $"osd.{parsed.GetRequiredValue(IdOption)}", ParseOverrides(parsed.GetValue(SetOption) ?? []));
+            parsed.GetValue(ConfOption),
+            $"osd.{parsed.GetRequiredValue(IdOption)}",
+            ParseOverrides(parsed.GetValue(SetOption) ?? [])
+        );
 
     private static IEnumerable<KeyValuePair<string, string>> ParseOverrides(string[] pairs)
     {
@@ -63,7 +95,10 @@ internal static class OsdCommandLine
             int equals = pair.IndexOf('=', StringComparison.Ordinal);
             yield return equals > 0
                 ? new KeyValuePair<string, string>(pair[..equals], pair[(equals + 1)..])
-                : throw new ConfigException(ErrorCode.ConfigSyntax, $"invalid --set value '{pair}': expected NAME=VALUE");
+                : throw new ConfigException(
+                    ErrorCode.ConfigSyntax,
+                    $"invalid --set value '{pair}': expected NAME=VALUE"
+                );
         }
     }
 
@@ -85,9 +120,15 @@ internal static class OsdCommandLine
     }
 
     /// <summary>
-    /// Whether the exception indicates a problem with the host or cluster rather than a bug, so that its message is all that an
-    /// administrator needs.
+    /// Whether the exception indicates a problem with the host or cluster rather than a bug, so that its message is all
+    /// that an administrator needs.
     /// </summary>
     public static bool IsOperationalError(Exception e) =>
-        e is ConfigException or IdentityException or OsdStartException or MonitorException or IOException or UnauthorizedAccessException;
+        e
+            is ConfigException
+                or IdentityException
+                or OsdStartException
+                or MonitorException
+                or IOException
+                or UnauthorizedAccessException;
 }

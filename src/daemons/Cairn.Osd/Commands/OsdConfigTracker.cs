@@ -9,7 +9,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Commands;
 
-/// <summary>Tracks the OSD's effective configuration: the monitors' central configuration merged with the local one.</summary>
+/// <summary>
+/// Tracks the OSD's effective configuration: the monitors' central configuration merged with the local one.
+/// </summary>
 internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitors, ILogger logger)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
@@ -21,8 +23,8 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
     public EffectiveConfig Options => _options;
 
     /// <summary>
-    /// Waits for a monitor quorum, without which the OSD could not boot anyway. It also keeps waiting if the monitors do not know this OSD:
-    /// they may have been restored from an old backup, and the correct monitors may return.
+    /// Waits for a monitor quorum, without which the OSD could not boot anyway. It also keeps waiting if the monitors
+    /// do not know this OSD: they may have been restored from an old backup, and the correct monitors may return.
     /// </summary>
     /// <exception cref="ConfigException">An option has a value that this release does not accept.</exception>
     public async Task StartAsync(CancellationToken stopping)
@@ -33,7 +35,10 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
             try
             {
                 Task<GetConfigReply> fetch = FetchAsync(stopping);
-                if (await Task.WhenAny(fetch, Task.Delay(WaitNoticeDelay, monitors.Time, CancellationToken.None)) != fetch)
+                if (
+                    await Task.WhenAny(fetch, Task.Delay(WaitNoticeDelay, monitors.Time, CancellationToken.None))
+                    != fetch
+                )
                 {
                     ReportWaiting("no monitor in quorum has responded yet");
                 }
@@ -78,7 +83,9 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
             _digest = reply.Digest;
             _options = _options.WithUpdatedOptions(ToKeyValuePairs(reply));
             WarnAboutOptions();
-            logger.OptionsApplied(string.Join(", ", reply.Options.Select(static o => $"{o.Name} = {UrlSecrets.Mask(o.Value)}")));
+            logger.OptionsApplied(
+                string.Join(", ", reply.Options.Select(static o => $"{o.Name} = {UrlSecrets.Mask(o.Value)}"))
+            );
             return true;
         }
         catch (MonitorException e)

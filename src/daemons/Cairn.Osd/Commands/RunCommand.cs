@@ -26,15 +26,21 @@ internal static class RunCommand
 
     public static async Task<int> RunAsync(CairnConfig config, int id, CancellationToken stopping)
     {
-        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Osd(id), config.GetText("osd_data"));
-        Task ReportExitReasonAsync(string reason) => ExitReasonReporter.ReportAsync(GetMonitorAddresses(config), identity, reason);
+        using EntityIdentity identity = EntityIdentity.Load(
+            config.TlsDirectory,
+            EntityName.Osd(id),
+            config.GetText("osd_data")
+        );
+        Task ReportExitReasonAsync(string reason) =>
+            ExitReasonReporter.ReportAsync(GetMonitorAddresses(config), identity, reason);
         try
         {
             return await RunAsync(config, id, identity, ReportExitReasonAsync, stopping);
         }
         catch (Exception e) when (e is not (OperationCanceledException or MonitorException or StoreInUseException))
         {
-            // The filter skips the cases where no monitor would receive the reason, and where this OSD is already running.
+            // The filter skips the cases where no monitor would receive the reason, and where this OSD is already
+            // running.
             await ReportExitReasonAsync(e.Message);
             if (!OsdCommandLine.IsOperationalError(e))
             {
@@ -46,12 +52,23 @@ internal static class RunCommand
     }
 
     private static async Task<int> RunAsync(
-        CairnConfig config, int id, EntityIdentity identity, Func<string, Task> reportExitReason, CancellationToken stopping)
+        CairnConfig config,
+        int id,
+        EntityIdentity identity,
+        Func<string, Task> reportExitReason,
+        CancellationToken stopping
+    )
     {
-        using ILoggerFactory startupLoggers = LoggerFactory.Create(logging => DaemonHost.AddLogging(logging, identity.Time));
+        using ILoggerFactory startupLoggers = LoggerFactory.Create(logging =>
+            DaemonHost.AddLogging(logging, identity.Time)
+        );
         var monitors = new MonitorSession(
-            GetMonitorAddresses(config), identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"),
-            startupLoggers.CreateLogger<MonitorSession>());
+            GetMonitorAddresses(config),
+            identity,
+            config.Fsid,
+            config.GetDuration("rados_mon_op_timeout"),
+            startupLoggers.CreateLogger<MonitorSession>()
+        );
         var configTracker = new OsdConfigTracker(config, monitors, startupLoggers.CreateLogger("Cairn.Osd"));
         await configTracker.StartAsync(stopping);
         config = configTracker.Options.Config;
@@ -65,10 +82,19 @@ internal static class RunCommand
         GrpcClientLimiter clientLimiter = new(config, identity.Time);
         WebApplicationBuilder builder = CreateBuilder(config, options, identity, clientLimiter);
         builder.Services.AddSingleton(services => new OsdDaemon(
-            options, configTracker, store, new OsdMemoryManager(store, options.MemoryTarget, identity.Time), identity, monitors,
-            DataPlaneOptions.From(config, identity) with { RejectionLog = clientLimiter.RejectionLog },
+            options,
+            configTracker,
+            store,
+            new OsdMemoryManager(store, options.MemoryTarget, identity.Time),
+            identity,
+            monitors,
+            DataPlaneOptions.From(config, identity) with
+            {
+                RejectionLog = clientLimiter.RejectionLog,
+            },
             reportExitReason,
-            services.GetRequiredService<ILoggerFactory>()));
+            services.GetRequiredService<ILoggerFactory>()
+        ));
         WebApplication host = builder.Build();
         OsdDaemon daemon = host.Services.GetRequiredService<OsdDaemon>();
         clientLimiter.HasCapabilities = daemon.HasAnyAccess;
@@ -77,12 +103,17 @@ internal static class RunCommand
         host.MapGrpcService<OsdAdminService>();
         host.MapGrpcService<ObjectGateway>();
         IHostApplicationLifetime lifetime = host.Services.GetRequiredService<IHostApplicationLifetime>();
-        using CancellationTokenSource shutdown = CancellationTokenSource.CreateLinkedTokenSource(stopping, lifetime.ApplicationStopping);
+        using CancellationTokenSource shutdown = CancellationTokenSource.CreateLinkedTokenSource(
+            stopping,
+            lifetime.ApplicationStopping
+        );
         await host.StartAsync(stopping);
         AdminAddressFile.Write(options.DataDirectory, host.GetBoundAddress());
         Task serving = ServeAsync(daemon, host.GetBoundAddress(), shutdown.Token);
         Task sendingCrashReports = crashes.SendAsync(
-            (report, token) => monitors.CallAsync((m, call) => m.ReportCrashAsync(report, call), token), shutdown.Token);
+            (report, token) => monitors.CallAsync((m, call) => m.ReportCrashAsync(report, call), token),
+            shutdown.Token
+        );
         Task completed = await Task.WhenAny(serving, daemon.FatalError, daemon.RestartRequired);
         if (completed == daemon.RestartRequired)
         {
@@ -114,7 +145,11 @@ internal static class RunCommand
     }
 
     private static WebApplicationBuilder CreateBuilder(
-        CairnConfig config, OsdOptions options, EntityIdentity identity, GrpcClientLimiter clientLimiter)
+        CairnConfig config,
+        OsdOptions options,
+        EntityIdentity identity,
+        GrpcClientLimiter clientLimiter
+    )
     {
         WebApplicationBuilder builder = DaemonHost.CreateBuilder(
             options.AdminAddress,
@@ -124,14 +159,18 @@ internal static class RunCommand
                 services.GetRequiredService<OsdDaemon>().GetRpcRefusalReason,
                 nameof(OsdAdminService.StopOsd),
                 nameof(OsdAdminService.GetNewestMap),
-                nameof(OsdAdminService.GetKnownMaps)));
+                nameof(OsdAdminService.GetKnownMaps)
+            )
+        );
         DaemonHost.SetMinimumLevel(config);
         builder.Services.AddSystemdNotifications();
         builder.Services.Configure<HostOptions>(static o => o.ShutdownTimeout = StopTimeout);
         return builder;
     }
 
-    /// <summary>Runs the OSD until it is stopped. That may happen during startup, which would never finish without a quorum.</summary>
+    /// <summary>
+    /// Runs the OSD until it is stopped. That may happen during startup, which would never finish without a quorum.
+    /// </summary>
     private static async Task ServeAsync(OsdDaemon daemon, HostPort adminAddress, CancellationToken shutdown)
     {
         try
@@ -156,14 +195,16 @@ internal static class RunCommand
             throw new OsdStartException(
                 ErrorCode.WrongCluster,
                 $"the store in {options.DataDirectory} belongs to cluster {identity.Fsid}, "
-                + $"but the configuration specifies cluster {options.Fsid}");
+                    + $"but the configuration specifies cluster {options.Fsid}"
+            );
         }
 
         if (identity.OsdId != options.Id.Value)
         {
             throw new OsdStartException(
                 ErrorCode.StoreMismatch,
-                $"the store in {options.DataDirectory} belongs to osd.{identity.OsdId}, not osd.{options.Id.Value}");
+                $"the store in {options.DataDirectory} belongs to osd.{identity.OsdId}, not osd.{options.Id.Value}"
+            );
         }
     }
 }

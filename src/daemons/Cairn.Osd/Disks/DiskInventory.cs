@@ -8,11 +8,13 @@ using Disk = Cairn.Hosting.Wire.ListDisksReply.Types.Disk;
 namespace Cairn.Osd.Disks;
 
 /// <summary>
-/// Lists the disks of a host and reports which are available for a new OSD. A disk is reported as free only if that is certain, because
-/// free disks may be used without confirmation.
+/// Lists the disks of a host and reports which are available for a new OSD. A disk is reported as free only if that is
+/// certain, because free disks may be used without confirmation.
 /// </summary>
 /// <param name="devices">The directory that contains the device nodes.</param>
-/// <param name="findSysfsDirectory">Returns the sysfs directory of a device node, or null if it is not a block device.</param>
+/// <param name="findSysfsDirectory">
+/// Returns the sysfs directory of a device node, or null if it is not a block device.
+/// </param>
 /// <param name="fsid">The cluster's fsid.</param>
 internal sealed class DiskInventory(string devices, Func<string, string?> findSysfsDirectory, Guid fsid)
 {
@@ -23,16 +25,32 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
     private const long MinBytes = 1L << 30;
 
     /// <summary>
-    /// Name prefixes of devices that are not local disks. Some are cluster volumes, on which an OSD could deadlock waiting for itself.
+    /// Name prefixes of devices that are not local disks. Some are cluster volumes, on which an OSD could deadlock
+    /// waiting for itself.
     /// </summary>
-    private static readonly string[] ExcludedPrefixes = ["loop", "ram", "zram", "nbd", "rbd", "drbd", "ublk", "sr", "fd"];
+    private static readonly string[] ExcludedPrefixes =
+    [
+        "loop",
+        "ram",
+        "zram",
+        "nbd",
+        "rbd",
+        "drbd",
+        "ublk",
+        "sr",
+        "fd",
+    ];
 
-    public static DiskInventory CreateForLocalHost(Guid fsid) => new("/dev", DeviceClassDetector.FindSysfsDirectory, fsid);
+    public static DiskInventory CreateForLocalHost(Guid fsid) =>
+        new("/dev", DeviceClassDetector.FindSysfsDirectory, fsid);
 
     /// <summary>
-    /// Lists the disks of this host on behalf of an OSD. The OSD's systemd unit can open only its own disk, so a helper unit does the scan.
+    /// Lists the disks of this host on behalf of an OSD. The OSD's systemd unit can open only its own disk, so a helper
+    /// unit does the scan.
     /// </summary>
-    /// <param name="socketPath">The helper's socket. Without systemd there is no helper, and the disks are scanned directly.</param>
+    /// <param name="socketPath">
+    /// The helper's socket. Without systemd there is no helper, and the disks are scanned directly.
+    /// </param>
     /// <exception cref="IOException">The helper unit failed.</exception>
     public static ListDisksReply ListViaHelper(string socketPath, Guid fsid)
     {
@@ -53,24 +71,35 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
 
     /// <summary>Describes a disk without opening it.</summary>
     /// <param name="path">The path of an entire disk, or an empty string, for which null is returned.</param>
-    public static OsdDisk? Describe(string path) => path.Length > 0 && Path.Combine("/sys/class/block", Path.GetFileName(path)) is var sys
-        ? new OsdDisk
-        {
-            Path = path,
-            Bytes = ulong.TryParse(ReadSysfsAttribute(sys, "size"), CultureInfo.InvariantCulture, out ulong size) ? size * SectorBytes : 0,
-            Model = ReadSysfsAttribute(sys, "device/model"),
-            Serial = ReadSerial(sys),
-        }
-        : null;
+    public static OsdDisk? Describe(string path) =>
+        path.Length > 0 && Path.Combine("/sys/class/block", Path.GetFileName(path)) is var sys
+            ? new OsdDisk
+            {
+                Path = path,
+                Bytes = ulong.TryParse(ReadSysfsAttribute(sys, "size"), CultureInfo.InvariantCulture, out ulong size)
+                    ? size * SectorBytes
+                    : 0,
+                Model = ReadSysfsAttribute(sys, "device/model"),
+                Serial = ReadSerial(sys),
+            }
+            : null;
 
     /// <summary>Lists entire disks, as well as partitions and composite devices that contain a store.</summary>
     public List<Disk> List()
     {
         List<Disk> disks = [];
-        foreach (FileInfo node in new DirectoryInfo(devices).EnumerateFiles().OrderBy(static f => f.Name, StringComparer.Ordinal))
+        foreach (
+            FileInfo node in new DirectoryInfo(devices)
+                .EnumerateFiles()
+                .OrderBy(static f => f.Name, StringComparer.Ordinal)
+        )
         {
-            if (node.LinkTarget is null && !ExcludedPrefixes.Any(prefix => node.Name.StartsWith(prefix, StringComparison.Ordinal))
-                && findSysfsDirectory(node.FullName) is { } sys && InspectDisk(node.FullName, sys) is { } disk)
+            if (
+                node.LinkTarget is null
+                && !ExcludedPrefixes.Any(prefix => node.Name.StartsWith(prefix, StringComparison.Ordinal))
+                && findSysfsDirectory(node.FullName) is { } sys
+                && InspectDisk(node.FullName, sys) is { } disk
+            )
             {
                 disks.Add(disk);
             }
@@ -112,7 +141,8 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         content.Owner is { } owner
             ? $"{content}{(owner.Fsid == fsid ? "" : fsid == Guid.Empty ? $" of cluster {owner.Fsid}" : " of another cluster")}"
                 + (content.IsEncrypted ? ", encrypted" : "")
-        : Directory.EnumerateDirectories(sys).Any(static part => File.Exists(Path.Combine(part, "partition"))) ? "has partitions"
+        : Directory.EnumerateDirectories(sys).Any(static part => File.Exists(Path.Combine(part, "partition")))
+            ? "has partitions"
         : HasEntries(sys, "holders") ? "is in use by another block device"
         : content.Kind != DiskContentKind.Empty ? content.ToString()
         : ReadSysfsAttribute(sys, "ro") == "1" ? "is read-only"
@@ -120,11 +150,14 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         : bytes < MinBytes ? "is smaller than 1 GiB"
         : "";
 
-    private static string ReadSerial(string sys) => ((string[])["device/serial", "serial", "device/wwid"])
-        .Select(name => ReadSysfsAttribute(sys, name)).FirstOrDefault(static text => text.Length > 0, "");
+    private static string ReadSerial(string sys) =>
+        ((string[])["device/serial", "serial", "device/wwid"])
+            .Select(name => ReadSysfsAttribute(sys, name))
+            .FirstOrDefault(static text => text.Length > 0, "");
 
     private static bool HasEntries(string sys, string name) =>
-        Directory.Exists(Path.Combine(sys, name)) && Directory.EnumerateFileSystemEntries(Path.Combine(sys, name)).Any();
+        Directory.Exists(Path.Combine(sys, name))
+        && Directory.EnumerateFileSystemEntries(Path.Combine(sys, name)).Any();
 
     private static string ReadSysfsAttribute(string sys, string name)
     {

@@ -4,15 +4,22 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Encryption;
 
-/// <summary>Replaces the disk key of a running OSD whenever the map asks for that, and finishes an interrupted rotation.</summary>
-internal sealed class DiskKeyRotator(DiskKeyManager keys, Func<EncryptionPolicy> getPolicy, TimeProvider time, ILogger logger)
+/// <summary>
+/// Replaces the disk key of a running OSD whenever the map asks for that, and finishes an interrupted rotation.
+/// </summary>
+internal sealed class DiskKeyRotator(
+    DiskKeyManager keys,
+    Func<EncryptionPolicy> getPolicy,
+    TimeProvider time,
+    ILogger logger
+)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        for (uint finished = 0; ;)
+        for (uint finished = 0; ; )
         {
             try
             {

@@ -25,15 +25,16 @@ internal sealed class EncryptedDisks
         _all =
         [
             .. from role in (string[])["block", "db"]
-               let device = config.GetText($"osd_luks_{role}")
-               let mapping = config.GetText($"osd_store_{role}")
-               where role == "block" || device.Length > 0 || mapping.Length > 0
-               select device.Length > 0 && mapping.StartsWith(Directory + NamePrefix, StringComparison.Ordinal)
-                   ? (new LuksDevice(device), mapping)
-                   : throw new ConfigException(
-                       ErrorCode.OptionMissing,
-                       $"{config.Entity} is not configured as an encrypted OSD: it needs osd_luks_{role}, and an osd_store_{role} that "
-                       + $"starts with {Directory}{NamePrefix}"),
+            let device = config.GetText($"osd_luks_{role}")
+            let mapping = config.GetText($"osd_store_{role}")
+            where role == "block" || device.Length > 0 || mapping.Length > 0
+            select device.Length > 0 && mapping.StartsWith(Directory + NamePrefix, StringComparison.Ordinal)
+                ? (new LuksDevice(device), mapping)
+                : throw new ConfigException(
+                    ErrorCode.OptionMissing,
+                    $"{config.Entity} is not configured as an encrypted OSD: it needs osd_luks_{role}, and an osd_store_{role} that "
+                        + $"starts with {Directory}{NamePrefix}"
+                ),
         ];
     }
 
@@ -41,11 +42,20 @@ internal sealed class EncryptedDisks
 
     /// <summary>Returns the configured LUKS devices. There are none if the OSD is not encrypted.</summary>
     public static LuksDevice[] GetDevices(CairnConfig config) =>
-        [.. ((string[])["osd_luks_block", "osd_luks_db"]).Select(config.GetText).Where(static p => p != "")
-            .Select(static p => new LuksDevice(p))];
+        [
+            .. ((string[])["osd_luks_block", "osd_luks_db"])
+                .Select(config.GetText)
+                .Where(static p => p != "")
+                .Select(static p => new LuksDevice(p)),
+        ];
 
     /// <summary>Formats empty devices, and leaves them unlocked and ready for mkfs.</summary>
-    public async Task CreateAsync(StoreIdentity owner, EncryptionPolicy policy, IDiskKeyStore store, CancellationToken token)
+    public async Task CreateAsync(
+        StoreIdentity owner,
+        EncryptionPolicy policy,
+        IDiskKeyStore store,
+        CancellationToken token
+    )
     {
         foreach ((LuksDevice device, _) in _all)
         {
@@ -53,7 +63,9 @@ internal sealed class EncryptedDisks
             if (disk.Content.Kind != DiskContentKind.Empty)
             {
                 throw new OsdStartException(
-                    ErrorCode.NotEmpty, $"{device.Path} is not empty; check 'cairn-osd disks', and wipe it with 'cairn-zap-disk'");
+                    ErrorCode.NotEmpty,
+                    $"{device.Path} is not empty; check 'cairn-osd disks', and wipe it with 'cairn-zap-disk'"
+                );
             }
         }
 
@@ -73,13 +85,18 @@ internal sealed class EncryptedDisks
         DiskContent[] found = [.. _all.Select(static disk => DiskTool.Inspect(disk.Device.Path))];
         foreach ((int i, DiskContent content) in found.Index())
         {
-            if (content is not { IsEncrypted: true, Owner: { } owner } || (owner.Fsid, owner.OsdId) != (_config.Fsid, id)
-                || owner != found[0].Owner || (content.Kind == DiskContentKind.WalAndIndex) != (i > 0))
+            if (
+                content is not { IsEncrypted: true, Owner: { } owner }
+                || (owner.Fsid, owner.OsdId) != (_config.Fsid, id)
+                || owner != found[0].Owner
+                || (content.Kind == DiskContentKind.WalAndIndex) != (i > 0)
+            )
             {
                 throw new OsdStartException(
                     ErrorCode.StoreMismatch,
                     $"{_all[i].Device.Path} is not the encrypted {(i > 0 ? "DB" : "data")} device of osd.{id}: "
-                    + $"it {(content.Owner is null ? "" : "contains ")}{content}");
+                        + $"it {(content.Owner is null ? "" : "contains ")}{content}"
+                );
             }
         }
 
@@ -92,7 +109,10 @@ internal sealed class EncryptedDisks
         foreach ((LuksDevice device, string mapping) in _all)
         {
             Secret key = await manager.FindKeyAsync(device, keys, token);
-            if (!File.Exists(mapping) && !await device.TryOpenAsync(Path.GetFileName(mapping), key.Value.Memory, [], token))
+            if (
+                !File.Exists(mapping)
+                && !await device.TryOpenAsync(Path.GetFileName(mapping), key.Value.Memory, [], token)
+            )
             {
                 throw new IOException($"the key of {device.Path} was replaced while it was being unlocked");
             }

@@ -18,7 +18,10 @@ internal interface IDiskKeyStore
 internal sealed class MonitorDiskKeyStore(MonitorSession monitors) : IDiskKeyStore
 {
     public Task<GetSecretsReply> GetAsync(IEnumerable<ByteString> sealedKeys, CancellationToken token) =>
-        monitors.CallAsync((m, call) => m.GetSecretsAsync(new GetSecretsRequest { Sealed = { sealedKeys } }, call), token);
+        monitors.CallAsync(
+            (m, call) => m.GetSecretsAsync(new GetSecretsRequest { Sealed = { sealedKeys } }, call),
+            token
+        );
 
     public async Task ApplyAsync(Command command, CancellationToken token)
     {

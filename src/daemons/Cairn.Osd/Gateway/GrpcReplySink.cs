@@ -8,7 +8,8 @@ using Cairn.Security;
 namespace Cairn.Osd.Gateway;
 
 /// <summary>
-/// Receives the reply to one operation that arrived as a gRPC call. It is disposed when the reply has been sent or the call has ended.
+/// Receives the reply to one operation that arrived as a gRPC call. It is disposed when the reply has been sent or the
+/// call has ended.
 /// </summary>
 /// <param name="callEnded">Canceled when the call ends.</param>
 internal sealed class GrpcReplySink(Credential peer, string host, CancellationToken callEnded) : IFrameSink, IDisposable
@@ -16,7 +17,9 @@ internal sealed class GrpcReplySink(Credential peer, string host, CancellationTo
     /// <summary>The reply's reservation in the OSD's memory budget, held until this object is disposed.</summary>
     private IDisposable? _reservation;
 
-    private readonly TaskCompletionSource<OperateReply?> _result = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<OperateReply?> _result = new(
+        TaskCreationOptions.RunContinuationsAsynchronously
+    );
 
     public EntityName Peer => peer.Name;
 
@@ -32,7 +35,10 @@ internal sealed class GrpcReplySink(Credential peer, string host, CancellationTo
     public bool Send(Frame frame, IDisposable? release = null)
     {
         OperateReply? result = frame is OsdOpReplyFrame reply ? OperationMessageCodec.EncodeReply(reply.Reply) : null;
-        if (release is not null && (result is null || Interlocked.CompareExchange(ref _reservation, release, null) is not null))
+        if (
+            release is not null
+            && (result is null || Interlocked.CompareExchange(ref _reservation, release, null) is not null)
+        )
         {
             release.Dispose(); // Either the gateway will retry and needs the memory for that, or the call has ended.
         }

@@ -9,9 +9,14 @@ using Cairn.Osd.Peers;
 
 namespace Cairn.Osd.Heartbeats;
 
-/// <summary>Checks, on behalf of another OSD, whether that OSD is reachable at all of its addresses in the map.</summary>
-internal sealed class DialBackProber(DataConnector connector, SharedMapCache maps, PeerAddressSelector addressSelector = default)
-    : IFrameHandler
+/// <summary>
+/// Checks, on behalf of another OSD, whether that OSD is reachable at all of its addresses in the map.
+/// </summary>
+internal sealed class DialBackProber(
+    DataConnector connector,
+    SharedMapCache maps,
+    PeerAddressSelector addressSelector = default
+) : IFrameHandler
 {
     public static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(2);
 

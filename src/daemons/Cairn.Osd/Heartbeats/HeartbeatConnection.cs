@@ -10,11 +10,17 @@ using Cairn.Osd.Peers;
 namespace Cairn.Osd.Heartbeats;
 
 /// <summary>
-/// A heartbeat connection to one incarnation of a peer. It stays open, so that a disconnect is detected immediately. It then reconnects; if
-/// the peer's host refuses the connection, the process has exited.
+/// A heartbeat connection to one incarnation of a peer. It stays open, so that a disconnect is detected immediately. It
+/// then reconnects; if the peer's host refuses the connection, the process has exited.
 /// </summary>
 internal sealed class HeartbeatConnection(
-    OsdId peer, Epoch upFrom, PeerNetwork network, HostPort address, DataConnector connector, HeartbeatService service) : IFrameHandler
+    OsdId peer,
+    Epoch upFrom,
+    PeerNetwork network,
+    HostPort address,
+    DataConnector connector,
+    HeartbeatService service
+) : IFrameHandler
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(200);
     private readonly CancellationTokenSource _stopping = new();
@@ -64,7 +70,8 @@ internal sealed class HeartbeatConnection(
         }
     }
 
-    private void ClearConnection(DataConnection connection) => Interlocked.CompareExchange(ref _connection, null, connection);
+    private void ClearConnection(DataConnection connection) =>
+        Interlocked.CompareExchange(ref _connection, null, connection);
 
     private async Task ConnectAsync()
     {
@@ -72,7 +79,12 @@ internal sealed class HeartbeatConnection(
         {
             try
             {
-                DataConnection connection = await connector.ConnectAsync(address, EntityName.Osd(peer.Value), this, _stopping.Token);
+                DataConnection connection = await connector.ConnectAsync(
+                    address,
+                    EntityName.Osd(peer.Value),
+                    this,
+                    _stopping.Token
+                );
                 _connection = connection;
                 if (_stopping.IsCancellationRequested)
                 {
@@ -86,7 +98,8 @@ internal sealed class HeartbeatConnection(
 
                 return;
             }
-            catch (IOException e) when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused })
+            catch (IOException e)
+                when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused })
             {
                 service.OnConnectionRefused(peer, upFrom, network);
             }

@@ -3,7 +3,8 @@ using Cairn.Maps;
 namespace Cairn.Osd.Heartbeats;
 
 /// <summary>
-/// Selects this OSD's heartbeat peers: those that share PGs with it, and some with neighboring IDs, so that every OSD is monitored.
+/// Selects this OSD's heartbeat peers: those that share PGs with it, and some with neighboring IDs, so that every OSD
+/// is monitored.
 /// </summary>
 /// <remarks>Source: Ceph, <c>OSD::maybe_update_heartbeat_peers</c> with <c>osd_heartbeat_min_peers</c>.</remarks>
 internal static class HeartbeatPeerSelector
@@ -20,18 +21,22 @@ internal static class HeartbeatPeerSelector
 
         // Always select the nearest up OSDs on both sides, so that every OSD is monitored even before it has a PG.
         int count = map.Osds.Length;
-        bool hasNext = false, hasPrevious = false;
+        bool hasNext = false,
+            hasPrevious = false;
         for (int distance = 1; distance < count && (chosen.Count < MinPeers || !hasNext || !hasPrevious); distance++)
         {
             hasNext |= Add(new OsdId((whoami.Value + distance) % count));
             hasPrevious |= Add(new OsdId((whoami.Value - distance + count) % count));
         }
 
-        // Also select one OSD on the same host. The monitors count all reporters on a host as one, so the reporters should be on different
-        // hosts.
+        // Also select one OSD on the same host. The monitors count all reporters on a host as one, so the reporters
+        // should be on different hosts.
         if (map.Crush.Tree.GetParents(whoami.Value) is [int host, ..])
         {
-            _ = map.Crush.Tree.GetDevicesUnder(host).OrderBy(osd => (osd - whoami.Value + count) % count).Any(osd => Add(new OsdId(osd)));
+            _ = map
+                .Crush.Tree.GetDevicesUnder(host)
+                .OrderBy(osd => (osd - whoami.Value + count) % count)
+                .Any(osd => Add(new OsdId(osd)));
         }
 
         foreach (OsdId osd in SelectDownWitnesses(map, whoami))
@@ -54,8 +59,9 @@ internal static class HeartbeatPeerSelector
     }
 
     /// <summary>
-    /// An OSD that was marked down boots only if a peer can connect to it. If most OSDs are down, the fault may lie with the few that are
-    /// up, so down OSDs on other hosts are asked too. Otherwise they are not: the two sides of a partition would take turns being down.
+    /// An OSD that was marked down boots only if a peer can connect to it. If most OSDs are down, the fault may lie
+    /// with the few that are up, so down OSDs on other hosts are asked too. Otherwise they are not: the two sides of a
+    /// partition would take turns being down.
     /// </summary>
     private static IEnumerable<OsdId> SelectDownWitnesses(OsdMap map, OsdId whoami)
     {
@@ -65,9 +71,18 @@ internal static class HeartbeatPeerSelector
         }
 
         int count = map.Osds.Length;
-        int[] down = [.. Enumerable.Range(0, count).Where(osd => map.Osds[osd] is { Up: false, New: false, Destroyed: false })];
-        IEnumerable<int> local = map.Crush.Tree.GetParents(whoami.Value) is [int host, ..] ? map.Crush.Tree.GetDevicesUnder(host) : [];
-        return down.Length <= map.Osds.Count(static o => o is { Up: true }) ? [] : down.Except([whoami.Value, .. local])
-            .OrderBy(osd => (osd - whoami.Value + count) % count).Take(MinPeers).Select(static osd => new OsdId(osd));
+        int[] down =
+        [
+            .. Enumerable.Range(0, count).Where(osd => map.Osds[osd] is { Up: false, New: false, Destroyed: false }),
+        ];
+        IEnumerable<int> local = map.Crush.Tree.GetParents(whoami.Value) is [int host, ..]
+            ? map.Crush.Tree.GetDevicesUnder(host)
+            : [];
+        return down.Length <= map.Osds.Count(static o => o is { Up: true })
+            ? []
+            : down.Except([whoami.Value, .. local])
+                .OrderBy(osd => (osd - whoami.Value + count) % count)
+                .Take(MinPeers)
+                .Select(static osd => new OsdId(osd));
     }
 }

@@ -20,12 +20,20 @@ namespace Cairn.Osd.Heartbeats;
 /// <see cref="HeartbeatTable"/> decides which peers have failed.
 /// </summary>
 internal sealed class HeartbeatService(
-    OsdId whoami, DataConnector connector, MonitorSession monitors, SharedMapCache maps,
-    OsdClock clock, TimeSpan interval, TimeSpan grace, PeerAddressSelector addressSelector, ILogger logger)
+    OsdId whoami,
+    DataConnector connector,
+    MonitorSession monitors,
+    SharedMapCache maps,
+    OsdClock clock,
+    TimeSpan interval,
+    TimeSpan grace,
+    PeerAddressSelector addressSelector,
+    ILogger logger
+)
 {
     /// <summary>
-    /// The timeout of a failure report. A report becomes stale if it is delayed, for example while the monitors have no leader; the next
-    /// one carries the current state.
+    /// The timeout of a failure report. A report becomes stale if it is delayed, for example while the monitors have no
+    /// leader; the next one carries the current state.
     /// </summary>
     private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(2);
 
@@ -33,7 +41,8 @@ internal sealed class HeartbeatService(
     private readonly HeartbeatTable _table = new((long)grace.TotalMilliseconds, (long)interval.TotalMilliseconds);
     private readonly ConcurrentDictionary<(OsdId Osd, PeerNetwork Network), HeartbeatConnection> _links = new();
     private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(
-        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
+        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite }
+    );
     private ReachabilityCheck? _reachabilityCheck;
     private long _maxResponseMs;
 
@@ -90,9 +99,14 @@ internal sealed class HeartbeatService(
         {
             return
             [
-                .. _table.ListSlowPeers().Select(static s =>
-                    new SlowPeer { Osd = s.Osd.Value, OnClusterNetwork = s.Network == PeerNetwork.Cluster,
-                        RoundTripMs = (ulong)s.RoundTripMs }),
+                .. _table
+                    .ListSlowPeers()
+                    .Select(static s => new SlowPeer
+                    {
+                        Osd = s.Osd.Value,
+                        OnClusterNetwork = s.Network == PeerNetwork.Cluster,
+                        RoundTripMs = (ulong)s.RoundTripMs,
+                    }),
             ];
         }
     }
@@ -108,7 +122,11 @@ internal sealed class HeartbeatService(
     {
         using var timer = new PeriodicTimer(interval, clock.Time);
         using ITimer failure = clock.Time.CreateTimer(
-            _ => ScheduleFailureReport(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            _ => ScheduleFailureReport(),
+            null,
+            Timeout.InfiniteTimeSpan,
+            Timeout.InfiniteTimeSpan
+        );
         while (await timer.WaitForNextTickAsync(stopping))
         {
             long untilFailure;
@@ -148,28 +166,45 @@ internal sealed class HeartbeatService(
 
             foreach (PeerFailure failure in failures.Where(static f => f.IsNew))
             {
-                string where = failure.FailedNetwork is null ? "" : $" on the {GetNetworkName(failure.FailedNetwork)} network";
-                logger.PeerFailed(failure.Osd, where, failure.FailedForMs, failure.ConnectionRefused ? " (connection refused)" : "");
+                string where = failure.FailedNetwork is null
+                    ? ""
+                    : $" on the {GetNetworkName(failure.FailedNetwork)} network";
+                logger.PeerFailed(
+                    failure.Osd,
+                    where,
+                    failure.FailedForMs,
+                    failure.ConnectionRefused ? " (connection refused)" : ""
+                );
             }
 
-            await ReportFailuresAsync(failures.Select(static f => new OsdFailureRequest.Types.Failure
-            {
-                Osd = f.Osd.Value,
-                UpFrom = f.UpFrom.Value,
-                Kind = f.ConnectionRefused ? FailureKind.ProcessGone : FailureKind.NoAnswer,
-                FailedForMs = (ulong)Math.Max(0, f.FailedForMs),
-                Network = GetNetworkName(f.FailedNetwork),
-            }), ReportTimeout, stopping);
+            await ReportFailuresAsync(
+                failures.Select(static f => new OsdFailureRequest.Types.Failure
+                {
+                    Osd = f.Osd.Value,
+                    UpFrom = f.UpFrom.Value,
+                    Kind = f.ConnectionRefused ? FailureKind.ProcessGone : FailureKind.NoAnswer,
+                    FailedForMs = (ulong)Math.Max(0, f.FailedForMs),
+                    Network = GetNetworkName(f.FailedNetwork),
+                }),
+                ReportTimeout,
+                stopping
+            );
         }
     }
 
     private async Task ReportFailuresAsync(
-        IEnumerable<OsdFailureRequest.Types.Failure> failures, TimeSpan timeout, CancellationToken stopping)
+        IEnumerable<OsdFailureRequest.Types.Failure> failures,
+        TimeSpan timeout,
+        CancellationToken stopping
+    )
     {
         OsdMap map = maps.Newest;
-        var request =
-            new OsdFailureRequest { Reporter = whoami.Value, ReporterUpFrom = map.GetOsd(whoami)?.UpFrom.Value ?? 0,
-                Epoch = map.Epoch.Value };
+        var request = new OsdFailureRequest
+        {
+            Reporter = whoami.Value,
+            ReporterUpFrom = map.GetOsd(whoami)?.UpFrom.Value ?? 0,
+            Epoch = map.Epoch.Value,
+        };
         request.Failures.AddRange(failures);
         if (request.Failures.Count == 0)
         {
@@ -191,7 +226,9 @@ internal sealed class HeartbeatService(
         }
     }
 
-    /// <summary>Checks whether peers can connect to this OSD. Also returns true if no peer can determine this.</summary>
+    /// <summary>
+    /// Checks whether peers can connect to this OSD. Also returns true if no peer can determine this.
+    /// </summary>
     public Task<bool> IsReachableAsync(CancellationToken cancellationToken)
     {
         var ping = new PingFrame(whoami, maps.Newest.Epoch, (ulong)clock.MonotonicMs * 1_000_000, dialBack: true);
@@ -203,7 +240,11 @@ internal sealed class HeartbeatService(
             link.Send(ping);
         }
 
-        return reachabilityCheck.IsReachableAsync(DialBackProber.ConnectTimeout + interval, clock.Time, cancellationToken);
+        return reachabilityCheck.IsReachableAsync(
+            DialBackProber.ConnectTimeout + interval,
+            clock.Time,
+            cancellationToken
+        );
     }
 
     internal void OnDialBackResult(DialBackResult reach) => Volatile.Read(ref _reachabilityCheck)?.RecordResult(reach);
@@ -227,9 +268,17 @@ internal sealed class HeartbeatService(
         {
             // The retraction is sent only once, so it has no timeout.
             _ = ReportFailuresAsync(
-                [new OsdFailureRequest.Types.Failure { Osd = osd.Value, UpFrom = upFrom.Value, Kind = FailureKind.StillAlive }],
+                [
+                    new OsdFailureRequest.Types.Failure
+                    {
+                        Osd = osd.Value,
+                        UpFrom = upFrom.Value,
+                        Kind = FailureKind.StillAlive,
+                    },
+                ],
                 Timeout.InfiniteTimeSpan,
-                CancellationToken.None);
+                CancellationToken.None
+            );
         }
     }
 
@@ -247,12 +296,13 @@ internal sealed class HeartbeatService(
         }
     }
 
-    private static string GetNetworkName(PeerNetwork? network) => network switch
-    {
-        PeerNetwork.Public => "public",
-        PeerNetwork.Cluster => "cluster",
-        _ => "",
-    };
+    private static string GetNetworkName(PeerNetwork? network) =>
+        network switch
+        {
+            PeerNetwork.Public => "public",
+            PeerNetwork.Cluster => "cluster",
+            _ => "",
+        };
 
     private void ScheduleFailureReport() => _wake.Writer.TryWrite(true);
 

@@ -4,20 +4,21 @@ using Cairn.Osd.Peers;
 namespace Cairn.Osd.Heartbeats;
 
 /// <summary>
-/// Decides which peers have failed. A peer has failed if its host refuses connections, or if it has not answered a ping within the grace
-/// period. If a peer is reached over two networks, a failure on either is sufficient. This class does no I/O; callers pass in the time, in
-/// milliseconds of one monotonic clock.
+/// Decides which peers have failed. A peer has failed if its host refuses connections, or if it has not answered a ping
+/// within the grace period. If a peer is reached over two networks, a failure on either is sufficient. This class does
+/// no I/O; callers pass in the time, in milliseconds of one monotonic clock.
 /// </summary>
 internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 {
     /// <summary>
-    /// The response time at which a peer is slow. Hosts at one site respond within a millisecond, and a write takes at least as long as
-    /// such a response.
+    /// The response time at which a peer is slow. Hosts at one site respond within a millisecond, and a write takes at
+    /// least as long as such a response.
     /// </summary>
     private const long SlowThresholdMs = 200;
 
     /// <summary>
-    /// How long a peer must be consistently slow. A busy host responds late occasionally, but not every time for this long.
+    /// How long a peer must be consistently slow. A busy host responds late occasionally, but not every time for this
+    /// long.
     /// </summary>
     private const long SlowDurationMs = 60_000;
 
@@ -26,9 +27,15 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 
     public IEnumerable<OsdId> Peers => _peers.Keys;
 
-    /// <summary>Sets the peers to monitor. A restarted peer, which has a new <c>up_from</c>, is treated as a new peer.</summary>
+    /// <summary>
+    /// Sets the peers to monitor. A restarted peer, which has a new <c>up_from</c>, is treated as a new peer.
+    /// </summary>
     /// <param name="hasTwoNetworks">Whether a peer is also monitored over the cluster network.</param>
-    public void SetPeers(IEnumerable<(OsdId Osd, Epoch UpFrom)> peers, long nowMs, Func<OsdId, bool>? hasTwoNetworks = null)
+    public void SetPeers(
+        IEnumerable<(OsdId Osd, Epoch UpFrom)> peers,
+        long nowMs,
+        Func<OsdId, bool>? hasTwoNetworks = null
+    )
     {
         var wanted = new Dictionary<OsdId, Epoch>();
         foreach ((OsdId osd, Epoch upFrom) in peers)
@@ -36,14 +43,21 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
             wanted[osd] = upFrom;
         }
 
-        foreach (OsdId removed in _peers.Keys.Where(o => !wanted.TryGetValue(o, out Epoch e) || e != _peers[o].UpFrom).ToList())
+        foreach (
+            OsdId removed in _peers
+                .Keys.Where(o => !wanted.TryGetValue(o, out Epoch e) || e != _peers[o].UpFrom)
+                .ToList()
+        )
         {
             _peers.Remove(removed);
         }
 
         foreach ((OsdId osd, Epoch upFrom) in wanted)
         {
-            _peers.TryAdd(osd, new Peer(upFrom, hasTwoNetworks?.Invoke(osd) == true ? [new(nowMs), new(nowMs)] : [new(nowMs)]));
+            _peers.TryAdd(
+                osd,
+                new Peer(upFrom, hasTwoNetworks?.Invoke(osd) == true ? [new(nowMs), new(nowMs)] : [new(nowMs)])
+            );
         }
     }
 
@@ -55,7 +69,8 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     }
 
     /// <summary>
-    /// Records a peer's reply to the ping sent at <paramref name="pingSentMs"/>, which proves that it was alive at that time.
+    /// Records a peer's reply to the ping sent at <paramref name="pingSentMs"/>, which proves that it was alive at that
+    /// time.
     /// </summary>
     /// <returns>True if the peer had been reported as failed, and the report must be retracted.</returns>
     public bool RecordReply(OsdId osd, long pingSentMs, PeerNetwork network = PeerNetwork.Public, long latencyMs = 0)
@@ -67,9 +82,13 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 
         peerNetworkState.LastAliveMs = Math.Max(peerNetworkState.LastAliveMs, pingSentMs);
         peerNetworkState.Reported = peerNetworkState.ConnectionRefused = false;
-        peerNetworkState.Slow = latencyMs < SlowThresholdMs
-            ? null
-            : (peerNetworkState.Slow?.SinceMs ?? pingSentMs, Math.Min(peerNetworkState.Slow?.MinLatencyMs ?? latencyMs, latencyMs));
+        peerNetworkState.Slow =
+            latencyMs < SlowThresholdMs
+                ? null
+                : (
+                    peerNetworkState.Slow?.SinceMs ?? pingSentMs,
+                    Math.Min(peerNetworkState.Slow?.MinLatencyMs ?? latencyMs, latencyMs)
+                );
         bool shouldRetract = peer.Reported && !peer.Paths.Any(static w => w.Reported);
         peer.Reported &= !shouldRetract;
         return shouldRetract;
@@ -96,8 +115,11 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     /// <returns>True if this is a new failure that must be reported immediately.</returns>
     public bool RecordConnectionRefused(OsdId osd, Epoch upFrom, PeerNetwork network = PeerNetwork.Public)
     {
-        if (!_peers.TryGetValue(osd, out Peer? peer) || peer.UpFrom != upFrom
-            || peer.GetPath(network) is not { ConnectionRefused: false } peerNetworkState)
+        if (
+            !_peers.TryGetValue(osd, out Peer? peer)
+            || peer.UpFrom != upFrom
+            || peer.GetPath(network) is not { ConnectionRefused: false } peerNetworkState
+        )
         {
             return false;
         }
@@ -109,9 +131,14 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     /// <summary>Returns the time until the next peer would fail if no more replies arrived.</summary>
     public long GetMsUntilNextFailure(long nowMs) =>
         Math.Max(
-            0, _peers.Values.Where(static p => !p.Reported).Min(static p => (long?)p.LastAliveMs) + graceMs + 1 - nowMs ?? long.MaxValue);
+            0,
+            _peers.Values.Where(static p => !p.Reported).Min(static p => (long?)p.LastAliveMs) + graceMs + 1 - nowMs
+                ?? long.MaxValue
+        );
 
-    /// <summary>Lists the failed peers to report now. A peer is listed on every call until it responds or the map marks it down.</summary>
+    /// <summary>
+    /// Lists the failed peers to report now. A peer is listed on every call until it responds or the map marks it down.
+    /// </summary>
     public IReadOnlyList<PeerFailure> GetFailures(long nowMs)
     {
         CompensateForPause(nowMs);
@@ -120,17 +147,29 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         {
             foreach (PeerNetworkState peerNetworkState in peer.Paths)
             {
-                peerNetworkState.Reported = peerNetworkState.ConnectionRefused || nowMs - peerNetworkState.LastAliveMs > graceMs;
+                peerNetworkState.Reported =
+                    peerNetworkState.ConnectionRefused || nowMs - peerNetworkState.LastAliveMs > graceMs;
             }
 
             if (peer.Paths.Any(static w => w.Reported))
             {
-                // The other network is considered healthy only if it has responded since then, because both may have failed at nearly the
-                // same time.
-                int other = Array.FindIndex(peer.Paths, w => !w.Reported && w.LastAliveMs > peer.LastAliveMs + intervalMs);
+                // The other network is considered healthy only if it has responded since then, because both may have
+                // failed at nearly the same time.
+                int other = Array.FindIndex(peer.Paths, w =>
+                    !w.Reported && w.LastAliveMs > peer.LastAliveMs + intervalMs
+                );
                 PeerNetwork? failedNetwork = other < 0 ? null : (PeerNetwork)(1 - other);
                 bool hasExited = peer.Paths.Any(static w => w.ConnectionRefused);
-                failures.Add(new PeerFailure(osd, peer.UpFrom, hasExited, nowMs - peer.LastAliveMs, IsNew: !peer.Reported, failedNetwork));
+                failures.Add(
+                    new PeerFailure(
+                        osd,
+                        peer.UpFrom,
+                        hasExited,
+                        nowMs - peer.LastAliveMs,
+                        IsNew: !peer.Reported,
+                        failedNetwork
+                    )
+                );
                 peer.Reported = true;
             }
         }
@@ -139,9 +178,9 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     }
 
     /// <summary>
-    /// Discounts the time during which this OSD itself was stopped or starved of CPU, as indicated by long-overdue pings. No pings were
-    /// sent in that time, so no replies were missed. Without this, an OSD would report all its peers when it resumes, and hosts that were
-    /// paused together would get each other marked down.
+    /// Discounts the time during which this OSD itself was stopped or starved of CPU, as indicated by long-overdue
+    /// pings. No pings were sent in that time, so no replies were missed. Without this, an OSD would report all its
+    /// peers when it resumes, and hosts that were paused together would get each other marked down.
     /// </summary>
     private void CompensateForPause(long nowMs)
     {
@@ -183,7 +222,10 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 
         public bool Reported { get; set; }
 
-        /// <summary>The start of the current run of slow replies and the fastest of them, or null if the last reply was not slow.</summary>
+        /// <summary>
+        /// The start of the current run of slow replies and the fastest of them, or null if the last reply was not
+        /// slow.
+        /// </summary>
         public (long SinceMs, long MinLatencyMs)? Slow { get; set; }
     }
 }
@@ -191,9 +233,17 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 /// <summary>A peer that has failed.</summary>
 /// <param name="Osd">The peer.</param>
 /// <param name="UpFrom">The peer's incarnation.</param>
-/// <param name="ConnectionRefused">Whether the peer's host refused a connection, as opposed to the peer not responding.</param>
+/// <param name="ConnectionRefused">
+/// Whether the peer's host refused a connection, as opposed to the peer not responding.
+/// </param>
 /// <param name="FailedForMs">The time since the peer was last known to be alive.</param>
 /// <param name="IsNew">Whether the failure has not been reported before.</param>
 /// <param name="FailedNetwork">The failed network, if the peer still responds on the other one.</param>
 internal readonly record struct PeerFailure(
-    OsdId Osd, Epoch UpFrom, bool ConnectionRefused, long FailedForMs, bool IsNew, PeerNetwork? FailedNetwork = null);
+    OsdId Osd,
+    Epoch UpFrom,
+    bool ConnectionRefused,
+    long FailedForMs,
+    bool IsNew,
+    PeerNetwork? FailedNetwork = null
+);

@@ -3,9 +3,9 @@ using Cairn.Messaging.Wire;
 namespace Cairn.Osd.Heartbeats;
 
 /// <summary>
-/// Determines whether peers can connect to this OSD by asking them to try. Behind a firewall, an OSD may reach its peers while they cannot
-/// reach it. Without this check, it would boot again every time it is marked down, and each time its clients would block until the failure
-/// is detected.
+/// Determines whether peers can connect to this OSD by asking them to try. Behind a firewall, an OSD may reach its
+/// peers while they cannot reach it. Without this check, it would boot again every time it is marked down, and each
+/// time its clients would block until the failure is detected.
 /// </summary>
 internal sealed class ReachabilityCheck(int peerCount)
 {
@@ -14,15 +14,18 @@ internal sealed class ReachabilityCheck(int peerCount)
 
     public void RecordResult(DialBackResult reach)
     {
-        if (reach == DialBackResult.Reachable || (reach == DialBackResult.Unreachable && Interlocked.Increment(ref _failures) == peerCount))
+        if (
+            reach == DialBackResult.Reachable
+            || (reach == DialBackResult.Unreachable && Interlocked.Increment(ref _failures) == peerCount)
+        )
         {
             _isReachable.TrySetResult(reach == DialBackResult.Reachable);
         }
     }
 
     /// <returns>
-    /// False only if at least one peer tried and all that tried failed. An OSD that has no peers, or has lost them, must not wait for a
-    /// reply.
+    /// False only if at least one peer tried and all that tried failed. An OSD that has no peers, or has lost them,
+    /// must not wait for a reply.
     /// </returns>
     public async Task<bool> IsReachableAsync(TimeSpan timeout, TimeProvider time, CancellationToken cancellationToken)
     {

@@ -8,11 +8,13 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Osd.Maps;
 
-/// <summary>Distributes each new map to all components of the OSD in epoch order, regardless of how it arrived.</summary>
+/// <summary>
+/// Distributes each new map to all components of the OSD in epoch order, regardless of how it arrived.
+/// </summary>
 /// <param name="mapStore">Persists each map before it is acted on.</param>
 /// <param name="onGap">
-/// Called when the monitors have trimmed the map that follows the local one. PGs can skip such a gap only while being loaded, so the OSD
-/// must restart.
+/// Called when the monitors have trimmed the map that follows the local one. PGs can skip such a gap only while being
+/// loaded, so the OSD must restart.
 /// </param>
 internal sealed class MapDistributor(
     OsdId whoami,
@@ -23,9 +25,12 @@ internal sealed class MapDistributor(
     Action<LocalPgMapping> onMap,
     Action<string> onGap,
     TimeProvider time,
-    ILogger logger) : IMapSink
+    ILogger logger
+) : IMapSink
 {
-    /// <summary>How long to wait for the subscription to deliver a map. Maps are fetched from another monitor only if it stalls.</summary>
+    /// <summary>
+    /// How long to wait for the subscription to deliver a map. Maps are fetched from another monitor only if it stalls.
+    /// </summary>
     private static readonly TimeSpan SubscriptionTimeout = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
@@ -60,8 +65,8 @@ internal sealed class MapDistributor(
     }
 
     /// <summary>
-    /// Requests the map of an epoch that a peer or client already has. If the OSD has no map yet, the waiter repeats the request when the
-    /// first one arrives.
+    /// Requests the map of an epoch that a peer or client already has. If the OSD has no map yet, the waiter repeats
+    /// the request when the first one arrives.
     /// </summary>
     public void RequestMap(Epoch epoch)
     {
@@ -85,7 +90,8 @@ internal sealed class MapDistributor(
     }
 
     /// <summary>
-    /// Fetches the maps since an epoch for a PG that is new to this OSD. The result is empty if the monitors have trimmed them.
+    /// Fetches the maps since an epoch for a PG that is new to this OSD. The result is empty if the monitors have
+    /// trimmed them.
     /// </summary>
     /// <param name="from">The first epoch, or <see cref="Epoch.None"/> for the oldest available.</param>
     public async Task FetchHistoryAsync(PgId pg, Epoch from)
@@ -96,7 +102,8 @@ internal sealed class MapDistributor(
             try
             {
                 Epoch newest = mapCache.Newest.Epoch;
-                maps = (from > Epoch.None ? mapCache.GetRange(from, newest) : null) ?? await FetchCoalescedAsync(from, newest);
+                maps = (from > Epoch.None ? mapCache.GetRange(from, newest) : null)
+                    ?? await FetchCoalescedAsync(from, newest);
             }
             catch (MonitorException e) when (e.Status == StatusCode.NotFound && from > Epoch.None)
             {
@@ -113,8 +120,8 @@ internal sealed class MapDistributor(
     }
 
     /// <summary>
-    /// Shares an in-flight fetch between callers, since a new OSD may become the primary of many PGs of a pool, which all need the same
-    /// maps.
+    /// Shares an in-flight fetch between callers, since a new OSD may become the primary of many PGs of a pool, which
+    /// all need the same maps.
     /// </summary>
     private async Task<IReadOnlyList<OsdMap>> FetchCoalescedAsync(Epoch from, Epoch newest)
     {
@@ -164,7 +171,14 @@ internal sealed class MapDistributor(
 
             try
             {
-                foreach (OsdMap map in await fetcher.FetchRangeAsync(newest.Epoch, _requested, newest, CancellationToken.None))
+                foreach (
+                    OsdMap map in await fetcher.FetchRangeAsync(
+                        newest.Epoch,
+                        _requested,
+                        newest,
+                        CancellationToken.None
+                    )
+                )
                 {
                     OnMap(map);
                 }
@@ -187,8 +201,8 @@ internal sealed class MapDistributor(
     }
 
     /// <summary>
-    /// Notifies the shards that the monitors have no newer map. Remaining waiters request it again or give up, since a client may have sent
-    /// an epoch that will never exist.
+    /// Notifies the shards that the monitors have no newer map. Remaining waiters request it again or give up, since a
+    /// client may have sent an epoch that will never exist.
     /// </summary>
     private void CompleteMapRequest()
     {

@@ -5,7 +5,9 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Osd.Maps;
 
-/// <summary>Fetches past maps from the monitors, and checks that they belong to the history that this OSD has seen.</summary>
+/// <summary>
+/// Fetches past maps from the monitors, and checks that they belong to the history that this OSD has seen.
+/// </summary>
 internal sealed class MapFetcher(MonitorSession monitors)
 {
     /// <summary>Sends subsequent requests to a different monitor.</summary>
@@ -13,7 +15,9 @@ internal sealed class MapFetcher(MonitorSession monitors)
 
     /// <param name="local">The newest map that this OSD has seen.</param>
     /// <returns>The monitors' newest map, and the oldest epoch that they retain.</returns>
-    /// <exception cref="DivergentMapException">The map is newer than the local one and belongs to a divergent history.</exception>
+    /// <exception cref="DivergentMapException">
+    /// The map is newer than the local one and belongs to a divergent history.
+    /// </exception>
     public async Task<(OsdMap Newest, Epoch Oldest)> FetchNewestAsync(OsdMap? local, CancellationToken stopping)
     {
         (List<OsdMap> maps, MapUpdate update) = await FetchAsync(new GetMapsRequest(), null, local, stopping);
@@ -23,7 +27,12 @@ internal sealed class MapFetcher(MonitorSession monitors)
     /// <summary>Fetches the existing maps in an inclusive range of epochs.</summary>
     /// <exception cref="MonitorException">The first map has been trimmed, or no monitor responded.</exception>
     /// <exception cref="DivergentMapException">The maps belong to a divergent history.</exception>
-    public async Task<IReadOnlyList<OsdMap>> FetchRangeAsync(Epoch first, Epoch last, OsdMap? local, CancellationToken stopping)
+    public async Task<IReadOnlyList<OsdMap>> FetchRangeAsync(
+        Epoch first,
+        Epoch last,
+        OsdMap? local,
+        CancellationToken stopping
+    )
     {
         var all = new List<OsdMap>();
         var request = new GetMapsRequest { FirstEpoch = first.Value, LastEpoch = last.Value };
@@ -36,21 +45,37 @@ internal sealed class MapFetcher(MonitorSession monitors)
                 return all;
             }
 
-            request = new GetMapsRequest { FirstEpoch = all[^1].Epoch.Next.Value, LastEpoch = last.Value, IncrementalsOnly = true };
+            request = new GetMapsRequest
+            {
+                FirstEpoch = all[^1].Epoch.Next.Value,
+                LastEpoch = last.Value,
+                IncrementalsOnly = true,
+            };
         }
     }
 
     private async Task<(List<OsdMap> Maps, MapUpdate Update)> FetchAsync(
-        GetMapsRequest request, OsdMap? baseMap, OsdMap? local, CancellationToken stopping)
+        GetMapsRequest request,
+        OsdMap? baseMap,
+        OsdMap? local,
+        CancellationToken stopping
+    )
     {
         request.Newest = local.ToWire();
-        MapUpdate update = await monitors.CallAsync((client, options) => client.GetMapsAsync(request, options), stopping);
+        MapUpdate update = await monitors.CallAsync(
+            (client, options) => client.GetMapsAsync(request, options),
+            stopping
+        );
         var collected = new FetchedMapCollector();
         MapUpdateApplier.Apply(baseMap, update, collected);
-        if (local is not null && collected.Maps.Find(m => m.Epoch >= local.Epoch) is { } later
-            && (baseMap is null || baseMap.Epoch < local.Epoch))
+        if (
+            local is not null
+            && collected.Maps.Find(m => m.Epoch >= local.Epoch) is { } later
+            && (baseMap is null || baseMap.Epoch < local.Epoch)
+        )
         {
-            ValidateAncestry(local, later, update.Ancestor.ToMapVersion()); // Each later map identifies its parent, so one check is enough.
+            // Each later map identifies its parent, so one check is enough.
+            ValidateAncestry(local, later, update.Ancestor.ToMapVersion());
         }
 
         return (collected.Maps, update);

@@ -9,8 +9,9 @@ using Google.Protobuf;
 namespace Cairn.Osd.Maps;
 
 /// <summary>
-/// Persists the newest map on the OSD's own disk. The OSD uses it to detect monitors whose map history was lost or rolled back, and lost
-/// monitors can be rebuilt from it. Transactions become durable in order, so the map is on disk before any PG change that depends on it.
+/// Persists the newest map on the OSD's own disk. The OSD uses it to detect monitors whose map history was lost or
+/// rolled back, and lost monitors can be rebuilt from it. Transactions become durable in order, so the map is on disk
+/// before any PG change that depends on it.
 /// </summary>
 /// <remarks>It stores a full map followed by incrementals, until these are as large as another full map.</remarks>
 internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
@@ -37,10 +38,15 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
             return null;
         }
 
-        byte[] fullMap = [.. catalog.ListMeta(MetaCollection, FullMapKeys.From, FullMapKeys.To).SelectMany(static p => p.Value)];
-        return catalog.ListMeta(MetaCollection, IncrementalKeys.From, IncrementalKeys.To)
-            .Aggregate(OsdMap.Decode(fullMap, BitConverter.ToUInt64(digest)),
-                static (map, next) => map.Apply(OsdMapIncremental.Decode(next.Value)));
+        byte[] fullMap =
+        [
+            .. catalog.ListMeta(MetaCollection, FullMapKeys.From, FullMapKeys.To).SelectMany(static p => p.Value),
+        ];
+        return catalog
+            .ListMeta(MetaCollection, IncrementalKeys.From, IncrementalKeys.To)
+            .Aggregate(OsdMap.Decode(fullMap, BitConverter.ToUInt64(digest)), static (map, next) =>
+                map.Apply(OsdMapIncremental.Decode(next.Value))
+            );
     }
 
     /// <summary>Reads the newest map and the stored maps before it.</summary>
@@ -53,12 +59,16 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
 
         var update = new MapUpdate
         {
-            Full = ByteString.CopyFrom(
-                [.. catalog.ListMeta(MetaCollection, FullMapKeys.From, FullMapKeys.To).SelectMany(static p => p.Value)]),
+            Full = ByteString.CopyFrom([
+                .. catalog.ListMeta(MetaCollection, FullMapKeys.From, FullMapKeys.To).SelectMany(static p => p.Value),
+            ]),
             LastEpoch = newest.Epoch.Value,
         };
         update.Incrementals.AddRange(
-            catalog.ListMeta(MetaCollection, IncrementalKeys.From, IncrementalKeys.To).Select(static p => ByteString.CopyFrom(p.Value)));
+            catalog
+                .ListMeta(MetaCollection, IncrementalKeys.From, IncrementalKeys.To)
+                .Select(static p => ByteString.CopyFrom(p.Value))
+        );
         update.FullEpoch = update.LastEpoch - (uint)update.Incrementals.Count;
         return update;
     }
@@ -67,7 +77,11 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
     public void Save(OsdMap map)
     {
         var transaction = new StoreTransaction();
-        if (_last is { } last && map.Epoch == last.Epoch.Next && _incrementalBytes < Math.Max(_fullMapBytes, MinIncrementalBytes))
+        if (
+            _last is { } last
+            && map.Epoch == last.Epoch.Next
+            && _incrementalBytes < Math.Max(_fullMapBytes, MinIncrementalBytes)
+        )
         {
             ReadOnlyMemory<byte> incremental = OsdMapIncremental.FromDiff(last, map).Encode();
             transaction.Add(new SetMeta(FormatKey(IncrementalKeys.From, map.Epoch.Value), incremental));
@@ -90,19 +104,25 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
     private void AddFullMap(StoreTransaction transaction, OsdMap map)
     {
         byte[] fullMap = map.Encode();
-        transaction.Add(new CreateCollection())
+        transaction
+            .Add(new CreateCollection())
             .Add(new RemoveMetaRange(FullMapKeys.From, FullMapKeys.To))
             .Add(new RemoveMetaRange(IncrementalKeys.From, IncrementalKeys.To))
             .Add(new SetMeta(DigestKey, BitConverter.GetBytes(map.Digest)));
         for (int at = 0; at < fullMap.Length; at += ChunkBytes)
         {
-            transaction.Add(new SetMeta(
-                FormatKey(FullMapKeys.From, (uint)(at / ChunkBytes)), fullMap.AsMemory(at, Math.Min(ChunkBytes, fullMap.Length - at))));
+            transaction.Add(
+                new SetMeta(
+                    FormatKey(FullMapKeys.From, (uint)(at / ChunkBytes)),
+                    fullMap.AsMemory(at, Math.Min(ChunkBytes, fullMap.Length - at))
+                )
+            );
         }
 
         _fullMapBytes = fullMap.Length;
         _incrementalBytes = 0;
     }
 
-    private static string FormatKey(string prefix, uint number) => string.Create(CultureInfo.InvariantCulture, $"{prefix}{number:x8}");
+    private static string FormatKey(string prefix, uint number) =>
+        string.Create(CultureInfo.InvariantCulture, $"{prefix}{number:x8}");
 }

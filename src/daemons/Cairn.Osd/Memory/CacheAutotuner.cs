@@ -1,12 +1,14 @@
 namespace Cairn.Osd.Memory;
 
 /// <summary>
-/// Sizes the data cache. The cache can shrink at any time, so it gets whatever the rest of the process leaves of the memory target. 30% of
-/// the target is kept free for allocations before the next decision, since 64 MiB of writes can arrive in 100 ms. The cache shrinks
-/// immediately, but grows only after other memory use has been low for several seconds, because garbage fluctuates and evicted data must be
-/// read again.
+/// Sizes the data cache. The cache can shrink at any time, so it gets whatever the rest of the process leaves of the
+/// memory target. 30% of the target is kept free for allocations before the next decision, since 64 MiB of writes can
+/// arrive in 100 ms. The cache shrinks immediately, but grows only after other memory use has been low for several
+/// seconds, because garbage fluctuates and evicted data must be read again.
 /// </summary>
-/// <remarks>Source: Ceph, <c>bluestore_cache_autotune</c>, which tracks the memory that the process has mapped.</remarks>
+/// <remarks>
+/// Source: Ceph, <c>bluestore_cache_autotune</c>, which tracks the memory that the process has mapped.
+/// </remarks>
 internal sealed class CacheAutotuner
 {
     /// <summary>The window over which the peak non-cache memory use is measured.</summary>
@@ -16,8 +18,8 @@ internal sealed class CacheAutotuner
     public const int GcTimeDivisor = 50;
 
     /// <summary>
-    /// Full collections may take up to 1/10 of the time when the process approaches its target even without a cache. This trades some speed
-    /// for staying within the target.
+    /// Full collections may take up to 1/10 of the time when the process approaches its target even without a cache.
+    /// This trades some speed for staying within the target.
     /// </summary>
     public const int GcTimeDivisorNearTarget = 10;
 
@@ -60,9 +62,9 @@ internal sealed class CacheAutotuner
     }
 
     /// <summary>
-    /// Decides whether to collect garbage now. The GC runs automatically only after many allocations, so the garbage from small writes can
-    /// linger. A collection is worthwhile if the cache had to evict useful data, or if the process uses too much memory even with the
-    /// smallest cache.
+    /// Decides whether to collect garbage now. The GC runs automatically only after many allocations, so the garbage
+    /// from small writes can linger. A collection is worthwhile if the cache had to evict useful data, or if the
+    /// process uses too much memory even with the smallest cache.
     /// </summary>
     private bool ShouldCollect(MemorySample now, long nonCacheBytes, long bound, long at)
     {
@@ -71,9 +73,14 @@ internal sealed class CacheAutotuner
             (_fullCollections, _collectedAt) = (now.FullCollections, at);
         }
 
-        bool needsMemory = nonCacheBytes + Math.Min(now.Cache, bound) > _targetBytes || (now.HasEvicted && bound < _maxCache);
+        bool needsMemory =
+            nonCacheBytes + Math.Min(now.Cache, bound) > _targetBytes || (now.HasEvicted && bound < _maxCache);
         int divisor = nonCacheBytes > _nearTarget ? GcTimeDivisorNearTarget : GcTimeDivisor;
-        if (!needsMemory || now.Garbage < _minGarbage || _time.GetElapsedTime(_collectedAt, at) < divisor * now.FullPause)
+        if (
+            !needsMemory
+            || now.Garbage < _minGarbage
+            || _time.GetElapsedTime(_collectedAt, at) < divisor * now.FullPause
+        )
         {
             return false;
         }

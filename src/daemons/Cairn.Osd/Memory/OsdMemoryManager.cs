@@ -4,8 +4,8 @@ using Cairn.Store;
 namespace Cairn.Osd.Memory;
 
 /// <summary>
-/// Keeps the process within its memory target. Every second, and whenever buffers have grown, it sets the size of the data cache and frees
-/// idle buffers.
+/// Keeps the process within its memory target. Every second, and whenever buffers have grown, it sets the size of the
+/// data cache and frees idle buffers.
 /// </summary>
 internal sealed class OsdMemoryManager
 {
@@ -20,8 +20,8 @@ internal sealed class OsdMemoryManager
     private int _isTuningScheduled;
 
     /// <param name="store">
-    /// The store, which has just been opened. The garbage from opening it is collected now, while no client is waiting: after a crash with
-    /// ten million objects, it amounts to 150 MiB.
+    /// The store, which has just been opened. The garbage from opening it is collected now, while no client is waiting:
+    /// after a crash with ten million objects, it amounts to 150 MiB.
     /// </param>
     /// <param name="target">The memory target of the process in bytes, <c>osd_memory_target</c>.</param>
     public OsdMemoryManager(ObjectStore store, long target, TimeProvider time)
@@ -70,7 +70,8 @@ internal sealed class OsdMemoryManager
                 evictions > _evictions,
                 any.TotalCommittedBytes - full.HeapSizeBytes,
                 GC.CollectionCount(GC.MaxGeneration),
-                full.PauseDurations[0]);
+                full.PauseDurations[0]
+            );
             _evictions = evictions;
             (long maxCacheBytes, bool collect) = _autotuner.Evaluate(sample);
             _store.SetCacheLimit(maxCacheBytes);
@@ -81,6 +82,9 @@ internal sealed class OsdMemoryManager
         }
     }
 
-    /// <summary>Runs an aggressive collection, which returns freed memory to the OS. Other modes keep it for future allocations.</summary>
-    private static void RunFullGc() => GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
+    /// <summary>
+    /// Runs an aggressive collection, which returns freed memory to the OS. Other modes keep it for future allocations.
+    /// </summary>
+    private static void RunFullGc() =>
+        GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
 }

@@ -6,8 +6,8 @@ using Cairn.Maps;
 namespace Cairn.Osd.Peers;
 
 /// <summary>
-/// Selects the addresses at which this OSD reaches its peers. Two OSDs use the cluster network only if both are on it, so it can be enabled
-/// or disabled one OSD at a time.
+/// Selects the addresses at which this OSD reaches its peers. Two OSDs use the cluster network only if both are on it,
+/// so it can be enabled or disabled one OSD at a time.
 /// </summary>
 /// <param name="HasClusterNetwork">Whether this OSD has an address on the cluster network.</param>
 internal readonly record struct PeerAddressSelector(bool HasClusterNetwork)
@@ -19,7 +19,10 @@ internal readonly record struct PeerAddressSelector(bool HasClusterNetwork)
     /// This host has no address on the cluster network. Replication must not silently fall back to the public network.
     /// </exception>
     public static HostPort? SelectClusterAddress(
-        IReadOnlyList<IPNetwork> networks, HostPort publicAddress, IEnumerable<IPAddress> localAddresses)
+        IReadOnlyList<IPNetwork> networks,
+        HostPort publicAddress,
+        IEnumerable<IPAddress> localAddresses
+    )
     {
         if (networks.Count == 0)
         {
@@ -30,7 +33,9 @@ internal readonly record struct PeerAddressSelector(bool HasClusterNetwork)
         if (candidates.Length == 0)
         {
             throw new ConfigException(
-                ErrorCode.OptionInvalid, $"this host has no address in cluster_network {string.Join(',', networks)}");
+                ErrorCode.OptionInvalid,
+                $"this host has no address in cluster_network {string.Join(',', networks)}"
+            );
         }
 
         return candidates.Contains(IPAddress.Parse(publicAddress.Host))
@@ -55,11 +60,12 @@ internal readonly record struct PeerAddressSelector(bool HasClusterNetwork)
         HasClusterNetwork && peer.HeartbeatAddress.Length > 0 && peer.HeartbeatAddress != peer.DataAddress;
 
     /// <summary>Returns the address for replication, peering and recovery traffic.</summary>
-    public string GetReplicationAddress(OsdState peer) => SharesClusterNetwork(peer) ? peer.HeartbeatAddress : peer.DataAddress;
+    public string GetReplicationAddress(OsdState peer) =>
+        SharesClusterNetwork(peer) ? peer.HeartbeatAddress : peer.DataAddress;
 
     /// <summary>
-    /// Returns the heartbeat addresses. Both networks are checked, because an OSD that is reachable on only one blocks either its clients
-    /// or its peers.
+    /// Returns the heartbeat addresses. Both networks are checked, because an OSD that is reachable on only one blocks
+    /// either its clients or its peers.
     /// </summary>
     public IEnumerable<(PeerNetwork Network, HostPort Address)> GetHeartbeatAddresses(OsdState peer)
     {

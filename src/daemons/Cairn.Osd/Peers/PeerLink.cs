@@ -8,10 +8,11 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd.Peers;
 
 /// <summary>
-/// Sends messages to one incarnation of another OSD. It connects on demand and reconnects when the connection breaks. Messages in flight at
-/// that time are lost; PGs resend whatever is not acknowledged.
+/// Sends messages to one incarnation of another OSD. It connects on demand and reconnects when the connection breaks.
+/// Messages in flight at that time are lost; PGs resend whatever is not acknowledged.
 /// </summary>
-internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataConnector connector, ILogger logger) : IFrameHandler
+internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataConnector connector, ILogger logger)
+    : IFrameHandler
 {
     private const int MaxQueuedFrames = 10_000;
     private const long MaxQueuedBytes = 64 << 20;
@@ -37,8 +38,11 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
                 return;
             }
 
-            if (_closed || _waiting.Count >= MaxQueuedFrames
-                || (_waiting.Count > 0 && _waitingBytes + frame.PayloadLength > MaxQueuedBytes))
+            if (
+                _closed
+                || _waiting.Count >= MaxQueuedFrames
+                || (_waiting.Count > 0 && _waitingBytes + frame.PayloadLength > MaxQueuedBytes)
+            )
             {
                 release?.Dispose();
                 return;
@@ -55,7 +59,8 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
     }
 
     /// <summary>
-    /// Stops using a connection whose mode is outdated. It is closed when the peer answers a ping, and has therefore received all messages.
+    /// Stops using a connection whose mode is outdated. It is closed when the peer answers a ping, and has therefore
+    /// received all messages.
     /// </summary>
     public void RetireIfOutdated()
     {
@@ -92,7 +97,8 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
         }
     }
 
-    void IFrameHandler.OnClosed(DataConnection connection, Exception? reason) => logger.PeerLinkClosed(peer, reason?.Message ?? "closed");
+    void IFrameHandler.OnClosed(DataConnection connection, Exception? reason) =>
+        logger.PeerLinkClosed(peer, reason?.Message ?? "closed");
 
     /// <param name="previous">A connection whose messages must arrive first.</param>
     private async Task ConnectAsync(DataConnection? previous)
@@ -102,8 +108,12 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
         {
             try
             {
-                DataConnection connection =
-                    await connector.ConnectAsync(address, EntityName.Osd(peer.Value), this, _stopping.Token);
+                DataConnection connection = await connector.ConnectAsync(
+                    address,
+                    EntityName.Osd(peer.Value),
+                    this,
+                    _stopping.Token
+                );
                 lock (_lock)
                 {
                     _connection = connection;
@@ -126,7 +136,8 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
             catch (Exception e) when (e is IOException or TimeoutException)
             {
                 logger.PeerUnreachable(peer, e.Message);
-                await Task.Delay(RetryDelay, connector.Time, _stopping.Token).ContinueWith(static _ => { }, TaskScheduler.Default);
+                await Task.Delay(RetryDelay, connector.Time, _stopping.Token)
+                    .ContinueWith(static _ => { }, TaskScheduler.Default);
             }
             catch (OperationCanceledException)
             {

@@ -7,7 +7,12 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd.Peers;
 
 /// <summary>Manages the links to all other OSDs, using the addresses in the newest map.</summary>
-internal sealed class PeerLinkManager(OsdId whoami, DataConnector connector, ILogger logger, PeerAddressSelector addressSelector = default)
+internal sealed class PeerLinkManager(
+    OsdId whoami,
+    DataConnector connector,
+    ILogger logger,
+    PeerAddressSelector addressSelector = default
+)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<OsdId, (PeerLink Link, Epoch UpFrom)> _links = [];
@@ -15,9 +20,9 @@ internal sealed class PeerLinkManager(OsdId whoami, DataConnector connector, ILo
     private Epoch _upFrom;
 
     /// <summary>
-    /// Closes the links to incarnations that are no longer up, and drops their queued messages. If this OSD itself was marked down, all
-    /// links are closed: the network may have failed, and TCP's exponential backoff on the old connections would delay the first messages
-    /// after it recovers.
+    /// Closes the links to incarnations that are no longer up, and drops their queued messages. If this OSD itself was
+    /// marked down, all links are closed: the network may have failed, and TCP's exponential backoff on the old
+    /// connections would delay the first messages after it recovers.
     /// </summary>
     public void SetMap(OsdMap map)
     {
@@ -45,7 +50,9 @@ internal sealed class PeerLinkManager(OsdId whoami, DataConnector connector, ILo
         stale.ForEach(static link => link.Close());
     }
 
-    /// <summary>Sends a message in order but without a delivery guarantee. It is dropped if the map has no address for the OSD.</summary>
+    /// <summary>
+    /// Sends a message in order but without a delivery guarantee. It is dropped if the map has no address for the OSD.
+    /// </summary>
     public void Send(OsdId to, Frame frame, IDisposable? release)
     {
         PeerLink? link = GetOrCreateLink(to);
@@ -82,8 +89,10 @@ internal sealed class PeerLinkManager(OsdId whoami, DataConnector connector, ILo
                 return known.Link;
             }
 
-            if (_map?.GetOsd(to) is not { Up: true } state
-                || !HostPort.TryParse(addressSelector.GetReplicationAddress(state), out HostPort address))
+            if (
+                _map?.GetOsd(to) is not { Up: true } state
+                || !HostPort.TryParse(addressSelector.GetReplicationAddress(state), out HostPort address)
+            )
             {
                 return null;
             }

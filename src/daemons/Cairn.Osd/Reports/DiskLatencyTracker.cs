@@ -4,11 +4,14 @@ using Cairn.Store;
 namespace Cairn.Osd.Reports;
 
 /// <summary>
-/// Measures the latency of the OSD's disk. The monitors compare it with other disks of the same device class to find slow ones.
+/// Measures the latency of the OSD's disk. The monitors compare it with other disks of the same device class to find
+/// slow ones.
 /// </summary>
 internal sealed class DiskLatencyTracker(IObjectStore store)
 {
-    /// <summary>The sampling interval. With this length, the sustained latency covers two minutes of activity.</summary>
+    /// <summary>
+    /// The sampling interval. With this length, the sustained latency covers two minutes of activity.
+    /// </summary>
     private const int IntervalSeconds = 5;
 
     private readonly Lock _lock = new();

@@ -1,8 +1,9 @@
 namespace Cairn.Osd.Reports;
 
 /// <summary>
-/// Tracks the current and sustained latency of a disk. The sustained latency is the 25th percentile of the last few minutes, so one busy
-/// minute does not raise it, and a few good seconds do not hide a slow disk. Idle intervals are ignored.
+/// Tracks the current and sustained latency of a disk. The sustained latency is the 25th percentile of the last few
+/// minutes, so one busy minute does not raise it, and a few good seconds do not hide a slow disk. Idle intervals are
+/// ignored.
 /// </summary>
 internal sealed class LatencyWindow
 {

@@ -9,15 +9,16 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd.Reports;
 
 /// <summary>
-/// Sends the PGs' up_thru and pg_temp requests to the monitors. Requests that arrive during a call are batched into the next one. The
-/// response is a new map; if none arrives, the PGs repeat their requests, so a lost call is harmless.
+/// Sends the PGs' up_thru and pg_temp requests to the monitors. Requests that arrive during a call are batched into the
+/// next one. The response is a new map; if none arrives, the PGs repeat their requests, so a lost call is harmless.
 /// </summary>
 internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitors, SharedMapCache maps, ILogger logger)
 {
     private readonly Lock _lock = new();
     private readonly SortedDictionary<PgId, (ImmutableArray<OsdId> Acting, Epoch Epoch)> _pgTemps = [];
     private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(
-        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
+        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite }
+    );
     private Epoch _upThru;
 
     public void RequestUpThru(Epoch epoch)
@@ -67,15 +68,23 @@ internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitor
             // A call carries a single epoch, so send one call per epoch that requests are based on.
             temps =
             [
-                .. _pgTemps.GroupBy(static t => t.Value.Epoch).Select(
-                    group => CreatePgTempRequest(group.Key, upFrom, group.Select(static t => (t.Key, t.Value.Acting)))),
+                .. _pgTemps
+                    .GroupBy(static t => t.Value.Epoch)
+                    .Select(group =>
+                        CreatePgTempRequest(group.Key, upFrom, group.Select(static t => (t.Key, t.Value.Acting)))
+                    ),
             ];
             _pgTemps.Clear();
         }
 
         if (upThru > Epoch.None)
         {
-            var request = new OsdAliveRequest { Osd = whoami.Value, UpFrom = upFrom, WantUpThru = upThru.Value };
+            var request = new OsdAliveRequest
+            {
+                Osd = whoami.Value,
+                UpFrom = upFrom,
+                WantUpThru = upThru.Value,
+            };
             await monitors.CallAsync((client, options) => client.OsdAliveAsync(request, options), stopping);
         }
 
@@ -85,9 +94,18 @@ internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitor
         }
     }
 
-    private OsdPgTempRequest CreatePgTempRequest(Epoch epoch, uint upFrom, IEnumerable<(PgId Pg, ImmutableArray<OsdId> Acting)> entries)
+    private OsdPgTempRequest CreatePgTempRequest(
+        Epoch epoch,
+        uint upFrom,
+        IEnumerable<(PgId Pg, ImmutableArray<OsdId> Acting)> entries
+    )
     {
-        var request = new OsdPgTempRequest { Osd = whoami.Value, UpFrom = upFrom, Epoch = epoch.Value };
+        var request = new OsdPgTempRequest
+        {
+            Osd = whoami.Value,
+            UpFrom = upFrom,
+            Epoch = epoch.Value,
+        };
         foreach ((PgId pg, ImmutableArray<OsdId> acting) in entries)
         {
             var entry = new OsdPgTempRequest.Types.Entry { Pool = pg.Pool, Seed = pg.Seed };

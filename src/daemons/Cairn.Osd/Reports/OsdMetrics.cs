@@ -4,7 +4,9 @@ using Cairn.Store;
 
 namespace Cairn.Osd.Reports;
 
-/// <summary>An OSD's Prometheus metrics. Values that the monitors also have are exported by the leader instead.</summary>
+/// <summary>
+/// An OSD's Prometheus metrics. Values that the monitors also have are exported by the leader instead.
+/// </summary>
 internal sealed class OsdMetrics(string name)
 {
     private (string, string) Daemon { get; } = ("ceph_daemon", name);
@@ -13,7 +15,8 @@ internal sealed class OsdMetrics(string name)
         StoreUsage usage,
         IReadOnlyCollection<ShardStats> shards,
         IReadOnlyCollection<OpCounters> opCounters,
-        (long Objects, long Bytes) recovered)
+        (long Objects, long Bytes) recovered
+    )
     {
         MetricPage page = new();
         page.AddGauge("ceph_osd_stat_bytes", "Total capacity of the OSD in bytes.").Add(usage.TotalBytes, Daemon);
@@ -22,7 +25,8 @@ internal sealed class OsdMetrics(string name)
         AddOpMetrics(page, [.. opCounters.Select(static a => a.Reads)], [.. opCounters.Select(static a => a.Writes)]);
         page.AddCounter("ceph_osd_recovery_ops", "Number of objects recovered by the OSD as primary.")
             .Add(recovered.Objects, Daemon);
-        page.AddCounter("ceph_osd_recovery_bytes", "Number of bytes recovered by the OSD as primary.").Add(recovered.Bytes, Daemon);
+        page.AddCounter("ceph_osd_recovery_bytes", "Number of bytes recovered by the OSD as primary.")
+            .Add(recovered.Bytes, Daemon);
         page.AddGauge("cairn_osd_ops_in_flight", "Number of client operations in flight.")
             .Add(shards.Sum(static s => s.OpsInFlight), Daemon);
         page.AddGauge("cairn_osd_ops_queued", "Number of client operations waiting in the disk scheduler's queue.")
@@ -36,22 +40,42 @@ internal sealed class OsdMetrics(string name)
 
     private void AddOpMetrics(MetricPage page, OpLatencyHistogram[] reads, OpLatencyHistogram[] writes)
     {
-        page.AddCounter("ceph_osd_op", "Number of completed client operations.").Add(SumOperations(reads) + SumOperations(writes), Daemon);
-        page.AddCounter("ceph_osd_op_r", "Number of completed client read operations.").Add(SumOperations(reads), Daemon);
-        page.AddCounter("ceph_osd_op_w", "Number of completed client write operations.").Add(SumOperations(writes), Daemon);
-        page.AddCounter("ceph_osd_op_r_out_bytes", "Number of bytes read by clients.").Add(reads.Sum(static c => c.Bytes), Daemon);
-        page.AddCounter("ceph_osd_op_w_in_bytes", "Number of bytes written by clients.").Add(writes.Sum(static c => c.Bytes), Daemon);
+        page.AddCounter("ceph_osd_op", "Number of completed client operations.")
+            .Add(SumOperations(reads) + SumOperations(writes), Daemon);
+        page.AddCounter("ceph_osd_op_r", "Number of completed client read operations.")
+            .Add(SumOperations(reads), Daemon);
+        page.AddCounter("ceph_osd_op_w", "Number of completed client write operations.")
+            .Add(SumOperations(writes), Daemon);
+        page.AddCounter("ceph_osd_op_r_out_bytes", "Number of bytes read by clients.")
+            .Add(reads.Sum(static c => c.Bytes), Daemon);
+        page.AddCounter("ceph_osd_op_w_in_bytes", "Number of bytes written by clients.")
+            .Add(writes.Sum(static c => c.Bytes), Daemon);
         page.AddSummary("ceph_osd_op_r_latency", "Latency of client reads in seconds, from arrival to reply.")
             .AddSummary(SumLatencySeconds(reads), SumOperations(reads), Daemon);
         page.AddSummary("ceph_osd_op_w_latency", "Latency of client writes in seconds, from arrival to reply.")
             .AddSummary(SumLatencySeconds(writes), SumOperations(writes), Daemon);
         MetricFamily latency = page.AddHistogram(
-            "cairn_osd_op_latency_seconds", "Latency of client operations in seconds, from arrival to reply.");
-        latency.AddHistogram(OpLatencyHistogram.Sum(reads), SumLatencySeconds(reads), SumOperations(reads), Daemon, ("type", "read"));
-        latency.AddHistogram(OpLatencyHistogram.Sum(writes), SumLatencySeconds(writes), SumOperations(writes), Daemon, ("type", "write"));
+            "cairn_osd_op_latency_seconds",
+            "Latency of client operations in seconds, from arrival to reply."
+        );
+        latency.AddHistogram(
+            OpLatencyHistogram.Sum(reads),
+            SumLatencySeconds(reads),
+            SumOperations(reads),
+            Daemon,
+            ("type", "read")
+        );
+        latency.AddHistogram(
+            OpLatencyHistogram.Sum(writes),
+            SumLatencySeconds(writes),
+            SumOperations(writes),
+            Daemon,
+            ("type", "write")
+        );
     }
 
     private static long SumOperations(OpLatencyHistogram[] counts) => counts.Sum(static c => c.Operations);
 
-    private static double SumLatencySeconds(OpLatencyHistogram[] counts) => counts.Sum(static c => c.TotalLatencyUs) / 1e6;
+    private static double SumLatencySeconds(OpLatencyHistogram[] counts) =>
+        counts.Sum(static c => c.TotalLatencyUs) / 1e6;
 }

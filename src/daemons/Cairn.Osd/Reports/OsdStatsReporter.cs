@@ -24,16 +24,20 @@ internal sealed class OsdStatsReporter(
     Func<OsdStat> describeOsd,
     Func<TimeSpan> interval,
     Func<ulong, CancellationToken, Task> onOptions,
-    ILogger logger)
+    ILogger logger
+)
 {
-    /// <summary>The maximum number of clients in a report. The leader keeps this list for each of thousands of OSDs.</summary>
+    /// <summary>
+    /// The maximum number of clients in a report. The leader keeps this list for each of thousands of OSDs.
+    /// </summary>
     private const int MaxReportedClients = 32;
 
     /// <summary>How long a report is delayed for batching, since many PGs change state together.</summary>
     private static readonly TimeSpan BatchDelay = TimeSpan.FromMilliseconds(50);
 
     private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(
-        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
+        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite }
+    );
     private ulong _leaderTerm;
     private bool _resendAll = true;
 
@@ -44,13 +48,21 @@ internal sealed class OsdStatsReporter(
 
     /// <summary>Reports this OSD's map to the monitors before it starts following theirs.</summary>
     /// <returns>
-    /// The reason not to follow the monitors (they have lost maps that OSDs have seen), or an empty string if it is safe.
+    /// The reason not to follow the monitors (they have lost maps that OSDs have seen), or an empty string if it is
+    /// safe.
     /// </returns>
     /// <exception cref="MonitorException">The monitors have no leader.</exception>
     public async Task<string> VerifyMapHistoryAsync(OsdMap? newest, CancellationToken stopping)
     {
-        var request = new ReportStatsRequest { Osd = new OsdStat { Osd = whoami.Value }, Newest = newest.ToWire(), IsStarting = true };
-        return (await monitors.CallAsync((client, options) => client.ReportStatsAsync(request, options), stopping)).HistoryLoss;
+        var request = new ReportStatsRequest
+        {
+            Osd = new OsdStat { Osd = whoami.Value },
+            Newest = newest.ToWire(),
+            IsStarting = true,
+        };
+        return (
+            await monitors.CallAsync((client, options) => client.ReportStatsAsync(request, options), stopping)
+        ).HistoryLoss;
     }
 
     public async Task RunAsync(CancellationToken stopping)
@@ -78,18 +90,31 @@ internal sealed class OsdStatsReporter(
     {
         OsdMap map = maps.Newest;
         IReadOnlyList<PgStats> stats = pgStats.CollectForReport(_resendAll);
-        var request = new ReportStatsRequest { Osd = describeOsd(), LeaderTerm = _leaderTerm, Newest = map.ToWire() };
+        var request = new ReportStatsRequest
+        {
+            Osd = describeOsd(),
+            LeaderTerm = _leaderTerm,
+            Newest = map.ToWire(),
+        };
         request.Osd.ClockAheadMs = _clockAheadMs;
         request.Load.AddRange(
-            ClientLoadAggregator.GetTopClients(shards.All.SelectMany(static s => s.OpCounters.Clients.Rates), MaxReportedClients));
-        request.Pgs.AddRange(stats
-            .Where(s => map.Pools.ContainsKey(s.Pg.Pool))
-            .Select(s => s.ToWire(map.Pools[s.Pg.Pool].Size)));
+            ClientLoadAggregator.GetTopClients(
+                shards.All.SelectMany(static s => s.OpCounters.Clients.Rates),
+                MaxReportedClients
+            )
+        );
+        request.Pgs.AddRange(
+            stats.Where(s => map.Pools.ContainsKey(s.Pg.Pool)).Select(s => s.ToWire(map.Pools[s.Pg.Pool].Size))
+        );
         try
         {
             long sentMs = clock.Now.UnixMs;
-            ReportStatsReply reply = await monitors.CallAsync((client, options) => client.ReportStatsAsync(request, options), stopping);
-            _clockAheadMs = reply.UnixMs == 0 ? 0 : -ClockOffsetEstimator.EstimateMs(sentMs, reply.UnixMs, clock.Now.UnixMs);
+            ReportStatsReply reply = await monitors.CallAsync(
+                (client, options) => client.ReportStatsAsync(request, options),
+                stopping
+            );
+            _clockAheadMs =
+                reply.UnixMs == 0 ? 0 : -ClockOffsetEstimator.EstimateMs(sentMs, reply.UnixMs, clock.Now.UnixMs);
             _leaderTerm = reply.LeaderTerm;
             await onOptions(reply.ConfigDigest, stopping);
             _resendAll = reply.ResendAll;

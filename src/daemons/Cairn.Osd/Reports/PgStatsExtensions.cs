@@ -48,7 +48,8 @@ internal static class PgStatsExtensions
         wire.Up.AddRange(stats.Up.Select(static o => o.Value));
         wire.Acting.AddRange(stats.Acting.Select(static o => o.Value));
         wire.ScrubErrorsByOsd.AddRange(
-            stats.ScrubErrorsByOsd.Select(static c => new ScrubErrorCount { Osd = c.Key.Value, Errors = (uint)c.Value }));
+            stats.ScrubErrorsByOsd.Select(static c => new ScrubErrorCount { Osd = c.Key.Value, Errors = (uint)c.Value })
+        );
         wire.CompleteReplicas.AddRange(stats.CompleteReplicas.Select(static o => o.Value));
         wire.BlockedBy.AddRange(stats.BlockedBy.Select(static o => o.Value));
         wire.MissingShards.Add(stats.MissingShards.ToDictionary(static p => p.Shard.Value, static p => p.Osd.Value));

@@ -5,8 +5,8 @@ using Cairn.Pg.Info;
 namespace Cairn.Osd.Reports;
 
 /// <summary>
-/// Holds the latest statistics of the PGs for which this OSD is the primary, and tracks which of them have not been reported to the
-/// monitors.
+/// Holds the latest statistics of the PGs for which this OSD is the primary, and tracks which of them have not been
+/// reported to the monitors.
 /// </summary>
 internal sealed class PgStatsTable
 {

@@ -3,18 +3,19 @@ using Cairn.Store;
 namespace Cairn.Osd.Scheduling;
 
 /// <summary>
-/// Decides whether to delay the commit of client writes until the shard's next iteration. By then, other primaries have often sent replica
-/// writes to this OSD, and one commit covers both. A client write has to wait for its replicas anyway.
+/// Decides whether to delay the commit of client writes until the shard's next iteration. By then, other primaries have
+/// often sent replica writes to this OSD, and one commit covers both. A client write has to wait for its replicas
+/// anyway.
 /// </summary>
 /// <remarks>
-/// If no other work arrives, the next iteration starts only with the first replica acknowledgment. That is too late, so each time it
-/// happens, the delay is tried half as often.
+/// If no other work arrives, the next iteration starts only with the first replica acknowledgment. That is too late, so
+/// each time it happens, the delay is tried half as often.
 /// </remarks>
 internal sealed class CommitDelayPolicy
 {
     /// <summary>
-    /// The minimum number of writes in one iteration for a delay. They indicate that the client has more writes in flight to other
-    /// primaries.
+    /// The minimum number of writes in one iteration for a delay. They indicate that the client has more writes in
+    /// flight to other primaries.
     /// </summary>
     private const int MinWrites = 2;
 
@@ -33,7 +34,8 @@ internal sealed class CommitDelayPolicy
     /// <summary>Records that the last transaction was a client write.</summary>
     /// <param name="replicas">The number of OSDs that must acknowledge the write, including this one.</param>
     /// <param name="bytes">The size of the write. Large writes should start immediately.</param>
-    public void OnWrite(int replicas, int bytes) => _delayable += replicas > 1 && bytes < IObjectStore.MinBorrowedBytes ? 1 : 0;
+    public void OnWrite(int replicas, int bytes) =>
+        _delayable += replicas > 1 && bytes < IObjectStore.MinBorrowedBytes ? 1 : 0;
 
     /// <summary>Decides whether to delay the commit. The shard calls this at the end of each iteration.</summary>
     public bool ShouldDelay()

@@ -4,9 +4,9 @@ using Cairn.Common;
 namespace Cairn.Osd.Scheduling;
 
 /// <summary>
-/// Shares a shard's CPU time fairly among its clients. Each round admits only a few requests per client, so one client's single request
-/// does not queue behind another's many. A client whose requests are CPU-intensive is paused after them. Each client's requests stay in
-/// order, and a client that has the shard to itself never waits.
+/// Shares a shard's CPU time fairly among its clients. Each round admits only a few requests per client, so one
+/// client's single request does not queue behind another's many. A client whose requests are CPU-intensive is paused
+/// after them. Each client's requests stay in order, and a client that has the shard to itself never waits.
 /// </summary>
 /// <remarks>This class does no I/O; callers pass in the time, in microseconds of one monotonic clock.</remarks>
 /// <typeparam name="T">The type that represents a request.</typeparam>
@@ -14,14 +14,19 @@ internal sealed class FairClientQueue<T>
 {
     private const int RequestsPerRound = 32;
 
-    /// <summary>How long the shard is considered contended after consecutive requests from two different clients.</summary>
+    /// <summary>
+    /// How long the shard is considered contended after consecutive requests from two different clients.
+    /// </summary>
     private const long ContentionWindowUs = 1_000_000;
 
-    /// <summary>The pause factor, which limits a client's expensive requests to a quarter of the shard's time.</summary>
+    /// <summary>
+    /// The pause factor, which limits a client's expensive requests to a quarter of the shard's time.
+    /// </summary>
     private const int PauseFactor = 4;
 
     /// <summary>
-    /// The minimum pause. Shorter ones are deferred, because timers are not that precise and most clients never accumulate this much.
+    /// The minimum pause. Shorter ones are deferred, because timers are not that precise and most clients never
+    /// accumulate this much.
     /// </summary>
     private const long MinPauseUs = 4_000;
 
@@ -43,7 +48,9 @@ internal sealed class FairClientQueue<T>
     /// <summary>Begins a round. The shard accepts new requests between rounds.</summary>
     public void BeginRound() => _round++;
 
-    /// <summary>Whether the shard is contended, in which case request times must be reported to <see cref="Charge"/>.</summary>
+    /// <summary>
+    /// Whether the shard is contended, in which case request times must be reported to <see cref="Charge"/>.
+    /// </summary>
     public bool IsContended(long nowUs) => nowUs < _contendedUntilUs;
 
     /// <returns>False if the request was queued; <see cref="TryDequeue"/> returns it later.</returns>

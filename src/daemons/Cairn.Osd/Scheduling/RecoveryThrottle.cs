@@ -1,17 +1,19 @@
 namespace Cairn.Osd.Scheduling;
 
 /// <summary>
-/// Congestion control for recovery: determines the share of its limit that recovery may use while clients are busy. No fixed limit works,
-/// since disk performance varies a hundredfold, so the latency of small client writes serves as the signal, like round-trip time in TCP.
-/// Each slow write reduces the recovery rate by a factor, and every other write increases it slightly.
+/// Congestion control for recovery: determines the share of its limit that recovery may use while clients are busy. No
+/// fixed limit works, since disk performance varies a hundredfold, so the latency of small client writes serves as the
+/// signal, like round-trip time in TCP. Each slow write reduces the recovery rate by a factor, and every other write
+/// increases it slightly.
 /// </summary>
 /// <remarks>
-/// A write is slow if it takes four times the baseline. The baseline is the 25th percentile of all writes, estimated without storing
-/// samples: a write above the estimate raises it by 0.5%, and one below lowers it by 1.5%, which balances when a quarter of the writes are
-/// below. The tolerated fraction of slow writes depends on the fraction observed without recovery.
+/// A write is slow if it takes four times the baseline. The baseline is the 25th percentile of all writes, estimated
+/// without storing samples: a write above the estimate raises it by 0.5%, and one below lowers it by 1.5%, which
+/// balances when a quarter of the writes are below. The tolerated fraction of slow writes depends on the fraction
+/// observed without recovery.
 /// <para>
-/// An administrator may set a latency target instead (<see cref="TargetUs"/>). Then 99% of small operations, including reads, should meet
-/// it, and recovery may exceed its limit as long as they do.
+/// An administrator may set a latency target instead (<see cref="TargetUs"/>). Then 99% of small operations, including
+/// reads, should meet it, and recovery may exceed its limit as long as they do.
 /// </para>
 /// </remarks>
 internal sealed class RecoveryThrottle
@@ -19,7 +21,9 @@ internal sealed class RecoveryThrottle
     /// <summary>A write that takes this many times the baseline is slow.</summary>
     private const double SlowFactor = 4;
 
-    /// <summary>The factor applied to the share for each slow write. A few in a row throttle recovery immediately.</summary>
+    /// <summary>
+    /// The factor applied to the share for each slow write. A few in a row throttle recovery immediately.
+    /// </summary>
     private const double DecreaseFactor = 0.85;
 
     /// <summary>Recovery may increase the number of slow writes by 50%.</summary>
@@ -39,30 +43,36 @@ internal sealed class RecoveryThrottle
     private const double SlowRatioWithTarget = 1.0 / 100;
 
     /// <summary>
-    /// The maximum share with a latency target, where the limit is only a starting point. This is far beyond the disk's assumed capacity.
+    /// The maximum share with a latency target, where the limit is only a starting point. This is far beyond the disk's
+    /// assumed capacity.
     /// </summary>
     private const double MaxShareWithTarget = 16;
 
     /// <summary>
-    /// The step sizes of the percentile estimate. It converges on the 25th percentile, since three steps up equal one step down.
+    /// The step sizes of the percentile estimate. It converges on the 25th percentile, since three steps up equal one
+    /// step down.
     /// </summary>
     private const double EstimateIncreaseFactor = 1.005;
     private const double EstimateDecreaseFactor = 0.985;
 
     /// <summary>
-    /// The quiet period. After this long without a write, clients are considered idle. After this long without recovery, writes are sampled
-    /// as unaffected by recovery.
+    /// The quiet period. After this long without a write, clients are considered idle. After this long without
+    /// recovery, writes are sampled as unaffected by recovery.
     /// </summary>
     private const long IdleThresholdUs = 250_000;
 
     private double _baselineUs;
-    private double _baselineSlowRatio = MaxSlowRatio / 2; // An initial estimate, until writes without recovery have been observed.
+
+    // An initial estimate, until writes without recovery have been observed.
+    private double _baselineSlowRatio = MaxSlowRatio / 2;
     private double _increase;
     private double _share = InitialShare;
     private long _lastReplyUs = long.MinValue / 2;
     private long _lastQueryUs = long.MinValue / 2;
 
-    /// <summary><c>osd_recovery_latency_target</c>. If 0, the throttle is based on the write latency without recovery.</summary>
+    /// <summary>
+    /// <c>osd_recovery_latency_target</c>. If 0, the throttle is based on the write latency without recovery.
+    /// </summary>
     public long TargetUs
     {
         get;
@@ -75,15 +85,18 @@ internal sealed class RecoveryThrottle
         }
     }
 
-    /// <summary>Returns the share of its limit that recovery may use now. Call this only while recovery has work.</summary>
+    /// <summary>
+    /// Returns the share of its limit that recovery may use now. Call this only while recovery has work.
+    /// </summary>
     public double GetShare(long nowUs)
     {
         if (nowUs - _lastQueryUs >= IdleThresholdUs)
         {
             // Chosen so that decreases and increases cancel out when exactly the tolerated fraction of writes is slow.
-            double tolerated = TargetUs > 0
-                ? SlowRatioWithTarget
-                : Math.Clamp(SlowRatioGrowth * _baselineSlowRatio, MinSlowRatio, MaxSlowRatio);
+            double tolerated =
+                TargetUs > 0
+                    ? SlowRatioWithTarget
+                    : Math.Clamp(SlowRatioGrowth * _baselineSlowRatio, MinSlowRatio, MaxSlowRatio);
             _increase = Math.Pow(DecreaseFactor, -tolerated / (1 - tolerated));
         }
 
@@ -92,8 +105,8 @@ internal sealed class RecoveryThrottle
     }
 
     /// <summary>
-    /// Records the latency of a small client read. Most reads are served from memory, so they can be classified as slow only against a
-    /// target.
+    /// Records the latency of a small client read. Most reads are served from memory, so they can be classified as slow
+    /// only against a target.
     /// </summary>
     public void OnRead(long latencyUs, long nowUs)
     {
@@ -126,7 +139,8 @@ internal sealed class RecoveryThrottle
     private void AdjustShare(bool isSlow, long nowUs)
     {
         _lastReplyUs = nowUs;
-        _share = nowUs - _lastQueryUs >= IdleThresholdUs ? InitialShare
+        _share =
+            nowUs - _lastQueryUs >= IdleThresholdUs ? InitialShare
             : isSlow ? Math.Max(_share * DecreaseFactor, MinShare)
             : Math.Min(_share * _increase, TargetUs > 0 ? MaxShareWithTarget : 1);
     }

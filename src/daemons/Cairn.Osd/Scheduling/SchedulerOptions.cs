@@ -2,7 +2,9 @@ using Cairn.Configuration;
 
 namespace Cairn.Osd.Scheduling;
 
-/// <summary>Options for sharing an OSD's disk. Costs are measured in small operations; a larger operation counts as several.</summary>
+/// <summary>
+/// Options for sharing an OSD's disk. Costs are measured in small operations; a larger operation counts as several.
+/// </summary>
 internal sealed record SchedulerOptions
 {
     /// <summary>The number of bytes that cost as much as one small operation.</summary>
@@ -18,7 +20,8 @@ internal sealed record SchedulerOptions
     public long LatencyTargetUs { get; init; }
 
     /// <summary>
-    /// How long clients are considered busy after an operation. This must bridge the pauses of a client that waits for each reply.
+    /// How long clients are considered busy after an operation. This must bridge the pauses of a client that waits for
+    /// each reply.
     /// </summary>
     public long ClientIdleTimeoutUs { get; init; } = 250_000;
 
@@ -28,9 +31,11 @@ internal sealed record SchedulerOptions
     public WorkScheduler<T> CreateScheduler<T>(int shards) => new(GetPerShardShares(shards), ClientIdleTimeoutUs);
 
     /// <summary>Returns one shard's portion of <see cref="Shares"/>.</summary>
-    public IReadOnlyDictionary<WorkClass, QosParameters> GetPerShardShares(int shards) => Shares.ToDictionary(
-        static s => s.Key,
-        s => new QosParameters(s.Value.Reservation / shards, s.Value.Weight, s.Value.Limit / shards));
+    public IReadOnlyDictionary<WorkClass, QosParameters> GetPerShardShares(int shards) =>
+        Shares.ToDictionary(
+            static s => s.Key,
+            s => new QosParameters(s.Value.Reservation / shards, s.Value.Weight, s.Value.Limit / shards)
+        );
 
     public static SchedulerOptions From(CairnConfig config)
     {
@@ -48,9 +53,11 @@ internal sealed record SchedulerOptions
             },
         };
 
-        QosParameters ReadShare(string name) => new(
-            iops * config.GetRatio($"osd_mclock_scheduler_{name}_res"),
-            config.GetInt64($"osd_mclock_scheduler_{name}_wgt"),
-            iops * config.GetRatio($"osd_mclock_scheduler_{name}_lim"));
+        QosParameters ReadShare(string name) =>
+            new(
+                iops * config.GetRatio($"osd_mclock_scheduler_{name}_res"),
+                config.GetInt64($"osd_mclock_scheduler_{name}_wgt"),
+                iops * config.GetRatio($"osd_mclock_scheduler_{name}_lim")
+            );
     }
 }

@@ -4,10 +4,10 @@ using Cairn.Linux;
 namespace Cairn.Osd.Scheduling;
 
 /// <summary>
-/// Switches the OSD's threads between two scheduling policies. Under Linux's default policy, a waking thread may preempt a running one. On
-/// a host with idle CPU time this is harmful: the preempted thread is usually also on the data path, and then replies later, in more and
-/// smaller batches. The threads therefore use SCHED_BATCH. On a busy host they would wait for milliseconds behind other processes, so they
-/// revert to the default policy.
+/// Switches the OSD's threads between two scheduling policies. Under Linux's default policy, a waking thread may
+/// preempt a running one. On a host with idle CPU time this is harmful: the preempted thread is usually also on the
+/// data path, and then replies later, in more and smaller batches. The threads therefore use SCHED_BATCH. On a busy
+/// host they would wait for milliseconds behind other processes, so they revert to the default policy.
 /// </summary>
 internal sealed class SchedulingPolicyTuner
 {
@@ -19,7 +19,8 @@ internal sealed class SchedulingPolicyTuner
     private const double BatchEnterThreshold = 0.15;
 
     /// <summary>
-    /// The idle fraction below which the threads revert to the default policy. The gap between the two thresholds prevents flapping.
+    /// The idle fraction below which the threads revert to the default policy. The gap between the two thresholds
+    /// prevents flapping.
     /// </summary>
     private const double BatchExitThreshold = 0.1;
 
@@ -27,7 +28,9 @@ internal sealed class SchedulingPolicyTuner
     private long _all;
     private bool _isBatch;
 
-    /// <summary>Measures CPU idle time since the last call, and sets the policy accordingly. Called every second.</summary>
+    /// <summary>
+    /// Measures CPU idle time since the last call, and sets the policy accordingly. Called every second.
+    /// </summary>
     public void Tick()
     {
         try
@@ -51,24 +54,28 @@ internal sealed class SchedulingPolicyTuner
     /// <summary>Decides whether to use SCHED_BATCH.</summary>
     /// <param name="wasBatch">Whether it is currently in use.</param>
     /// <param name="idle">The fraction of idle time.</param>
-    internal static bool ShouldUseSchedBatch(bool wasBatch, double idle) => idle >= (wasBatch ? BatchExitThreshold : BatchEnterThreshold);
+    internal static bool ShouldUseSchedBatch(bool wasBatch, double idle) =>
+        idle >= (wasBatch ? BatchExitThreshold : BatchEnterThreshold);
 
     /// <summary>Parses the idle and total time of all CPUs since boot.</summary>
     /// <param name="line">The first line of /proc/stat, see proc(5).</param>
     internal static (long Idle, long All) ParseCpuTimes(string line)
     {
-        // user, nice, system, idle, iowait, irq, softirq, steal. The last two columns, for virtual machines, are contained in user.
+        // user, nice, system, idle, iowait, irq, softirq, steal. The last two columns, for virtual machines, are
+        // contained in user.
         long[] times =
         [
-            .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries).Skip(1).Take(8)
+            .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries)
+                .Skip(1)
+                .Take(8)
                 .Select(static t => long.Parse(t, CultureInfo.InvariantCulture)),
         ];
         return (times[3] + times[4], times.Sum());
     }
 
     /// <summary>
-    /// Sets the policy of all threads of this process, except those for which an administrator has set a different one. New threads inherit
-    /// the policy of the thread that starts them.
+    /// Sets the policy of all threads of this process, except those for which an administrator has set a different one.
+    /// New threads inherit the policy of the thread that starts them.
     /// </summary>
     internal static unsafe void SetPolicy(bool useBatch)
     {

@@ -1,13 +1,14 @@
 namespace Cairn.Osd.Scheduling;
 
 /// <summary>
-/// Schedules work with the mClock algorithm. Each class of work has a reservation, a weight and a limit. A class that is below its
-/// reservation goes first, and the remaining capacity is divided by weight among the classes below their limit. Limits apply only while
-/// clients are busy, so recovery may use the entire disk when it is otherwise idle. Work within a class stays in order.
+/// Schedules work with the mClock algorithm. Each class of work has a reservation, a weight and a limit. A class that
+/// is below its reservation goes first, and the remaining capacity is divided by weight among the classes below their
+/// limit. Limits apply only while clients are busy, so recovery may use the entire disk when it is otherwise idle. Work
+/// within a class stays in order.
 /// </summary>
 /// <remarks>
-/// This class does no I/O; callers pass in the time, in microseconds of one monotonic clock. Source: Gulati et al., "mClock: Handling
-/// Throughput Variability for Hypervisor IO Scheduling", OSDI 2010; Ceph, "mClock config reference".
+/// This class does no I/O; callers pass in the time, in microseconds of one monotonic clock. Source: Gulati et al.,
+/// "mClock: Handling Throughput Variability for Hypervisor IO Scheduling", OSDI 2010; Ceph, "mClock config reference".
 /// </remarks>
 /// <typeparam name="T">The type of a work item.</typeparam>
 internal sealed class WorkScheduler<T>
@@ -31,7 +32,8 @@ internal sealed class WorkScheduler<T>
 
     public int GetCount(WorkClass workClass) => _classes[(int)workClass].Waiting.Count;
 
-    public IEnumerable<T> GetQueuedItems(WorkClass workClass) => _classes[(int)workClass].Waiting.Select(static w => w.Work);
+    public IEnumerable<T> GetQueuedItems(WorkClass workClass) =>
+        _classes[(int)workClass].Waiting.Select(static w => w.Work);
 
     /// <summary>Changes the shares. Queued work keeps its position.</summary>
     public void SetShares(IReadOnlyDictionary<WorkClass, QosParameters> shares)
@@ -46,8 +48,8 @@ internal sealed class WorkScheduler<T>
     public void SetLimitFactor(WorkClass workClass, double share) => _classes[(int)workClass].LimitShare = share;
 
     /// <summary>
-    /// Charges a class for work that bypassed the queue, because the class had nothing queued and the store had capacity. Such work still
-    /// consumes the class's share.
+    /// Charges a class for work that bypassed the queue, because the class had nothing queued and the store had
+    /// capacity. Such work still consumes the class's share.
     /// </summary>
     public void Charge(WorkClass workClass, double cost, long nowUs)
     {
@@ -56,7 +58,8 @@ internal sealed class WorkScheduler<T>
         queue.UpdateTags(cost, nowUs, _virtualTime);
         if (reservation > nowUs)
         {
-            // The class has already exceeded its reservation, so this work is served by weight and does not count against the reservation.
+            // The class has already exceeded its reservation, so this work is served by weight and does not count
+            // against the reservation.
             queue.ReservationTag = reservation;
         }
 
@@ -99,7 +102,8 @@ internal sealed class WorkScheduler<T>
     }
 
     /// <summary>
-    /// Removes the first matching item of a class ahead of all other work, because a client is waiting for it. The class is not charged.
+    /// Removes the first matching item of a class ahead of all other work, because a client is waiting for it. The
+    /// class is not charged.
     /// </summary>
     public bool TryRemove(WorkClass workClass, Predicate<T> predicate, out T work)
     {
@@ -148,7 +152,11 @@ internal sealed class WorkScheduler<T>
         ClassQueue? best = null;
         foreach (ClassQueue queue in _classes)
         {
-            if (queue.Waiting.Count > 0 && queue.ReservationTag <= nowUs && (best is null || queue.ReservationTag < best.ReservationTag))
+            if (
+                queue.Waiting.Count > 0
+                && queue.ReservationTag <= nowUs
+                && (best is null || queue.ReservationTag < best.ReservationTag)
+            )
             {
                 best = queue;
             }
@@ -163,7 +171,11 @@ internal sealed class WorkScheduler<T>
         ClassQueue? best = null;
         foreach (ClassQueue queue in _classes)
         {
-            if (queue.Waiting.Count > 0 && (!limited || queue.LimitTag <= nowUs) && (best is null || queue.WeightTag < best.WeightTag))
+            if (
+                queue.Waiting.Count > 0
+                && (!limited || queue.LimitTag <= nowUs)
+                && (best is null || queue.WeightTag < best.WeightTag)
+            )
             {
                 best = queue;
             }
@@ -183,7 +195,8 @@ internal sealed class WorkScheduler<T>
             queue.ReservationTag -= queue.GetReservationTagIncrement(taken.Cost);
         }
 
-        // A class may exceed its limit through its reservation or while clients are idle. It is not penalized for that later.
+        // A class may exceed its limit through its reservation or while clients are idle. It is not penalized for that
+        // later.
         queue.LimitTag = Math.Min(queue.LimitTag, nowUs);
         if (queue.Waiting.TryPeek(out QueuedItem head))
         {
@@ -212,7 +225,8 @@ internal sealed class WorkScheduler<T>
             set
             {
                 _share = value;
-                ReservationTag = value.Reservation > 0 && double.IsPositiveInfinity(ReservationTag) ? double.NegativeInfinity
+                ReservationTag =
+                    value.Reservation > 0 && double.IsPositiveInfinity(ReservationTag) ? double.NegativeInfinity
                     : value.Reservation > 0 ? ReservationTag
                     : double.PositiveInfinity;
                 // Otherwise a previous, lower limit would continue to delay the work that it had postponed.
@@ -225,22 +239,31 @@ internal sealed class WorkScheduler<T>
         public double LimitShare { get; set; } = 1;
 
         /// <summary>The time at which the class's reservation entitles the first queued item to run.</summary>
-        public double ReservationTag { get; set; } = share.Reservation > 0 ? double.NegativeInfinity : double.PositiveInfinity;
+        public double ReservationTag { get; set; } =
+            share.Reservation > 0 ? double.NegativeInfinity : double.PositiveInfinity;
 
-        /// <summary>The earliest time at which the limit allows the first queued item to run while clients are busy.</summary>
+        /// <summary>
+        /// The earliest time at which the limit allows the first queued item to run while clients are busy.
+        /// </summary>
         public double LimitTag { get; set; } = double.NegativeInfinity;
 
-        /// <summary>The class's position in virtual time: the lowest comes next when capacity is divided by weight.</summary>
+        /// <summary>
+        /// The class's position in virtual time: the lowest comes next when capacity is divided by weight.
+        /// </summary>
         public double WeightTag { get; private set; }
 
         // An idle class starts from the current time, with neither credit nor debt.
         public void UpdateTags(double cost, long arrivedUs, double virtualTime)
         {
             ReservationTag = Math.Max(arrivedUs, ReservationTag + GetReservationTagIncrement(cost));
-            LimitTag = _share.Limit > 0 ? Math.Max(arrivedUs, LimitTag + (cost * 1e6 / (_share.Limit * LimitShare))) : arrivedUs;
+            LimitTag =
+                _share.Limit > 0
+                    ? Math.Max(arrivedUs, LimitTag + (cost * 1e6 / (_share.Limit * LimitShare)))
+                    : arrivedUs;
             WeightTag = Math.Max(virtualTime, WeightTag + (cost / _share.Weight));
         }
 
-        public double GetReservationTagIncrement(double cost) => _share.Reservation > 0 ? cost * 1e6 / _share.Reservation : 0;
+        public double GetReservationTagIncrement(double cost) =>
+            _share.Reservation > 0 ? cost * 1e6 / _share.Reservation : 0;
     }
 }

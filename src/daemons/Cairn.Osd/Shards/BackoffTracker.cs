@@ -5,12 +5,15 @@ namespace Cairn.Osd.Shards;
 
 /// <summary>Instructs a client to hold back its requests for a PG or a single object.</summary>
 /// <param name="Number">A number that increases with each backoff sent to the client for this PG.</param>
-/// <param name="IsPerObject">Whether the backoff applies only to the rejected request's object rather than the entire PG.</param>
+/// <param name="IsPerObject">
+/// Whether the backoff applies only to the rejected request's object rather than the entire PG.
+/// </param>
 internal readonly record struct BackoffNotice(uint Number, bool IsPerObject);
 
 /// <summary>
-/// Tracks the backoffs sent to one client for one PG. Requests that the client sent before it received the latest backoff carry a lower
-/// number. They are also rejected, each with its own backoff, because they would otherwise overtake requests that were rejected earlier.
+/// Tracks the backoffs sent to one client for one PG. Requests that the client sent before it received the latest
+/// backoff carry a lower number. They are also rejected, each with its own backoff, because they would otherwise
+/// overtake requests that were rejected earlier.
 /// </summary>
 /// <remarks>Source: Ceph documentation, "Backoff".</remarks>
 internal sealed class BackoffTracker
@@ -20,8 +23,8 @@ internal sealed class BackoffTracker
     private uint _newest;
 
     /// <summary>
-    /// Rejects a request that the client sent before it received a backoff. If the client had received it, the request is a retry and the
-    /// backoff is cleared.
+    /// Rejects a request that the client sent before it received a backoff. If the client had received it, the request
+    /// is a retry and the backoff is cleared.
     /// </summary>
     /// <returns>The backoff that rejects the request, or null if the request is admitted.</returns>
     public BackoffNotice? CheckRequest(OsdOp op)

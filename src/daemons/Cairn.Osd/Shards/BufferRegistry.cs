@@ -3,19 +3,23 @@ using System.Runtime.InteropServices;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Tracks the owner of each pooled array that a PG holds slices of. The PG core passes slices around without knowing their owners. When a
-/// slice leaves the shard in a frame, its owner is looked up here, and the array is retained until the frame is sent.
+/// Tracks the owner of each pooled array that a PG holds slices of. The PG core passes slices around without knowing
+/// their owners. When a slice leaves the shard in a frame, its owner is looked up here, and the array is retained until
+/// the frame is sent.
 /// </summary>
 internal sealed class BufferRegistry
 {
     private readonly Dictionary<byte[], RefCountedBuffer> _byArray = [];
 
-    // The newest buffer is not in the dictionary yet, because a read buffer is usually released before the next one is registered.
+    // The newest buffer is not in the dictionary yet, because a read buffer is usually released before the next one is
+    // registered.
     private RefCountedBuffer? _newest;
 
     public int Count => _byArray.Count + (_newest is null ? 0 : 1);
 
-    /// <summary>Registers a buffer with one reference, which the caller owns. An empty buffer is disposed immediately.</summary>
+    /// <summary>
+    /// Registers a buffer with one reference, which the caller owns. An empty buffer is disposed immediately.
+    /// </summary>
     public RefCountedBuffer? Register(ReadOnlyMemory<byte> memory, IDisposable owner)
     {
         if (!MemoryMarshal.TryGetArray(memory, out ArraySegment<byte> segment) || segment.Count == 0)
@@ -34,8 +38,12 @@ internal sealed class BufferRegistry
 
     /// <summary>Adds a reference to the buffer that contains a slice. Returns null if no buffer does.</summary>
     public RefCountedBuffer? Retain(ReadOnlyMemory<byte> slice) =>
-        MemoryMarshal.TryGetArray(slice, out ArraySegment<byte> segment) && segment.Array is { } array
-        && Find(array) is { } buffer && buffer.TryRetain() ? buffer : null;
+        MemoryMarshal.TryGetArray(slice, out ArraySegment<byte> segment)
+        && segment.Array is { } array
+        && Find(array) is { } buffer
+        && buffer.TryRetain()
+            ? buffer
+            : null;
 
     /// <summary>Retains the buffers that contain the slices until the returned object is disposed.</summary>
     /// <param name="slices">The slices. Those that belong to no buffer are ignored.</param>
@@ -64,7 +72,8 @@ internal sealed class BufferRegistry
     }
 
     /// <summary>
-    /// Drops the shard's own reference once the core no longer holds slices of this buffer. Frames being sent may still hold some.
+    /// Drops the shard's own reference once the core no longer holds slices of this buffer. Frames being sent may still
+    /// hold some.
     /// </summary>
     public void Unregister(RefCountedBuffer? buffer)
     {
@@ -75,7 +84,8 @@ internal sealed class BufferRegistry
         }
     }
 
-    private RefCountedBuffer? Find(byte[] array) => _newest?.Array == array ? _newest : _byArray.GetValueOrDefault(array);
+    private RefCountedBuffer? Find(byte[] array) =>
+        _newest?.Array == array ? _newest : _byArray.GetValueOrDefault(array);
 
     private void Remove(RefCountedBuffer buffer)
     {
@@ -90,7 +100,9 @@ internal sealed class BufferRegistry
     }
 }
 
-/// <summary>A reference-counted pooled array, which is returned to its pool when the last reference is released.</summary>
+/// <summary>
+/// A reference-counted pooled array, which is returned to its pool when the last reference is released.
+/// </summary>
 internal sealed class RefCountedBuffer(byte[] array, IDisposable owner) : IDisposable
 {
     private int _references = 1;

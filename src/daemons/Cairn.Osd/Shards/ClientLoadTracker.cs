@@ -6,8 +6,9 @@ using Cairn.Maps.Stats;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Counts a shard's completed operations by client and pool. Counting does not allocate, and the table has a fixed size: clients that do
-/// not fit are aggregated. It is cleared every second, and a busy client arrives early enough to get an entry.
+/// Counts a shard's completed operations by client and pool. Counting does not allocate, and the table has a fixed
+/// size: clients that do not fit are aggregated. It is cleared every second, and a busy client arrives early enough to
+/// get an entry.
 /// </summary>
 /// <param name="nowMs">The time at which counting starts.</param>
 internal sealed class ClientLoadTracker(long nowMs)
@@ -15,7 +16,8 @@ internal sealed class ClientLoadTracker(long nowMs)
     public const int MaxClients = 256;
 
     /// <summary>
-    /// The number of seconds that the rates cover. This is the interval between reports to the monitors, so no burst is missed.
+    /// The number of seconds that the rates cover. This is the interval between reports to the monitors, so no burst is
+    /// missed.
     /// </summary>
     private const int WindowSeconds = 5;
 
@@ -25,7 +27,8 @@ internal sealed class ClientLoadTracker(long nowMs)
     private long _sinceMs = nowMs;
 
     /// <summary>
-    /// Each client's load per second, averaged over the last seconds. A client may have several entries. Any thread may read this.
+    /// Each client's load per second, averaged over the last seconds. A client may have several entries. Any thread may
+    /// read this.
     /// </summary>
     public IEnumerable<ClientLoad> Rates
     {
@@ -52,7 +55,9 @@ internal sealed class ClientLoadTracker(long nowMs)
         opTotals.LatencyUs += latencyUs;
     }
 
-    /// <summary>Closes the current second. Extra ticks in between, such as after a change of the free space, are ignored.</summary>
+    /// <summary>
+    /// Closes the current second. Extra ticks in between, such as after a change of the free space, are ignored.
+    /// </summary>
     public void Tick(long nowMs)
     {
         if (nowMs - _sinceMs >= 500)
@@ -63,18 +68,19 @@ internal sealed class ClientLoadTracker(long nowMs)
         }
     }
 
-    private static ClientLoad ToClientLoad(ClientKey clientKey, Counters counters, double perSecond) => new()
-    {
-        Client = clientKey.Client?.ToString() ?? "",
-        Host = clientKey.Host,
-        Pool = clientKey.Pool,
-        ReadOps = counters.Reads.Operations * perSecond,
-        WriteOps = counters.Writes.Operations * perSecond,
-        ReadBytes = counters.Reads.Bytes * perSecond,
-        WriteBytes = counters.Writes.Bytes * perSecond,
-        ReadSeconds = counters.Reads.LatencyUs / 1e6 * perSecond,
-        WriteSeconds = counters.Writes.LatencyUs / 1e6 * perSecond,
-    };
+    private static ClientLoad ToClientLoad(ClientKey clientKey, Counters counters, double perSecond) =>
+        new()
+        {
+            Client = clientKey.Client?.ToString() ?? "",
+            Host = clientKey.Host,
+            Pool = clientKey.Pool,
+            ReadOps = counters.Reads.Operations * perSecond,
+            WriteOps = counters.Writes.Operations * perSecond,
+            ReadBytes = counters.Reads.Bytes * perSecond,
+            WriteBytes = counters.Writes.Bytes * perSecond,
+            ReadSeconds = counters.Reads.LatencyUs / 1e6 * perSecond,
+            WriteSeconds = counters.Writes.LatencyUs / 1e6 * perSecond,
+        };
 
     /// <param name="Client">The client, or null for the aggregate of all clients that did not fit in the table.</param>
     private readonly record struct ClientKey(EntityName? Client, string Host, long Pool);

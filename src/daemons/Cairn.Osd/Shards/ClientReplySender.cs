@@ -9,8 +9,13 @@ namespace Cairn.Osd.Shards;
 
 /// <summary>Sends replies to client operations.</summary>
 internal sealed class ClientReplySender(
-    ShardServices services, InFlightRequestTable requestTable, BufferRegistry buffers, DiskScheduler disk, OpCounters opCounters,
-    ShardTracer tracer)
+    ShardServices services,
+    InFlightRequestTable requestTable,
+    BufferRegistry buffers,
+    DiskScheduler disk,
+    OpCounters opCounters,
+    ShardTracer tracer
+)
 {
     private readonly List<ReadOnlyMemory<byte>> _data = [];
 
@@ -28,7 +33,10 @@ internal sealed class ClientReplySender(
         _data.Clear();
         CollectReplyBuffers(reply, _data);
         long bytes = ReplySizeEstimator.GetActualSize(reply);
-        request.Connection.Send(new OsdOpReplyFrame(reply), RetainBudgetUntilSent(request, bytes, buffers.Retain(_data)));
+        request.Connection.Send(
+            new OsdOpReplyFrame(reply),
+            RetainBudgetUntilSent(request, bytes, buffers.Retain(_data))
+        );
         long now = services.Clock.MonotonicUs;
         RecordStats(request, bytes, now - request.ArrivedUs);
         services.SlowOps.Record(request, reply.Status, now, services.Clock);
@@ -37,7 +45,9 @@ internal sealed class ClientReplySender(
         requestTable.Release(request);
     }
 
-    /// <summary>Rejects a request that the PG will not execute. The client resends it to another OSD, or retries later.</summary>
+    /// <summary>
+    /// Rejects a request that the PG will not execute. The client resends it to another OSD, or retries later.
+    /// </summary>
     public void Reject(PgHost host, DropClientOp drop)
     {
         if (requestTable.TryRemove(drop.ConnectionToken, out ClientRequest? request))
@@ -64,7 +74,8 @@ internal sealed class ClientReplySender(
     }
 
     /// <summary>
-    /// Collects the memory that a reply is sent from. Some of it may belong to the request, if an operation reads what it has just written.
+    /// Collects the memory that a reply is sent from. Some of it may belong to the request, if an operation reads what
+    /// it has just written.
     /// </summary>
     internal static void CollectReplyBuffers(OsdOpReply reply, List<ReadOnlyMemory<byte>> data)
     {
@@ -84,22 +95,33 @@ internal sealed class ClientReplySender(
         bool isWrite = request.Op.IsWrite;
         long bytes = isWrite ? request.Payload.Length : replyBytes;
         (isWrite ? opCounters.Writes : opCounters.Reads).Add(bytes, latencyUs);
-        opCounters.Clients.Add(request.Connection.Peer, request.Connection.Host, request.Op.Pg.Pool, isWrite, bytes, latencyUs);
+        opCounters.Clients.Add(
+            request.Connection.Peer,
+            request.Connection.Host,
+            request.Op.Pg.Pool,
+            isWrite,
+            bytes,
+            latencyUs
+        );
     }
 
     /// <summary>
-    /// Makes a reply hold its request's share of the OSD's memory budget until the client has received it, so that a slow reader cannot
-    /// take memory from other clients.
+    /// Makes a reply hold its request's share of the OSD's memory budget until the client has received it, so that a
+    /// slow reader cannot take memory from other clients.
     /// </summary>
     /// <param name="bytes">The size of the reply.</param>
     /// <param name="owners">The owners of the data that the reply is sent from.</param>
     private static IDisposable? RetainBudgetUntilSent(ClientRequest request, long bytes, IDisposable? owners)
     {
         request.Payload.ReserveForReply(bytes);
-        IDisposable? part = bytes == 0 ? null
+        IDisposable? part =
+            bytes == 0 ? null
             : request.Buffer is not { } buffer ? request.Payload.Retain()
-            : buffer.TryRetain() ? buffer : null;
-        return part is null ? owners : owners is null ? part : new DisposablePair(owners, part);
+            : buffer.TryRetain() ? buffer
+            : null;
+        return part is null ? owners
+            : owners is null ? part
+            : new DisposablePair(owners, part);
     }
 
     /// <summary>Combines two owners, because a frame can have only one.</summary>

@@ -7,7 +7,8 @@ using ListOpsReply = Cairn.Hosting.Wire.ListOpsReply;
 namespace Cairn.Osd.Shards;
 
 /// <summary>A client operation, from its arrival to its reply.</summary>
-internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffer payload, long arrivedUs) : IPendingItem
+internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffer payload, long arrivedUs)
+    : IPendingItem
 {
     public OsdOp Op { get; } = op;
 
@@ -21,7 +22,8 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
     public long ArrivedMs => ArrivedUs / 1000;
 
     /// <summary>
-    /// The time at which the PG started the request. Until then, it was waiting for its shard, the disk scheduler or a map.
+    /// The time at which the PG started the request. Until then, it was waiting for its shard, the disk scheduler or a
+    /// map.
     /// </summary>
     public long StartedUs { get; set; }
 
@@ -39,21 +41,23 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
     public long ReservedAtMs { get; set; }
 
     /// <summary>Describes the request for <c>cairn osd ops</c>.</summary>
-    public ListOpsReply.Types.Op Describe(string state, long nowMs) => new()
-    {
-        Request = Op.Id.ToString(),
-        Client = Connection.Peer.ToString(),
-        Pg = Op.Pg.ToString(),
-        Object = Op.Object?.ToString() ?? "",
-        Steps = string.Join(", ", Op.Steps.Select(static s => s.Kind)),
-        State = state,
-        AgeMs = (ulong)Math.Max(0, nowMs - ArrivedMs),
-    };
+    public ListOpsReply.Types.Op Describe(string state, long nowMs) =>
+        new()
+        {
+            Request = Op.Id.ToString(),
+            Client = Connection.Peer.ToString(),
+            Pg = Op.Pg.ToString(),
+            Object = Op.Object?.ToString() ?? "",
+            Steps = string.Join(", ", Op.Steps.Select(static s => s.Kind)),
+            State = state,
+            AgeMs = (ulong)Math.Max(0, nowMs - ArrivedMs),
+        };
 
     int IPendingItem.Bytes => Payload.Length;
 
     /// <summary>
-    /// False: the client waits for this reply and does not resend the request. The request budget bounds the number of such requests.
+    /// False: the client waits for this reply and does not resend the request. The request budget bounds the number of
+    /// such requests.
     /// </summary>
     bool IPendingItem.IsRetransmitted => false;
 }

@@ -8,32 +8,42 @@ using Cairn.Store;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Decides when work may be issued to the disk. Client operations and the initial reads of recovery and scrub go through the scheduler.
-/// Everything else runs immediately, because work in progress is waiting for it and PGs rely on message order.
+/// Decides when work may be issued to the disk. Client operations and the initial reads of recovery and scrub go
+/// through the scheduler. Everything else runs immediately, because work in progress is waiting for it and PGs rely on
+/// message order.
 /// </summary>
-internal sealed class DiskScheduler(ShardServices services, Shard shard, InFlightRequestTable requestTable, Action<Exception> onFatalError)
+internal sealed class DiskScheduler(
+    ShardServices services,
+    Shard shard,
+    InFlightRequestTable requestTable,
+    Action<Exception> onFatalError
+)
 {
     /// <summary>
-    /// The size limit for latency samples. Larger operations are inherently slow, so their latency says nothing about recovery.
+    /// The size limit for latency samples. Larger operations are inherently slow, so their latency says nothing about
+    /// recovery.
     /// </summary>
     private const int SmallBytes = 64 << 10;
 
-    private readonly WorkScheduler<ScheduledWork> _scheduler =
-        services.Scheduling.CreateScheduler<ScheduledWork>(services.Shards.Progress.Count);
+    private readonly WorkScheduler<ScheduledWork> _scheduler = services.Scheduling.CreateScheduler<ScheduledWork>(
+        services.Shards.Progress.Count
+    );
     private readonly RecoveryThrottle _recoveryThrottle = new() { TargetUs = services.Scheduling.LatencyTargetUs };
 
     /// <summary>
-    /// The number of transactions and reads in flight in the store. Each completes independently of whatever waits for it.
+    /// The number of transactions and reads in flight in the store. Each completes independently of whatever waits for
+    /// it.
     /// </summary>
     private int _inFlight;
 
     /// <summary>
-    /// Whether the reply to the current operation may be sent directly from the kernel's page cache: the client is on this host, and is not
-    /// repeating a recent read.
+    /// Whether the reply to the current operation may be sent directly from the kernel's page cache: the client is on
+    /// this host, and is not repeating a recent read.
     /// </summary>
     public bool UseZeroCopyReads { get; set; }
 
-    public IEnumerable<ClientRequest> Waiting => _scheduler.GetQueuedItems(WorkClass.Client).Select(static w => w.Request!);
+    public IEnumerable<ClientRequest> Waiting =>
+        _scheduler.GetQueuedItems(WorkClass.Client).Select(static w => w.Request!);
 
     private bool HasCapacity => _inFlight < services.Scheduling.MaxDepth;
 
@@ -58,7 +68,12 @@ internal sealed class DiskScheduler(ShardServices services, Shard shard, InFligh
             return true;
         }
 
-        _scheduler.Enqueue(WorkClass.Client, cost, new ScheduledWork(request, default, null), services.Clock.MonotonicUs);
+        _scheduler.Enqueue(
+            WorkClass.Client,
+            cost,
+            new ScheduledWork(request, default, null),
+            services.Clock.MonotonicUs
+        );
         return false;
     }
 
@@ -70,7 +85,10 @@ internal sealed class DiskScheduler(ShardServices services, Shard shard, InFligh
             ReadPurpose.Scrub => WorkClass.Scrub,
             _ => WorkClass.Client,
         };
-        if (workClass == WorkClass.Client || (workClass == WorkClass.Recovery && requestTable.HasPendingWrite(pg, read.Object)))
+        if (
+            workClass == WorkClass.Client
+            || (workClass == WorkClass.Recovery && requestTable.HasPendingWrite(pg, read.Object))
+        )
         {
             // A client operation that has already been scheduled is waiting for this read.
             StartRead(pg, read);
@@ -78,26 +96,37 @@ internal sealed class DiskScheduler(ShardServices services, Shard shard, InFligh
         else
         {
             _scheduler.Enqueue(
-                workClass, services.Scheduling.GetCost(read.Length), new ScheduledWork(null, pg, read), services.Clock.MonotonicUs);
+                workClass,
+                services.Scheduling.GetCost(read.Length),
+                new ScheduledWork(null, pg, read),
+                services.Clock.MonotonicUs
+            );
         }
     }
 
     /// <summary>
-    /// Moves the recovery of one object ahead of all other recovery, because a client operation on this or another OSD is waiting for it.
-    /// Recovery yields to clients, so without this boost that client would wait for a long time.
+    /// Moves the recovery of one object ahead of all other recovery, because a client operation on this or another OSD
+    /// is waiting for it. Recovery yields to clients, so without this boost that client would wait for a long time.
     /// </summary>
     public void PrioritizeRecovery(PgId pg, ObjectId? id)
     {
-        if (id is not null && _scheduler.GetCount(WorkClass.Recovery) > 0
-            && _scheduler.TryRemove(WorkClass.Recovery, w => w.Pg == pg && w.Read!.Object.Equals(id), out ScheduledWork work))
+        if (
+            id is not null
+            && _scheduler.GetCount(WorkClass.Recovery) > 0
+            && _scheduler.TryRemove(
+                WorkClass.Recovery,
+                w => w.Pg == pg && w.Read!.Object.Equals(id),
+                out ScheduledWork work
+            )
+        )
         {
             StartRead(work.Pg, work.Read!);
         }
     }
 
     /// <summary>
-    /// Dequeues the next request from the scheduler, starting any reads that precede it. The shard calls this after it has drained its
-    /// queue.
+    /// Dequeues the next request from the scheduler, starting any reads that precede it. The shard calls this after it
+    /// has drained its queue.
     /// </summary>
     public bool TryDequeue([NotNullWhen(true)] out ClientRequest? request)
     {
@@ -133,7 +162,9 @@ internal sealed class DiskScheduler(ShardServices services, Shard shard, InFligh
         return false;
     }
 
-    /// <summary>Records the latency of a client operation. Recovery is throttled when small operations are slow.</summary>
+    /// <summary>
+    /// Records the latency of a client operation. Recovery is throttled when small operations are slow.
+    /// </summary>
     public void OnReplied(ClientRequest request, long replyBytes, long nowUs)
     {
         if (request.Payload.Length is > 0 and <= SmallBytes)
@@ -158,10 +189,23 @@ internal sealed class DiskScheduler(ShardServices services, Shard shard, InFligh
         string? error = null;
         try
         {
-            buffer = read.Purpose == ReadPurpose.Scrub
-                ? await services.Store.ReadUncachedAsync(pg, read.Object, read.Offset, read.Length, CancellationToken.None)
+            buffer =
+                read.Purpose == ReadPurpose.Scrub
+                    ? await services.Store.ReadUncachedAsync(
+                        pg,
+                        read.Object,
+                        read.Offset,
+                        read.Length,
+                        CancellationToken.None
+                    )
                 : isForSend
-                ? await services.Store.ReadForSendAsync(pg, read.Object, read.Offset, read.Length, CancellationToken.None)
+                    ? await services.Store.ReadForSendAsync(
+                        pg,
+                        read.Object,
+                        read.Offset,
+                        read.Length,
+                        CancellationToken.None
+                    )
                 : await services.Store.ReadAsync(pg, read.Object, read.Offset, read.Length, CancellationToken.None);
         }
         catch (Exception e) when (e is ObjectCorruptException or StoreFailedException)

@@ -19,7 +19,8 @@ internal sealed class EffectRunner(
     BufferRegistry buffers,
     DiskScheduler disk,
     CommitDelayPolicy commitDelay,
-    OpCounters opCounters)
+    OpCounters opCounters
+)
 {
     private readonly MessageSender _messages = new(services, buffers, shard.Tracer);
     private readonly ClientReplySender _replies = new(services, requestTable, buffers, disk, opCounters, shard.Tracer);
@@ -113,19 +114,30 @@ internal sealed class EffectRunner(
         if (persistTransaction.Collection is { } child)
         {
             services.Store.Submit(
-                child, persistTransaction.Transaction, new ChildCommitSink(shard, pg), persistTransaction.Token, more: true);
+                child,
+                persistTransaction.Transaction,
+                new ChildCommitSink(shard, pg),
+                persistTransaction.Token,
+                more: true
+            );
             return;
         }
 
         disk.OnIoStarted();
         host.LastToken = persistTransaction.Token;
         services.Store.Submit(
-            pg, persistTransaction.Transaction, CreateCommitSink(persistTransaction.Transaction), persistTransaction.Token,
-            shouldCache: host.Group.IsPrimary, more: true);
+            pg,
+            persistTransaction.Transaction,
+            CreateCommitSink(persistTransaction.Transaction),
+            persistTransaction.Token,
+            shouldCache: host.Group.IsPrimary,
+            more: true
+        );
     }
 
     /// <summary>
-    /// Returns the sink to notify when a transaction is durable: the shard, preceded by the owners of any buffers that the store borrows.
+    /// Returns the sink to notify when a transaction is durable: the shard, preceded by the owners of any buffers that
+    /// the store borrows.
     /// </summary>
     private ICommitSink CreateCommitSink(StoreTransaction transaction)
     {

@@ -6,20 +6,28 @@ using Cairn.Objects;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// The client requests that a shard's PGs are processing. Each has a token, which the PG uses to identify it in the reply.
+/// The client requests that a shard's PGs are processing. Each has a token, which the PG uses to identify it in the
+/// reply.
 /// </summary>
 internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> getNowMs)
 {
     /// <summary>Smaller arrays are cheap for the garbage collector.</summary>
     private const int MinPooledBytes = 16 << 10;
 
-    /// <summary>The budget for requests limits payloads, and thus buffers up to this factor and this many more bytes.</summary>
-    private const long UnreservedFactor = 4, UnreservedBytes = 256 << 10;
+    /// <summary>
+    /// The budget for requests limits payloads, and thus buffers up to this factor and this many more bytes.
+    /// </summary>
+    private const long UnreservedFactor = 4,
+        UnreservedBytes = 256 << 10;
 
-    /// <summary>The limit for all other buffers. The request that has reserved first may exceed it, so that it can finish.</summary>
+    /// <summary>
+    /// The limit for all other buffers. The request that has reserved first may exceed it, so that it can finish.
+    /// </summary>
     private const long MaxReservedBytes = 16 << 20;
 
-    /// <summary>A request that takes longer is probably stuck in an inactive PG, and must no longer hold up those of other PGs.</summary>
+    /// <summary>
+    /// A request that takes longer is probably stuck in an inactive PG, and must no longer hold up those of other PGs.
+    /// </summary>
     private const long ReservationTimeoutMs = 5000;
 
     private readonly Dictionary<long, ClientRequest> _requests = [];
@@ -37,19 +45,25 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
         return _lastToken;
     }
 
-    public bool TryRemove(long token, [NotNullWhen(true)] out ClientRequest? request) => _requests.Remove(token, out request);
+    public bool TryRemove(long token, [NotNullWhen(true)] out ClientRequest? request) =>
+        _requests.Remove(token, out request);
 
     /// <inheritdoc cref="Pg.PgEnvironment.TryReserve"/>
     public bool TryReserve(long token, long bytes)
     {
-        long more = !_requests.TryGetValue(token, out ClientRequest? request) ? 0
+        long more = !_requests.TryGetValue(token, out ClientRequest? request)
+            ? 0
             : bytes - (UnreservedFactor * request.Payload.Length) - UnreservedBytes - request.ReservedBytes;
         if (more <= 0)
         {
             return true;
         }
 
-        while (_reserving is [var oldest, ..] && oldest != request && getNowMs() - oldest.ReservedAtMs >= ReservationTimeoutMs)
+        while (
+            _reserving is [var oldest, ..]
+            && oldest != request
+            && getNowMs() - oldest.ReservedAtMs >= ReservationTimeoutMs
+        )
         {
             EndReservation(oldest);
         }
@@ -97,8 +111,11 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
         }
     }
 
-    /// <summary>Whether any client has a pending write to the object, which may be waiting for the object to be recovered.</summary>
-    public bool HasPendingWrite(PgId pg, ObjectId id) => _requests.Values.Any(r => r.Op.IsWrite && r.Op.Pg == pg && id.Equals(r.Op.Object));
+    /// <summary>
+    /// Whether any client has a pending write to the object, which may be waiting for the object to be recovered.
+    /// </summary>
+    public bool HasPendingWrite(PgId pg, ObjectId id) =>
+        _requests.Values.Any(r => r.Op.IsWrite && r.Op.Pg == pg && id.Equals(r.Op.Object));
 
     private void EndReservation(ClientRequest request)
     {

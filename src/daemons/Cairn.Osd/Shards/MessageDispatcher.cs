@@ -8,14 +8,26 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>Dispatches messages from other replicas and completed disk reads to PGs, and manages the lifetime of their buffers.</summary>
-/// <remarks>A PG borrows such a buffer for one input. The frames and transactions that use it hold their own references.</remarks>
+/// <summary>
+/// Dispatches messages from other replicas and completed disk reads to PGs, and manages the lifetime of their buffers.
+/// </summary>
+/// <remarks>
+/// A PG borrows such a buffer for one input. The frames and transactions that use it hold their own references.
+/// </remarks>
 internal sealed class MessageDispatcher(
-    ShardServices services, Shard shard, PgRegistry<PgHost> pgs, BufferRegistry buffers, ShardSpaceTracker space, DiskScheduler disk)
+    ShardServices services,
+    Shard shard,
+    PgRegistry<PgHost> pgs,
+    BufferRegistry buffers,
+    ShardSpaceTracker space,
+    DiskScheduler disk
+)
 {
     private readonly Dictionary<OsdId, long> _newestConnections = [];
 
-    /// <summary>The number of reads for a client or another replica that failed with an I/O or checksum error.</summary>
+    /// <summary>
+    /// The number of reads for a client or another replica that failed with an I/O or checksum error.
+    /// </summary>
     public long ReadErrors { get; private set; }
 
     public void RefreshFullness() => space.RefreshFullness();
@@ -65,8 +77,8 @@ internal sealed class MessageDispatcher(
             disk.PrioritizeRecovery(pull.Pg, pull.Object);
         }
 
-        // An object was removed, so space may be available again. The primary must know this before it acknowledges the removal, because
-        // the client may write as soon as it gets the reply.
+        // An object was removed, so space may be available again. The primary must know this before it acknowledges the
+        // removal, because the client may write as soon as it gets the reply.
         if (space.IsLowOnSpace && message is RepOp { Entry.Kind: LogEntryKind.Delete } && space.RefreshFullness())
         {
             services.Shards.PostToAllShards(TickWorkItem.AllPgs);
@@ -81,8 +93,9 @@ internal sealed class MessageDispatcher(
     }
 
     /// <summary>
-    /// Whether a message arrived on a connection that its sender has since replaced. The sender resends all unacknowledged messages on the
-    /// new one. Old messages can still arrive after this OSD was paused, and would undo later work.
+    /// Whether a message arrived on a connection that its sender has since replaced. The sender resends all
+    /// unacknowledged messages on the new one. Old messages can still arrive after this OSD was paused, and would undo
+    /// later work.
     /// </summary>
     private bool CloseIfSuperseded(PeerMessageWorkItem work)
     {

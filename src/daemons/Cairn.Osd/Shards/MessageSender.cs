@@ -31,9 +31,14 @@ internal sealed class MessageSender(ShardServices services, BufferRegistry buffe
     }
 
     /// <summary>
-    /// Clears the cached message, because its data may now be released. Called after all effects of an input have been executed.
+    /// Clears the cached message, because its data may now be released. Called after all effects of an input have been
+    /// executed.
     /// </summary>
     public void ClearLastMessage() => _last = default;
 
-    private readonly record struct EncodedMessage(PgMessage? Message, ReadOnlyMemory<byte> Body, ReadOnlyMemory<byte>[] Data);
+    private readonly record struct EncodedMessage(
+        PgMessage? Message,
+        ReadOnlyMemory<byte> Body,
+        ReadOnlyMemory<byte>[] Data
+    );
 }

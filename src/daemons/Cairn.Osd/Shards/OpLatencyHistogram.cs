@@ -3,8 +3,8 @@ using System.Numerics;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// A latency histogram. Only one thread at a time adds to it, which costs almost nothing. Any thread may read it, but may see the last
-/// operation only partly counted.
+/// A latency histogram. Only one thread at a time adds to it, which costs almost nothing. Any thread may read it, but
+/// may see the last operation only partly counted.
 /// </summary>
 internal sealed class OpLatencyHistogram
 {
@@ -30,7 +30,8 @@ internal sealed class OpLatencyHistogram
     }
 
     /// <summary>
-    /// Adds up several histograms, bucket by bucket. The counts are not cumulative, and operations above the last bound are left out.
+    /// Adds up several histograms, bucket by bucket. The counts are not cumulative, and operations above the last bound
+    /// are left out.
     /// </summary>
     public static IEnumerable<(double BoundSeconds, long Count)> Sum(IReadOnlyCollection<OpLatencyHistogram> all) =>
         Enumerable.Range(0, Bounds).Select(i => ((1L << (FirstBoundLog + i)) / 1e6, all.Sum(c => c._counts[i])));

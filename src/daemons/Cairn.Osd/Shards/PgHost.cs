@@ -20,15 +20,18 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
     public bool WasBlockingClients { get; set; }
 
     /// <summary>
-    /// Issues a backoff for the PG, or for an unfound object, if blocked requests use much of the OSD's memory. If they used all of it,
-    /// requests for other PGs could not be received either.
+    /// Issues a backoff for the PG, or for an unfound object, if blocked requests use much of the OSD's memory. If they
+    /// used all of it, requests for other PGs could not be received either.
     /// </summary>
     /// <returns>The backoff, or null if the request is admitted.</returns>
     public BackoffNotice? MaybeIssueBackoff(ClientRequest request, ReceiveBudget budget)
     {
         OsdOp op = request.Op;
-        if (_backoffs is not null && _backoffs.TryGetValue(request.Connection, out BackoffTracker? tracker)
-            && tracker.CheckRequest(op) is { } backoff)
+        if (
+            _backoffs is not null
+            && _backoffs.TryGetValue(request.Connection, out BackoffTracker? tracker)
+            && tracker.CheckRequest(op) is { } backoff
+        )
         {
             return backoff;
         }
@@ -43,7 +46,8 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
     }
 
     /// <summary>Issues a backoff for a request that was admitted and that the PG now rejects.</summary>
-    public uint IssueBackoff(ClientRequest request) => GetBackoffTracker(request).Issue(request.Op, isPerObject: false).Number;
+    public uint IssueBackoff(ClientRequest request) =>
+        GetBackoffTracker(request).Issue(request.Op, isPerObject: false).Number;
 
     private BackoffTracker GetBackoffTracker(ClientRequest request) =>
         (_backoffs ??= []).GetValue(request.Connection, static _ => new BackoffTracker());

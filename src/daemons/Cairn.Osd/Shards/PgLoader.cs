@@ -12,23 +12,34 @@ namespace Cairn.Osd.Shards;
 
 /// <summary>Discovers the PGs in the store at startup, and fetches the maps that they have missed.</summary>
 /// <param name="checkWithLeader">
-/// Reports this OSD's map to the leader, and returns the reason, if any, not to trust the monitors' maps. Without this check, an OSD that
-/// was down could follow monitors restored from an old backup, and its history would permanently diverge from that of the other OSDs.
+/// Reports this OSD's map to the leader, and returns the reason, if any, not to trust the monitors' maps. Without this
+/// check, an OSD that was down could follow monitors restored from an old backup, and its history would permanently
+/// diverge from that of the other OSDs.
 /// </param>
 internal sealed class PgLoader(
-    IObjectStore store, MapFetcher fetcher, Func<CancellationToken, Task<string>> checkWithLeader, TimeProvider time, ILogger logger)
+    IObjectStore store,
+    MapFetcher fetcher,
+    Func<CancellationToken, Task<string>> checkWithLeader,
+    TimeProvider time,
+    ILogger logger
+)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(200);
 
     private readonly LogThrottle _logThrottle = new();
 
-    /// <summary>Waits, without a timeout, until the monitors have the maps that this OSD has seen and continue that history.</summary>
+    /// <summary>
+    /// Waits, without a timeout, until the monitors have the maps that this OSD has seen and continue that history.
+    /// </summary>
     /// <param name="known">The newest map that this OSD had.</param>
     /// <returns>
-    /// All required maps in order, and each PG with the map at which it was stored, or the oldest available one after it.
+    /// All required maps in order, and each PG with the map at which it was stored, or the oldest available one after
+    /// it.
     /// </returns>
     public async Task<(IReadOnlyList<OsdMap> Maps, IReadOnlyList<(PgId Pg, OsdMap Map)> Stored)> LoadPgsAndMapsAsync(
-        OsdMap? known, CancellationToken stopping)
+        OsdMap? known,
+        CancellationToken stopping
+    )
     {
         StoredPgIndex pgs = StoredPgIndex.Load(store);
         Epoch needed = known is null || pgs.Newest > known.Epoch ? pgs.Newest : known.Epoch;
@@ -48,7 +59,8 @@ internal sealed class PgLoader(
                     return await FetchRequiredMapsAsync(pgs, known, newest, oldestAvailable, stopping);
                 }
 
-                // A monitor that has just started does not know yet how much of its log is committed. If it stays behind, it has lost data.
+                // A monitor that has just started does not know yet how much of its log is committed. If it stays
+                // behind, it has lost data.
                 if (_logThrottle.ShouldLog(time))
                 {
                     logger.MonitorMapsOutdated(newest.Epoch, needed);
@@ -61,9 +73,11 @@ internal sealed class PgLoader(
                     logger.MapHistoryDiverged(e.Message);
                 }
             }
-            catch (MonitorException e) when (e.Status is StatusCode.Unavailable or StatusCode.NotFound or StatusCode.PermissionDenied)
+            catch (MonitorException e)
+                when (e.Status is StatusCode.Unavailable or StatusCode.NotFound or StatusCode.PermissionDenied)
             {
-                // There is no leader, the maps were just trimmed, or the monitors do not know this OSD yet or any longer.
+                // There is no leader, the maps were just trimmed, or the monitors do not know this OSD yet or any
+                // longer.
                 if (_logThrottle.ShouldLog(time))
                 {
                     logger.WaitingForMonitors(e.Message);
@@ -74,8 +88,16 @@ internal sealed class PgLoader(
         }
     }
 
-    private async Task<(IReadOnlyList<OsdMap> Maps, IReadOnlyList<(PgId Pg, OsdMap Map)> Stored)> FetchRequiredMapsAsync(
-        StoredPgIndex pgs, OsdMap? known, OsdMap newest, Epoch oldestAvailable, CancellationToken stopping)
+    private async Task<(
+        IReadOnlyList<OsdMap> Maps,
+        IReadOnlyList<(PgId Pg, OsdMap Map)> Stored
+    )> FetchRequiredMapsAsync(
+        StoredPgIndex pgs,
+        OsdMap? known,
+        OsdMap newest,
+        Epoch oldestAvailable,
+        CancellationToken stopping
+    )
     {
         Epoch first = pgs.GetFirstNeededEpoch(newest.Epoch);
         if (first < oldestAvailable)
@@ -84,14 +106,17 @@ internal sealed class PgLoader(
             first = oldestAvailable;
         }
 
-        IReadOnlyList<OsdMap> maps = first >= newest.Epoch ? [newest] : await fetcher.FetchRangeAsync(first, newest.Epoch, known, stopping);
+        IReadOnlyList<OsdMap> maps =
+            first >= newest.Epoch ? [newest] : await fetcher.FetchRangeAsync(first, newest.Epoch, known, stopping);
         var byEpoch = maps.ToDictionary(static m => m.Epoch);
         foreach ((PgId pg, Epoch at) in pgs.GetLoadEpochs(first))
         {
             // The stored map cannot reveal this mismatch if the PG was imported into a new store.
             if (pgs[pg] >= first && !byEpoch[at].Pools.ContainsKey(pg.Pool))
             {
-                throw new DivergentMapException($"pg {pg} was stored at epoch {at}, but the monitors' map {at} has no pool {pg.Pool}");
+                throw new DivergentMapException(
+                    $"pg {pg} was stored at epoch {at}, but the monitors' map {at} has no pool {pg.Pool}"
+                );
             }
         }
 

@@ -6,25 +6,32 @@ using Cairn.Store;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Holds back client requests and replicated writes while the store reads their metadata, so that many such reads are in flight and the
-/// shard waits for none. Whatever arrives later for the same PG waits behind them, which to the PG looks like a slower network.
+/// Holds back client requests and replicated writes while the store reads their metadata, so that many such reads are
+/// in flight and the shard waits for none. Whatever arrives later for the same PG waits behind them, which to the PG
+/// looks like a slower network.
 /// </summary>
 internal sealed class PrefetchQueue(IObjectStore store, Shard shard)
 {
     private readonly Dictionary<PgId, Queue<(ShardWorkItem Work, Task? Loading)>> _byPg = [];
 
     public IEnumerable<ClientRequest> Waiting =>
-        _byPg.Values.SelectMany(static q => q).Select(static w => w.Work).OfType<ClientRequestWorkItem>().Select(static w => w.Request);
+        _byPg
+            .Values.SelectMany(static q => q)
+            .Select(static w => w.Work)
+            .OfType<ClientRequestWorkItem>()
+            .Select(static w => w.Request);
 
     /// <returns>False if the item can be handled now.</returns>
     public bool TryHold(PgId pg, ShardWorkItem work)
     {
-        Task? loading = !store.NeedsPrefetching ? null : work switch
-        {
-            ClientRequestWorkItem { Request.Op: { Object: { } id } op } => store.Prefetch(pg, id, op.Steps),
-            PeerMessageWorkItem { Message: RepOp write } => store.Prefetch(pg, write.Transaction),
-            _ => null,
-        };
+        Task? loading = !store.NeedsPrefetching
+            ? null
+            : work switch
+            {
+                ClientRequestWorkItem { Request.Op: { Object: { } id } op } => store.Prefetch(pg, id, op.Steps),
+                PeerMessageWorkItem { Message: RepOp write } => store.Prefetch(pg, write.Transaction),
+                _ => null,
+            };
         if (loading is null && (_byPg.Count == 0 || !_byPg.ContainsKey(pg)))
         {
             return false;
@@ -52,5 +59,8 @@ internal sealed class PrefetchQueue(IObjectStore store, Shard shard)
     }
 
     private void PostWhenLoaded(PgId pg, Task loading) =>
-        loading.ConfigureAwait(false).GetAwaiter().UnsafeOnCompleted(() => shard.Post(new PrefetchCompletedWorkItem(pg)));
+        loading
+            .ConfigureAwait(false)
+            .GetAwaiter()
+            .UnsafeOnCompleted(() => shard.Post(new PrefetchCompletedWorkItem(pg)));
 }

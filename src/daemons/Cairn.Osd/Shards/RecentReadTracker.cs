@@ -3,8 +3,8 @@ using Cairn.Objects;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Tracks recent reads. A client that repeats one may have received corrupt data, because data sent directly from the page cache is
-/// verified only by the client. The OSD therefore reads and verifies the data itself the second time.
+/// Tracks recent reads. A client that repeats one may have received corrupt data, because data sent directly from the
+/// page cache is verified only by the client. The OSD therefore reads and verifies the data itself the second time.
 /// </summary>
 internal sealed class RecentReadTracker
 {

@@ -8,7 +8,9 @@ using Cairn.Pg.Inputs;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>Dispatches client requests to their PGs, and prevents blocked requests from using all of the OSD's memory.</summary>
+/// <summary>
+/// Dispatches client requests to their PGs, and prevents blocked requests from using all of the OSD's memory.
+/// </summary>
 internal sealed class RequestDispatcher(
     ShardServices services,
     Shard shard,
@@ -17,11 +19,12 @@ internal sealed class RequestDispatcher(
     ShardSpaceTracker space,
     DiskScheduler disk,
     CommitDelayPolicy commitDelay,
-    PrefetchQueue prefetching)
+    PrefetchQueue prefetching
+)
 {
     /// <summary>
-    /// How long a request may wait for a map that the OSD does not have. One monitor may lag behind the one that gave the client its map,
-    /// but not for this long: a monitor without a leader ends its subscriptions after 3 s.
+    /// How long a request may wait for a map that the OSD does not have. One monitor may lag behind the one that gave
+    /// the client its map, but not for this long: a monitor without a leader ends its subscriptions after 3 s.
     /// </summary>
     public const long MapTimeoutMs = 10_000;
 
@@ -34,7 +37,8 @@ internal sealed class RequestDispatcher(
 
     /// <summary>The client requests in flight, each with its current state.</summary>
     public IEnumerable<(ClientRequest Request, string Where)> InFlight =>
-        inFlightRequests.All.Select(static r => (r, "in pg"))
+        inFlightRequests
+            .All.Select(static r => (r, "in pg"))
             .Concat(pgs.Waiting.OfType<ClientRequest>().Select(static r => (r, "waiting for pg")))
             .Concat(prefetching.Waiting.Select(static r => (r, "reading metadata")))
             .Concat(disk.Waiting.Select(static r => (r, "queued")))
@@ -70,48 +74,69 @@ internal sealed class RequestDispatcher(
         else if (routingResult == RoutingResult.Undeliverable)
         {
             request.Connection.Reject(
-                refusal is null ? new OpRejectedFrame(op.Id, op.MapEpoch, pgs.Map!.Epoch) : new OsdOpReplyFrame(refusal), request.Payload);
-        }
-    }
-
-    /// <summary>Rejects requests for a map epoch that the monitors do not have. They would otherwise hold memory forever.</summary>
-    public void RejectRequestsWithFutureEpoch()
-    {
-        long now = services.Clock.MonotonicMs;
-        foreach (ClientRequest request in pgs.RemoveWaiting(
-            a => a is ClientRequest r && r.Op.RequiredEpoch > pgs.Map?.Epoch && now - r.ArrivedMs >= MapTimeoutMs).Cast<ClientRequest>())
-        {
-            string reason =
-                $"the request requires map epoch {request.Op.RequiredEpoch}, but the monitors' latest epoch is {pgs.Map!.Epoch}";
-            request.Connection.Reject(
-                new OsdOpReplyFrame(new OsdOpReply(request.Op.Id, OpStatus.InvalidArgument, default, [], reason)), request.Payload);
-        }
-
-        // While other requests are waiting for memory, clients must wait for the map on their side.
-        foreach (ClientRequest request in pgs.RemoveWaiting(
-            a => a is ClientRequest r && r.Op.RequiredEpoch > pgs.Map?.Epoch && services.RequestBudget.HasWaiters).Cast<ClientRequest>())
-        {
-            request.Connection.Reject(new OpRejectedFrame(request.Op.Id, request.Op.MapEpoch, pgs.Map!.Epoch), request.Payload);
+                refusal is null
+                    ? new OpRejectedFrame(op.Id, op.MapEpoch, pgs.Map!.Epoch)
+                    : new OsdOpReplyFrame(refusal),
+                request.Payload
+            );
         }
     }
 
     /// <summary>
-    /// Drops the requests of disconnected clients that are waiting for a map. They have not started, and their replies are no longer
-    /// needed. If the map never arrived, they would hold memory forever.
+    /// Rejects requests for a map epoch that the monitors do not have. They would otherwise hold memory forever.
+    /// </summary>
+    public void RejectRequestsWithFutureEpoch()
+    {
+        long now = services.Clock.MonotonicMs;
+        foreach (
+            ClientRequest request in pgs.RemoveWaiting(a =>
+                    a is ClientRequest r && r.Op.RequiredEpoch > pgs.Map?.Epoch && now - r.ArrivedMs >= MapTimeoutMs
+                )
+                .Cast<ClientRequest>()
+        )
+        {
+            string reason =
+                $"the request requires map epoch {request.Op.RequiredEpoch}, but the monitors' latest epoch is {pgs.Map!.Epoch}";
+            request.Connection.Reject(
+                new OsdOpReplyFrame(new OsdOpReply(request.Op.Id, OpStatus.InvalidArgument, default, [], reason)),
+                request.Payload
+            );
+        }
+
+        // While other requests are waiting for memory, clients must wait for the map on their side.
+        foreach (
+            ClientRequest request in pgs.RemoveWaiting(a =>
+                    a is ClientRequest r && r.Op.RequiredEpoch > pgs.Map?.Epoch && services.RequestBudget.HasWaiters
+                )
+                .Cast<ClientRequest>()
+        )
+        {
+            request.Connection.Reject(
+                new OpRejectedFrame(request.Op.Id, request.Op.MapEpoch, pgs.Map!.Epoch),
+                request.Payload
+            );
+        }
+    }
+
+    /// <summary>
+    /// Drops the requests of disconnected clients that are waiting for a map. They have not started, and their replies
+    /// are no longer needed. If the map never arrived, they would hold memory forever.
     /// </summary>
     public void DropDisconnectedClientRequests()
     {
-        foreach (ClientRequest request in pgs.RemoveWaiting(static a => a is ClientRequest { Connection.IsClosed: true })
-            .Cast<ClientRequest>())
+        foreach (
+            ClientRequest request in pgs.RemoveWaiting(static a => a is ClientRequest { Connection.IsClosed: true })
+                .Cast<ClientRequest>()
+        )
         {
             request.Payload.Dispose();
         }
     }
 
     /// <summary>
-    /// Makes a PG reject its blocked requests if it has not served for a second and memory is low. They were admitted while it was serving
-    /// and may hold the entire budget, so that no other request could be received. Peering usually takes less than a second, and so does
-    /// not trigger this.
+    /// Makes a PG reject its blocked requests if it has not served for a second and memory is low. They were admitted
+    /// while it was serving and may hold the entire budget, so that no other request could be received. Peering usually
+    /// takes less than a second, and so does not trigger this.
     /// </summary>
     public void ShedBlockedRequests(PgHost host)
     {
@@ -143,27 +168,48 @@ internal sealed class RequestDispatcher(
         }
 
         _slowOps = slow;
-        return new ShardStats { SlowOps = slow, OldestOpMs = oldest, OpsInFlight = inFlightRequests, OpsQueued = disk.Waiting.Count() };
+        return new ShardStats
+        {
+            SlowOps = slow,
+            OldestOpMs = oldest,
+            OpsInFlight = inFlightRequests,
+            OpsQueued = disk.Waiting.Count(),
+        };
     }
 
     /// <summary>
-    /// Whether to time an operation. Simple reads and writes are not timed: they take microseconds, and would be charged whenever the
-    /// thread is preempted.
+    /// Whether to time an operation. Simple reads and writes are not timed: they take microseconds, and would be
+    /// charged whenever the thread is preempted.
     /// </summary>
     private static bool IsExpensive(OsdOp op)
     {
         bool isCostly = op.Object is null || op.Steps.Count > MaxSimpleSteps;
         for (int i = 0; i < op.Steps.Count && !isCostly; i++)
         {
-            isCostly = op.Steps[i] is OmapGetRangeOp or OmapGetKeysOp or GetXattrsOp or ListExtentsOp or ListChangedExtentsOp
-                or OmapRemoveRangeOp or ChecksumOp or WriteSameOp or NotifyOp;
+            isCostly =
+                op.Steps[i]
+                    is OmapGetRangeOp
+                        or OmapGetKeysOp
+                        or GetXattrsOp
+                        or ListExtentsOp
+                        or ListChangedExtentsOp
+                        or OmapRemoveRangeOp
+                        or ChecksumOp
+                        or WriteSameOp
+                        or NotifyOp;
         }
 
         return isCostly;
     }
 
-    private static int GetRepeatedBytes(OsdOp op) => op.Steps is [WriteOp] ? 0
-        : (int)Math.Min(op.Steps.OfType<WriteSameOp>().Sum(static s => s.ReplyBytes), Objects.ObjectLimits.MaxWriteSameBytes);
+    private static int GetRepeatedBytes(OsdOp op) =>
+        op.Steps is [WriteOp]
+            ? 0
+            : (int)
+                Math.Min(
+                    op.Steps.OfType<WriteSameOp>().Sum(static s => s.ReplyBytes),
+                    Objects.ObjectLimits.MaxWriteSameBytes
+                );
 
     private void DispatchToPg(ClientRequest request, PgHost host, ClientPermissions caps)
     {
@@ -171,7 +217,9 @@ internal sealed class RequestDispatcher(
         if (host.MaybeIssueBackoff(request, services.RequestBudget) is { } backoff)
         {
             request.Connection.Reject(
-                new OpRejectedFrame(op.Id, op.MapEpoch, host.Group.Map.Epoch, backoff.Number, backoff.IsPerObject), request.Payload);
+                new OpRejectedFrame(op.Id, op.MapEpoch, host.Group.Map.Epoch, backoff.Number, backoff.IsPerObject),
+                request.Payload
+            );
             return;
         }
 
@@ -185,10 +233,14 @@ internal sealed class RequestDispatcher(
         ulong before = host.LastToken;
         request.StartedUs = services.Clock.MonotonicUs;
         shard.Tracer.OnStarted(request);
-        shard.HandleInput(host, new ClientOp(op.WithDelay((request.StartedUs / 1000) - request.ArrivedMs), token, caps));
+        shard.HandleInput(
+            host,
+            new ClientOp(op.WithDelay((request.StartedUs / 1000) - request.ArrivedMs), token, caps)
+        );
         if (op.IsWrite && host.LastToken != before)
         {
-            // A full store logs a rejection instead of the data. If that counted, clients that retry would keep it full.
+            // A full store logs a rejection instead of the data. If that counted, clients that retry would keep it
+            // full.
             space.AccountForWrite(space.IsFull ? 0 : request.Payload.Length + GetRepeatedBytes(op));
             shard.Tracer.OnSubmitted(request, host.LastToken);
         }

@@ -6,16 +6,20 @@ using Cairn.Pg.Reservations;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Limits how many of the OSD's PGs may recover, backfill, scrub or remove objects concurrently. All shards share these limits.
+/// Limits how many of the OSD's PGs may recover, backfill, scrub or remove objects concurrently. All shards share these
+/// limits.
 /// </summary>
 internal sealed class ReservationManager(ShardSet shards, int maxBackfills)
 {
     /// <summary>
-    /// Source: Ceph, <c>osd_max_scrubs</c> before Reef. One scrub reads a disk as fast as is acceptable alongside client I/O.
+    /// Source: Ceph, <c>osd_max_scrubs</c> before Reef. One scrub reads a disk as fast as is acceptable alongside
+    /// client I/O.
     /// </summary>
     private const int MaxScrubs = 1;
 
-    /// <summary>Removing volumes is not urgent. A single PG also leaves the disk idle three quarters of the time.</summary>
+    /// <summary>
+    /// Removing volumes is not urgent. A single PG also leaves the disk idle three quarters of the time.
+    /// </summary>
     private const int MaxRemovals = 1;
 
     private readonly Lock _lock = new();
@@ -50,14 +54,15 @@ internal sealed class ReservationManager(ShardSet shards, int maxBackfills)
         }
     }
 
-    private Reserver GetReserver(ReservationKind kind) => kind switch
-    {
-        ReservationKind.Local => _local,
-        ReservationKind.Remote => _remote,
-        ReservationKind.Scrub => _scrubs,
-        ReservationKind.Removal => _removals,
-        _ => throw new ArgumentOutOfRangeException(nameof(kind), kind, "unknown reservation kind"),
-    };
+    private Reserver GetReserver(ReservationKind kind) =>
+        kind switch
+        {
+            ReservationKind.Local => _local,
+            ReservationKind.Remote => _remote,
+            ReservationKind.Scrub => _scrubs,
+            ReservationKind.Removal => _removals,
+            _ => throw new ArgumentOutOfRangeException(nameof(kind), kind, "unknown reservation kind"),
+        };
 
     private void NotifyChanges(ReservationKind kind, IReadOnlyList<ReservationChange> changes)
     {

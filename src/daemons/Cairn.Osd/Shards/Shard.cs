@@ -14,13 +14,14 @@ using Cairn.Store;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Runs a subset of the OSD's PGs. Any thread may post work to a shard, and one thread at a time executes it in order, so PGs need no
-/// locks. That is usually the event loop whose connection delivered the work, and otherwise the shard's home loop.
+/// Runs a subset of the OSD's PGs. Any thread may post work to a shard, and one thread at a time executes it in order,
+/// so PGs need no locks. That is usually the event loop whose connection delivered the work, and otherwise the shard's
+/// home loop.
 /// </summary>
 /// <remarks>
 /// A shard makes no decisions itself. <see cref="PgRegistry{T}"/> tracks the local PGs and handles messages for others.
-/// <see cref="RequestDispatcher"/> dispatches client requests, and <see cref="MessageDispatcher"/> dispatches messages from other OSDs.
-/// <see cref="EffectRunner"/> executes the effects of the PGs.
+/// <see cref="RequestDispatcher"/> dispatches client requests, and <see cref="MessageDispatcher"/> dispatches messages
+/// from other OSDs. <see cref="EffectRunner"/> executes the effects of the PGs.
 /// </remarks>
 internal sealed class Shard : ILoopWorkItem, ICommitSink
 {
@@ -28,8 +29,8 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     private const int WorkPerRun = 256;
 
     /// <summary>
-    /// The queue length above which the home loop runs the work. A busy connection's loop would otherwise also run the work of other
-    /// connections.
+    /// The queue length above which the home loop runs the work. A busy connection's loop would otherwise also run the
+    /// work of other connections.
     /// </summary>
     private const int MaxInlineWork = 16;
 
@@ -68,11 +69,24 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         _loop = loop;
         _onFatalError = onFatalError;
         _wake = services.Clock.Time.CreateTimer(
-            _ => Post(TickWorkItem.ExpiredTimers), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            _ => Post(TickWorkItem.ExpiredTimers),
+            null,
+            Timeout.InfiniteTimeSpan,
+            Timeout.InfiniteTimeSpan
+        );
         var requestTable = new InFlightRequestTable(_buffers, () => services.Clock.MonotonicMs);
-        _environment = services.CreatePgEnvironment() with { Allocate = requestTable.Allocate, TryReserve = requestTable.TryReserve };
+        _environment = services.CreatePgEnvironment() with
+        {
+            Allocate = requestTable.Allocate,
+            TryReserve = requestTable.TryReserve,
+        };
         _pgs = new PgRegistry<PgHost>(
-            _environment, services.Shards.Progress, number, services.Maps.Find, static group => new PgHost(group));
+            _environment,
+            services.Shards.Progress,
+            number,
+            services.Maps.Find,
+            static group => new PgHost(group)
+        );
         OpCounters = new OpCounters(services.Clock.MonotonicMs);
         Tracer = new ShardTracer(services);
         var space = new ShardSpaceTracker(services, _pgs);
@@ -85,8 +99,11 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
 
     public IEnumerable<PlacementGroup> PlacementGroups => _pgs.All.Select(static h => h.Group);
 
-    /// <summary>Finds a PG by the ID that users know. Of several shards of an erasure-coded PG, the primary is preferred.</summary>
-    public PlacementGroup? FindPg(PgId pg) => _pgs.Find(pg)?.Group ?? PlacementGroups.FirstOrDefault(g => g.Id.WithoutShard == pg);
+    /// <summary>
+    /// Finds a PG by the ID that users know. Of several shards of an erasure-coded PG, the primary is preferred.
+    /// </summary>
+    public PlacementGroup? FindPg(PgId pg) =>
+        _pgs.Find(pg)?.Group ?? PlacementGroups.FirstOrDefault(g => g.Id.WithoutShard == pg);
 
     /// <summary>The shard's statistics, updated every second. Other threads may read them.</summary>
     public ShardStats Stats { get; private set; } = new();
@@ -109,9 +126,13 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     public void Post(ShardWorkItem work)
     {
         _queue.Enqueue(work);
-        // An event loop that posts work runs it inline at the end of its iteration, because waking another thread costs more than most
-        // operations. The loop that answers heartbeats is an exception, since it must never block on a disk.
-        if (Interlocked.Exchange(ref _scheduled, 1) == 0 && (EventLoop.AcceptLoop.IsCurrent || !LoopIteration.TryDefer(this)))
+        // An event loop that posts work runs it inline at the end of its iteration, because waking another thread costs
+        // more than most operations. The loop that answers heartbeats is an exception, since it must never block on a
+        // disk.
+        if (
+            Interlocked.Exchange(ref _scheduled, 1) == 0
+            && (EventLoop.AcceptLoop.IsCurrent || !LoopIteration.TryDefer(this))
+        )
         {
             _loop.Queue(this);
         }
@@ -145,7 +166,10 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         if (atMs < _wakeAtMs)
         {
             _wakeAtMs = atMs;
-            _wake.Change(TimeSpan.FromMilliseconds(Math.Max(0, atMs - _services.Clock.MonotonicMs)), Timeout.InfiniteTimeSpan);
+            _wake.Change(
+                TimeSpan.FromMilliseconds(Math.Max(0, atMs - _services.Clock.MonotonicMs)),
+                Timeout.InfiniteTimeSpan
+            );
         }
     }
 
@@ -209,7 +233,8 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             LoopIteration.End();
         }
 
-        // This is a full memory barrier: either a concurrent poster sees that no thread is running, or the check below sees its work.
+        // This is a full memory barrier: either a concurrent poster sees that no thread is running, or the check below
+        // sees its work.
         Interlocked.Exchange(ref _scheduled, 0);
         if (!_queue.IsEmpty && Interlocked.Exchange(ref _scheduled, 1) == 0)
         {
@@ -250,7 +275,12 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         switch (work)
         {
             case ClientRequestWorkItem or PeerMessageWorkItem:
-                if (!_prefetching.TryHold((work as ClientRequestWorkItem)?.Request.Op.Pg ?? ((PeerMessageWorkItem)work).Message.Pg, work))
+                if (
+                    !_prefetching.TryHold(
+                        (work as ClientRequestWorkItem)?.Request.Op.Pg ?? ((PeerMessageWorkItem)work).Message.Pg,
+                        work
+                    )
+                )
                 {
                     Receive(work);
                 }
@@ -301,7 +331,9 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         {
             _messages.Receive((PeerMessageWorkItem)work);
         }
-        else if (_requests.FairQueue.TryAdmit(request.Connection.Peer, request, request.ArrivedUs) && _disk.TryAdmit(request))
+        else if (
+            _requests.FairQueue.TryAdmit(request.Connection.Peer, request, request.ArrivedUs) && _disk.TryAdmit(request)
+        )
         {
             _requests.StartRequest(request);
         }

@@ -19,7 +19,9 @@ internal sealed class ShardServices
 
     public required StoreSpacePolicy Space { get; init; }
 
-    /// <summary>Options that can change at run time have setters. Shards apply them in <see cref="Shard.ApplyOptions"/>.</summary>
+    /// <summary>
+    /// Options that can change at run time have setters. Shards apply them in <see cref="Shard.ApplyOptions"/>.
+    /// </summary>
     public required PgOptions PgOptions { get; set; }
 
     public required SharedMapCache Maps { get; init; }
@@ -54,16 +56,17 @@ internal sealed class ShardServices
     public required ILogger Logger { get; init; }
 
     /// <summary>
-    /// Fetches the maps since an epoch, or all that the monitors retain, for a PG that is new to this OSD. The shard receives them as
-    /// <see cref="MapHistoryWorkItem"/>.
+    /// Fetches the maps since an epoch, or all that the monitors retain, for a PG that is new to this OSD. The shard
+    /// receives them as <see cref="MapHistoryWorkItem"/>.
     /// </summary>
     public required Action<PgId, Epoch> FetchHistory { get; init; }
 
     /// <summary>Requests a map from the monitors, because a peer or client has a newer one than this OSD.</summary>
     public required Action<Epoch> RequestMap { get; init; }
 
-    public PgEnvironment CreatePgEnvironment() => new(Whoami, Store, static (map, pg) => map.MapPg(pg), PgOptions)
-    {
-        PgCount = () => Shards.All.Sum(static s => s.Stats.Pgs),
-    };
+    public PgEnvironment CreatePgEnvironment() =>
+        new(Whoami, Store, static (map, pg) => map.MapPg(pg), PgOptions)
+        {
+            PgCount = () => Shards.All.Sum(static s => s.Stats.Pgs),
+        };
 }

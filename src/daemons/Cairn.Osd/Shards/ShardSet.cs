@@ -18,7 +18,9 @@ internal sealed class ShardSet
     /// <summary>The map epoch that each shard has reached.</summary>
     public PgShardTracker Progress { get; private set; } = new(1);
 
-    /// <summary>A description of how small reads and commits are issued, including the reason if io_uring is not used.</summary>
+    /// <summary>
+    /// A description of how small reads and commits are issued, including the reason if io_uring is not used.
+    /// </summary>
     public string DiskIo { get; private set; } = "";
 
     /// <summary>Creates the shards, each with its own event loop.</summary>
@@ -28,15 +30,20 @@ internal sealed class ShardSet
         DiskIo = useIoUring ? "io_uring" : "threads (osd_io_uring is false)";
         _loops =
         [
-            .. Enumerable.Range(0, count).Select(i => new EventLoop(
-                string.Create(CultureInfo.InvariantCulture, $"shard-{i}"), useIoUring ? TryCreateIoUring() : null)),
+            .. Enumerable
+                .Range(0, count)
+                .Select(i => new EventLoop(
+                    string.Create(CultureInfo.InvariantCulture, $"shard-{i}"),
+                    useIoUring ? TryCreateIoUring() : null
+                )),
         ];
         Progress = new PgShardTracker(count);
         _shards = [.. _loops.Select(create)];
     }
 
     /// <summary>
-    /// Returns the loop for a new connection. Connections are spread over all loops, since each carries operations for all shards.
+    /// Returns the loop for a new connection. Connections are spread over all loops, since each carries operations for
+    /// all shards.
     /// </summary>
     public EventLoop GetNextLoop() => _loops[Interlocked.Increment(ref _connections) % (uint)_loops.Length];
 
@@ -69,14 +76,19 @@ internal sealed class ShardSet
         }
     }
 
-    private Task RunOnAllShardsAsync(Action<Shard> visit) => Task.WhenAll(_shards.Select(shard =>
-    {
-        var visited = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        shard.Post(new CallbackWorkItem(s =>
-        {
-            visit(s);
-            visited.SetResult();
-        }));
-        return visited.Task;
-    }));
+    private Task RunOnAllShardsAsync(Action<Shard> visit) =>
+        Task.WhenAll(
+            _shards.Select(shard =>
+            {
+                var visited = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+                shard.Post(
+                    new CallbackWorkItem(s =>
+                    {
+                        visit(s);
+                        visited.SetResult();
+                    })
+                );
+                return visited.Task;
+            })
+        );
 }

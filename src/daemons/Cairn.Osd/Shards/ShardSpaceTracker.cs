@@ -10,7 +10,8 @@ namespace Cairn.Osd.Shards;
 /// <summary>Notifies a shard's PGs of the store's fullness, and drops messages whose data does not fit.</summary>
 internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHost> pgs)
 {
-    // In the second between two checks, other OSDs may send more than the store's headroom, so also check after this many bytes.
+    // In the second between two checks, other OSDs may send more than the store's headroom, so also check after this
+    // many bytes.
     private const long CheckBytes = 8 << 20;
     private const int PerWriteOverheadBytes = 4096;
 
@@ -34,7 +35,8 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
     }
 
     /// <summary>
-    /// Accounts for data that is about to be stored. If this fills the store, all PGs notify their primaries immediately.
+    /// Accounts for data that is about to be stored. If this fills the store, all PGs notify their primaries
+    /// immediately.
     /// </summary>
     public void AccountForWrite(long bytes)
     {
@@ -47,8 +49,8 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
     }
 
     /// <summary>
-    /// Whether a message carries more data than fits, because its primary does not know yet that this store is full. Dropping it is safe,
-    /// since the primary resends unacknowledged messages.
+    /// Whether a message carries more data than fits, because its primary does not know yet that this store is full.
+    /// Dropping it is safe, since the primary resends unacknowledged messages.
     /// </summary>
     public bool ShouldDropForLackOfSpace(PeerMessageWorkItem work)
     {
@@ -57,8 +59,10 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
             return false;
         }
 
-        if (!services.Space.HasSpaceFor(work.Data.Length + PerWriteOverheadBytes, isLogged: work.Message is RepOp)
-            && AddsData(work.Message))
+        if (
+            !services.Space.HasSpaceFor(work.Data.Length + PerWriteOverheadBytes, isLogged: work.Message is RepOp)
+            && AddsData(work.Message)
+        )
         {
             return true; // The message will be resent repeatedly, and must not be charged each time.
         }
@@ -68,8 +72,8 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
     }
 
     /// <summary>
-    /// Snapshot trimming, truncation and the removal of an object that has clones are logged as modifications, but free space. The store
-    /// accepts them when it is full.
+    /// Snapshot trimming, truncation and the removal of an object that has clones are logged as modifications, but free
+    /// space. The store accepts them when it is full.
     /// </summary>
     internal static bool AddsData(PgMessage message) =>
         message is not RepOp write || write.Transaction.Ops.Any(static op => op is WriteData or SetOmap or SetXattr);

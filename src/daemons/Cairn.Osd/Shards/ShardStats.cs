@@ -19,6 +19,9 @@ internal sealed record ShardStats
     /// <summary>The number of in-flight operations that are waiting for the store to accept more work.</summary>
     public int OpsQueued { get; init; }
 
-    /// <summary>The number of reads for a client or another replica that have failed with an I/O or checksum error since startup.</summary>
+    /// <summary>
+    /// The number of reads for a client or another replica that have failed with an I/O or checksum error since
+    /// startup.
+    /// </summary>
     public long ReadErrors { get; init; }
 }

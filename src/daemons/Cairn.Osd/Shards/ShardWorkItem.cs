@@ -18,16 +18,23 @@ internal sealed record PgInputWorkItem(PgId Pg, PgInput Input) : ShardWorkItem;
 internal sealed record ClientRequestWorkItem(ClientRequest Request) : ShardWorkItem;
 
 /// <summary>
-/// The connection on which an OSD's messages arrive. An OSD uses one at a time, and a higher number means a newer connection.
+/// The connection on which an OSD's messages arrive. An OSD uses one at a time, and a higher number means a newer
+/// connection.
 /// </summary>
 internal sealed record PeerConnection(long Number, Action Close);
 
 /// <summary>A message from a PG's replica on another OSD. The shard must dispose <paramref name="Payload"/>.</summary>
 internal sealed record PeerMessageWorkItem(
-    OsdId From, PgMessage Message, ReadOnlyMemory<byte> Data, IDisposable Payload, PeerConnection? Connection = null)
-        : ShardWorkItem, IPendingItem
+    OsdId From,
+    PgMessage Message,
+    ReadOnlyMemory<byte> Data,
+    IDisposable Payload,
+    PeerConnection? Connection = null
+) : ShardWorkItem, IPendingItem
 {
-    /// <summary>The span of a traced write. It is dropped with the message if the PG does not store the write.</summary>
+    /// <summary>
+    /// The span of a traced write. It is dropped with the message if the PG does not store the write.
+    /// </summary>
     public Activity? Span { get; init; }
 
     int IPendingItem.Bytes => Data.Length;
@@ -35,8 +42,11 @@ internal sealed record PeerMessageWorkItem(
     bool IPendingItem.IsRetransmitted => true;
 }
 
-/// <summary>The result of a store read for a PG: the data or an error. The shard must dispose <paramref name="Buffer"/>.</summary>
-internal sealed record ReadCompletedWorkItem(PgId Pg, ReadData Read, Store.StoreBuffer? Buffer, string? Error) : ShardWorkItem;
+/// <summary>
+/// The result of a store read for a PG: the data or an error. The shard must dispose <paramref name="Buffer"/>.
+/// </summary>
+internal sealed record ReadCompletedWorkItem(PgId Pg, ReadData Read, Store.StoreBuffer? Buffer, string? Error)
+    : ShardWorkItem;
 
 /// <summary>Reports that an item in the <see cref="PrefetchQueue"/> has its metadata.</summary>
 internal sealed record PrefetchCompletedWorkItem(PgId Pg) : ShardWorkItem;
@@ -44,14 +54,18 @@ internal sealed record PrefetchCompletedWorkItem(PgId Pg) : ShardWorkItem;
 /// <summary>Reports that the PG's transactions up to this token are durable.</summary>
 internal sealed record CommitCompletedWorkItem(PgId Pg, ulong Token) : ShardWorkItem;
 
-/// <summary>The newest map at startup. It is the first map that the shard receives, after all <see cref="LoadPgWorkItem"/> items.</summary>
+/// <summary>
+/// The newest map at startup. It is the first map that the shard receives, after all <see cref="LoadPgWorkItem"/>
+/// items.
+/// </summary>
 internal sealed record InitialMapWorkItem(LocalPgMapping Newest) : ShardWorkItem;
 
 /// <summary>A newer map. The shard finds those before it in the OSD's <see cref="Maps.SharedMapCache"/>.</summary>
 internal sealed record NewMapWorkItem(LocalPgMapping Newest) : ShardWorkItem;
 
 /// <summary>
-/// The monitors were queried for a map that a peer or client claims to have. They have no maps newer than those already posted.
+/// The monitors were queried for a map that a peer or client claims to have. They have no maps newer than those already
+/// posted.
 /// </summary>
 internal sealed record MapFetchCompletedWorkItem : ShardWorkItem;
 
@@ -61,7 +75,10 @@ internal sealed record SplitChildWorkItem(PlacementGroup Group) : ShardWorkItem;
 /// <summary>A stored PG to load. It starts at the map at which it was stored, or the oldest available one.</summary>
 internal sealed record LoadPgWorkItem(PgId Pg, OsdMap Map) : ShardWorkItem;
 
-/// <summary>The past maps for a PG for which this OSD is the primary but has no replica. Empty if the monitors have trimmed them.</summary>
+/// <summary>
+/// The past maps for a PG for which this OSD is the primary but has no replica. Empty if the monitors have trimmed
+/// them.
+/// </summary>
 internal sealed record MapHistoryWorkItem(PgId Pg, IReadOnlyList<OsdMap> Maps) : ShardWorkItem;
 
 /// <summary>A timer tick.</summary>

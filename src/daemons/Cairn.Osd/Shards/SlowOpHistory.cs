@@ -4,8 +4,8 @@ using Op = Cairn.Hosting.Wire.ListOpsReply.Types.Op;
 namespace Cairn.Osd.Shards;
 
 /// <summary>
-/// Records slow operations for later inspection. It keeps the most recent ones and the slowest since startup, so that a flood of mildly
-/// slow operations does not hide the worst. Thread-safe.
+/// Records slow operations for later inspection. It keeps the most recent ones and the slowest since startup, so that a
+/// flood of mildly slow operations does not hide the worst. Thread-safe.
 /// </summary>
 internal sealed class SlowOpHistory
 {
@@ -51,7 +51,13 @@ internal sealed class SlowOpHistory
     {
         lock (_lock)
         {
-            return [.. _slowest.UnorderedItems.Select(static i => i.Element).Concat(_newest).Select(static op => op.Clone())];
+            return
+            [
+                .. _slowest
+                    .UnorderedItems.Select(static i => i.Element)
+                    .Concat(_newest)
+                    .Select(static op => op.Clone()),
+            ];
         }
     }
 }

@@ -9,8 +9,9 @@ using Cairn.Pg.Messages;
 namespace Cairn.Osd.Tracing;
 
 /// <summary>
-/// Manages the trace spans of one shard. An operation has a span on its primary, and a child span for each replica that ends when its write
-/// is durable. PGs are unaware of tracing. When nothing is traced, each call costs one or two comparisons.
+/// Manages the trace spans of one shard. An operation has a span on its primary, and a child span for each replica that
+/// ends when its write is durable. PGs are unaware of tracing. When nothing is traced, each call costs one or two
+/// comparisons.
 /// </summary>
 internal sealed class ShardTracer(ShardServices services)
 {
@@ -25,12 +26,18 @@ internal sealed class ShardTracer(ShardServices services)
     public static Activity? StartReplicaSpan(TraceParent? parent) =>
         parent is null ? null : Source.StartSpan("replica write", ActivityKind.Server, parent);
 
-    /// <summary>Begins the span of a request that a PG has started. The span is backdated to the request's arrival.</summary>
+    /// <summary>
+    /// Begins the span of a request that a PG has started. The span is backdated to the request's arrival.
+    /// </summary>
     public void OnStarted(ClientRequest request)
     {
         OsdOp op = request.Op;
-        if (!Source.HasListeners() || (op.Trace is null && Random.Shared.NextDouble() >= services.TraceRatio)
-            || Source.StartSpan(op.IsWrite ? "primary write" : "primary read", ActivityKind.Server, op.Trace) is not { } span)
+        if (
+            !Source.HasListeners()
+            || (op.Trace is null && Random.Shared.NextDouble() >= services.TraceRatio)
+            || Source.StartSpan(op.IsWrite ? "primary write" : "primary read", ActivityKind.Server, op.Trace)
+                is not { } span
+        )
         {
             return;
         }
@@ -56,13 +63,17 @@ internal sealed class ShardTracer(ShardServices services)
         }
     }
 
-    /// <summary>Returns the trace context to send with a message, or null unless the message is a traced write.</summary>
+    /// <summary>
+    /// Returns the trace context to send with a message, or null unless the message is a traced write.
+    /// </summary>
     public TraceParent? GetTraceParent(PgMessage message) =>
         _operations.Count > 0 && message is RepOp { Entry.Request: RequestId id }
             ? _operations.GetValueOrDefault((id.Client, id.Sequence))?.ToTraceParent()
             : null;
 
-    /// <summary>Begins the commit span after the primary has submitted a request's transaction to its own store.</summary>
+    /// <summary>
+    /// Begins the commit span after the primary has submitted a request's transaction to its own store.
+    /// </summary>
     public void OnSubmitted(ClientRequest request, ulong token)
     {
         if (request.Span?.ToTraceParent() is { } parent)

@@ -10,8 +10,9 @@ using OpenTelemetry.Trace;
 namespace Cairn.Osd.Tracing;
 
 /// <summary>
-/// Exports the OSD's spans to a collector using OTLP over HTTP. Without an endpoint, no OpenTelemetry code runs. Spans are queued in a
-/// bounded buffer for a dedicated thread, so a slow collector causes dropped spans but never delays an operation.
+/// Exports the OSD's spans to a collector using OTLP over HTTP. Without an endpoint, no OpenTelemetry code runs. Spans
+/// are queued in a bounded buffer for a dedicated thread, so a slow collector causes dropped spans but never delays an
+/// operation.
 /// </summary>
 internal sealed class TraceExporter(OsdId whoami, Guid fsid, ILogger logger) : IDisposable
 {
@@ -48,16 +49,21 @@ internal sealed class TraceExporter(OsdId whoami, Guid fsid, ILogger logger) : I
     {
         OtlpExporterOptions options = new()
         {
-            Endpoint = endpoint, Protocol = OtlpExportProtocol.HttpProtobuf, TimeoutMilliseconds = TimeoutMs,
+            Endpoint = endpoint,
+            Protocol = OtlpExportProtocol.HttpProtobuf,
+            TimeoutMilliseconds = TimeoutMs,
         };
-        ResourceBuilder resource = ResourceBuilder.CreateEmpty()
+        ResourceBuilder resource = ResourceBuilder
+            .CreateEmpty()
             .AddService("cairn-osd", fsid.ToString(), ReleaseVersion.Text, serviceInstanceId: whoami.ToString())
             .AddAttributes([new("host.name", Environment.MachineName)]);
         return Sdk.CreateTracerProviderBuilder()
             .AddSource(ShardTracer.SourceName)
             .SetSampler(new AlwaysOnSampler()) // ShardTracer has already made the sampling decision.
             .SetResourceBuilder(resource)
-            .AddProcessor(new BatchActivityExportProcessor(new LoggingOtlpExporter(options, logger), MaxQueued, ExportIntervalMs))
+            .AddProcessor(
+                new BatchActivityExportProcessor(new LoggingOtlpExporter(options, logger), MaxQueued, ExportIntervalMs)
+            )
             .Build();
     }
 

@@ -7,11 +7,17 @@ namespace Cairn.Osd.Tracing;
 /// <param name="Ratio">The fraction of operations without a client trace for which the OSD starts one.</param>
 internal sealed record TraceOptions(Uri? Endpoint, double Ratio)
 {
-    public static TraceOptions From(CairnConfig config) => new(
-        config.GetText("osd_trace_endpoint") is { Length: > 0 } url ? GetTracesUri(new UriBuilder(new Uri(url))) : null,
-        config.GetRatio("osd_trace_ratio"));
+    public static TraceOptions From(CairnConfig config) =>
+        new(
+            config.GetText("osd_trace_endpoint") is { Length: > 0 } url
+                ? GetTracesUri(new UriBuilder(new Uri(url)))
+                : null,
+            config.GetRatio("osd_trace_ratio")
+        );
 
-    /// <summary>Returns the traces URL. OTLP uses a separate path under the collector's URL for each kind of signal.</summary>
+    /// <summary>
+    /// Returns the traces URL. OTLP uses a separate path under the collector's URL for each kind of signal.
+    /// </summary>
     private static Uri GetTracesUri(UriBuilder collector)
     {
         collector.Path = $"{collector.Path.TrimEnd('/')}/v1/traces";

@@ -11,7 +11,12 @@ internal static class AttributeApi
         ObjectRecord version = await GetAsync(call, "GetObjectAcl", AccessControlList.ReadAcl);
         string owner = call.Config.GetOwner(version);
         await WriteAclAsync(
-            call, owner, call.Config.Ownership == BucketConfig.OwnerEnforced ? AccessControlList.CreatePrivate(owner) : version.Grants);
+            call,
+            owner,
+            call.Config.Ownership == BucketConfig.OwnerEnforced
+                ? AccessControlList.CreatePrivate(owner)
+                : version.Grants
+        );
     }
 
     public static async Task PutAclAsync(S3Call call)
@@ -26,17 +31,35 @@ internal static class AttributeApi
         });
     }
 
-    public static async Task WriteAclAsync(S3Call call, string owner, IList<Pair> grants) => await call.WriteAsync(AccessControlList.ToXml(
-        owner, grants,
-        await call.DescribeUsersAsync([owner, .. grants.Where(static grant => !grant.IsGroup()).Select(static grant => grant.Name)])));
+    public static async Task WriteAclAsync(S3Call call, string owner, IList<Pair> grants) =>
+        await call.WriteAsync(
+            AccessControlList.ToXml(
+                owner,
+                grants,
+                await call.DescribeUsersAsync([
+                    owner,
+                    .. grants.Where(static grant => !grant.IsGroup()).Select(static grant => grant.Name),
+                ])
+            )
+        );
 
     public static async Task<List<Pair>> ReadAclAsync(S3Call call, string owner)
     {
-        Require(call.Config.Ownership != BucketConfig.OwnerEnforced, AccessControlListNotSupported, "The bucket does not allow ACLs.");
+        Require(
+            call.Config.Ownership != BucketConfig.OwnerEnforced,
+            AccessControlListNotSupported,
+            "The bucket does not allow ACLs."
+        );
         List<Pair>? grants = AccessControlList.FromHeaders(call.Request, owner, call.Config.Record.Owner);
         byte[] document = await call.ReadDocumentAsync();
-        Require(grants is null == document.Length > 0, MalformedACLError, "The ACL must be either in the headers or in the body.");
-        return await call.ResolveGrantsAsync(grants ?? AccessControlList.FromXml(ParseXml(document, "AccessControlPolicy"), owner));
+        Require(
+            grants is null == document.Length > 0,
+            MalformedACLError,
+            "The ACL must be either in the headers or in the body."
+        );
+        return await call.ResolveGrantsAsync(
+            grants ?? AccessControlList.FromXml(ParseXml(document, "AccessControlPolicy"), owner)
+        );
     }
 
     public static async Task GetTagsAsync(S3Call call) =>
@@ -56,7 +79,12 @@ internal static class AttributeApi
         ObjectAttributes.RequireObjectLock(call);
         Require(version.RetentionMode != "", NoSuchObjectLockConfiguration, "The object has no retention.");
         await call.WriteAsync(
-            Element("Retention", Element("Mode", version.RetentionMode), Element("RetainUntilDate", FormatIsoTime(version.RetainUntilMs))));
+            Element(
+                "Retention",
+                Element("Mode", version.RetentionMode),
+                Element("RetainUntilDate", FormatIsoTime(version.RetainUntilMs))
+            )
+        );
     }
 
     public static async Task PutRetentionAsync(S3Call call)
@@ -65,14 +93,23 @@ internal static class AttributeApi
         XElement xml = (await call.ReadXmlAsync("Retention", 16 << 10)).Allow("Mode", "RetainUntilDate");
         string mode = xml.HasElements ? xml.GetChoice("Mode", VersionRules.Governance, VersionRules.Compliance) : "";
         long until = mode == "" ? 0 : TryParseIsoTime(xml.Get("RetainUntilDate").Value) ?? 0;
-        Require(mode == "" || until > call.NowMs, InvalidArgument, "The retention date must be in the future, in ISO 8601.");
-        (call.PolicyValues["s3:object-lock-mode"], call.PolicyValues["s3:object-lock-retain-until-date"]) = (mode, FormatIsoTime(until));
+        Require(
+            mode == "" || until > call.NowMs,
+            InvalidArgument,
+            "The retention date must be in the future, in ISO 8601."
+        );
+        (call.PolicyValues["s3:object-lock-mode"], call.PolicyValues["s3:object-lock-retain-until-date"]) = (
+            mode,
+            FormatIsoTime(until)
+        );
         await ModifyAsync(call, "PutObjectRetention", null, version =>
         {
             Require(
                 (mode == version.RetentionMode && until >= version.RetainUntilMs)
-                || !version.IsRetained(call.NowMs, ObjectApi.BypassesGovernance(call, call.Key)),
-                AccessDenied, "The retention of this version can only be extended.");
+                    || !version.IsRetained(call.NowMs, ObjectApi.BypassesGovernance(call, call.Key)),
+                AccessDenied,
+                "The retention of this version can only be extended."
+            );
             (version.RetentionMode, version.RetainUntilMs) = (mode, until);
         });
     }
@@ -88,7 +125,9 @@ internal static class AttributeApi
     public static async Task PutLegalHoldAsync(S3Call call)
     {
         ObjectAttributes.RequireObjectLock(call);
-        string status = (await call.ReadXmlAsync("LegalHold", 16 << 10)).Allow("Status").GetChoice("Status", "ON", "OFF");
+        string status = (await call.ReadXmlAsync("LegalHold", 16 << 10))
+            .Allow("Status")
+            .GetChoice("Status", "ON", "OFF");
         call.PolicyValues["s3:object-lock-legal-hold"] = status;
         await ModifyAsync(call, "PutObjectLegalHold", null, version => version.LegalHold = status == "ON");
     }
@@ -101,17 +140,28 @@ internal static class AttributeApi
         await ObjectEncryption.GetKeyAsync(call, version.Encryption);
         Preconditions.Parse(call.Request).CheckExisting(version);
         XElement result = Element("GetObjectAttributesResponse");
-        foreach (string name in (call.Request["x-amz-object-attributes"] ?? "").Split(',', StringSplitOptions.TrimEntries).Distinct())
+        foreach (
+            string name in (call.Request["x-amz-object-attributes"] ?? "")
+                .Split(',', StringSplitOptions.TrimEntries)
+                .Distinct()
+        )
         {
-            result.Add(name switch
-            {
-                "ETag" => Element(name, version.Etag),
-                "Checksum" => version.Checksum is null ? null : Element(name, ObjectAttributes.DescribeChecksum(version)),
-                "ObjectParts" => version.Parts == 0 ? null : await DescribePartsAsync(call, version),
-                "StorageClass" => Element(name, ObjectAttributes.StorageClass),
-                "ObjectSize" => Element(name, version.Size),
-                _ => throw new S3Exception(InvalidArgument, "x-amz-object-attributes is missing, or names an unknown attribute."),
-            });
+            result.Add(
+                name switch
+                {
+                    "ETag" => Element(name, version.Etag),
+                    "Checksum" => version.Checksum is null
+                        ? null
+                        : Element(name, ObjectAttributes.DescribeChecksum(version)),
+                    "ObjectParts" => version.Parts == 0 ? null : await DescribePartsAsync(call, version),
+                    "StorageClass" => Element(name, ObjectAttributes.StorageClass),
+                    "ObjectSize" => Element(name, version.Size),
+                    _ => throw new S3Exception(
+                        InvalidArgument,
+                        "x-amz-object-attributes is missing, or names an unknown attribute."
+                    ),
+                }
+            );
         }
 
         call.SetHeader("last-modified", FormatHttpTime(version.ModifiedMs));
@@ -122,13 +172,29 @@ internal static class AttributeApi
     {
         long after = S3Request.ParseCount("x-amz-part-number-marker", call.Request["x-amz-part-number-marker"]) ?? 0;
         int max = (int)Math.Min(S3Request.ParseCount("x-amz-max-parts", call.Request["x-amz-max-parts"]) ?? 1000, 1000);
-        Blob[] rest = [.. (await call.Bucket.GetBlobsAsync(version.Content, call.Token)).Where(part => part.PartNumber > after)];
+        Blob[] rest =
+        [
+            .. (await call.Bucket.GetBlobsAsync(version.Content, call.Token)).Where(part => part.PartNumber > after),
+        ];
         return Element(
-            "ObjectParts", Element("PartsCount", version.Parts), Element("PartNumberMarker", after), Element("MaxParts", max),
-            Optional("NextPartNumberMarker", rest.Take(max).LastOrDefault()?.PartNumber), Element("IsTruncated", rest.Length > max),
-            rest.Take(max).Select(part => Element(
-                "Part", Element("PartNumber", part.PartNumber), Element("Size", part.Size),
-                version.Checksum is null ? null : Element($"Checksum{version.Checksum.Algorithm}", part.Checksum.ToBase64()))));
+            "ObjectParts",
+            Element("PartsCount", version.Parts),
+            Element("PartNumberMarker", after),
+            Element("MaxParts", max),
+            Optional("NextPartNumberMarker", rest.Take(max).LastOrDefault()?.PartNumber),
+            Element("IsTruncated", rest.Length > max),
+            rest.Take(max)
+                .Select(part =>
+                    Element(
+                        "Part",
+                        Element("PartNumber", part.PartNumber),
+                        Element("Size", part.Size),
+                        version.Checksum is null
+                            ? null
+                            : Element($"Checksum{version.Checksum.Algorithm}", part.Checksum.ToBase64())
+                    )
+                )
+        );
     }
 
     private static async Task<ObjectRecord> GetAsync(S3Call call, string action, string? permission = null)
@@ -139,14 +205,24 @@ internal static class AttributeApi
     }
 
     private static Task SetTagsAsync(S3Call call, string action) => ModifyAsync(call, action, null, version =>
-    {
-        version.Tags.Clear();
-        version.Tags.Add(call.NewTags);
-    });
+        {
+            version.Tags.Clear();
+            version.Tags.Add(call.NewTags);
+        });
 
     /// <summary>Authorizes a change against the very version that it is applied to.</summary>
-    private static async Task ModifyAsync(S3Call call, string action, string? permission, Action<ObjectRecord> change) =>
-        call.SetVersion(await call.Bucket.ModifyAsync(
-            call.Key, call.VersionId, version => change(call.Authorize(call.Config, call.Key, call.VersionId, version, action, permission)),
-            call.Token));
+    private static async Task ModifyAsync(
+        S3Call call,
+        string action,
+        string? permission,
+        Action<ObjectRecord> change
+    ) =>
+        call.SetVersion(
+            await call.Bucket.ModifyAsync(
+                call.Key,
+                call.VersionId,
+                version => change(call.Authorize(call.Config, call.Key, call.VersionId, version, action, permission)),
+                call.Token
+            )
+        );
 }

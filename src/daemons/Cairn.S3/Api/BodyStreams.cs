@@ -14,13 +14,18 @@ internal abstract class ForwardStream : Stream
 
     public override long Length => throw new NotSupportedException();
 
-    public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
-
-    public abstract override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default);
-
-    public override void Flush()
+    public override long Position
     {
+        get => throw new NotSupportedException();
+        set => throw new NotSupportedException();
     }
+
+    public abstract override ValueTask<int> ReadAsync(
+        Memory<byte> buffer,
+        CancellationToken cancellationToken = default
+    );
+
+    public override void Flush() { }
 
     public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
 
@@ -47,7 +52,10 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) 
             {
                 while (!input.IsEmpty && written < buffer.Length)
                 {
-                    (int consumed, int decoded) = verifier.Decode(new SequenceReader<byte>(input).UnreadSpan, buffer.Span[written..]);
+                    (int consumed, int decoded) = verifier.Decode(
+                        new SequenceReader<byte>(input).UnreadSpan,
+                        buffer.Span[written..]
+                    );
                     input = input.Slice(consumed);
                     written += decoded;
                 }
@@ -74,7 +82,8 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) 
 }
 
 /// <summary>The data of a stored object, as the source of a copy.</summary>
-internal sealed class CopyStream(IAsyncEnumerator<ReadOnlyMemory<byte>> chunks, S3Checksum md5, S3Checksum checksum) : ForwardStream
+internal sealed class CopyStream(IAsyncEnumerator<ReadOnlyMemory<byte>> chunks, S3Checksum md5, S3Checksum checksum)
+    : ForwardStream
 {
     private ReadOnlyMemory<byte> _chunk;
 

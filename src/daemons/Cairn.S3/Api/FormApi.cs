@@ -17,17 +17,28 @@ internal static class FormApi
         Require(call.User is null, InvalidArgument, "A form must be signed with its policy.");
         (Dictionary<string, string> fields, FileMultipartSection file) = await ReadFieldsAsync(call);
         Require(fields.TryGetValue("key", out string? key), InvalidArgument, "The field key is missing.");
-        call.Request.Key = fields["key"] = S3Request.CheckKey(key.Replace("${filename}", file.FileName, StringComparison.Ordinal));
-        Require(fields.TryAdd("bucket", call.Request.Bucket) || fields["bucket"] == call.Request.Bucket, AccessDenied,
-            "The form is for another bucket.");
+        call.Request.Key = fields["key"] = S3Request.CheckKey(
+            key.Replace("${filename}", file.FileName, StringComparison.Ordinal)
+        );
+        Require(
+            fields.TryAdd("bucket", call.Request.Bucket) || fields["bucket"] == call.Request.Bucket,
+            AccessDenied,
+            "The form is for another bucket."
+        );
         await call.AuthenticateAsync(PostPolicy.GetSignature(fields));
         (long min, long max) = call.User is null ? (0, long.MaxValue) : PostPolicy.Check(fields, call.NowMs);
         max = Math.Min(Math.Min(max, ObjectAttributes.MaxPutBytes), call.Http.Request.ContentLength ?? long.MaxValue);
 
         Dictionary<string, string> headers = call.Request.Headers;
-        headers.Keys.Where(static name => name is not ("host" or "referer" or "user-agent")).ToList().ForEach(name => headers.Remove(name));
-        foreach ((string name, string value) in fields.Where(
-            static field => field.Key is not ("content-length" or "host" or "referer" or "user-agent")))
+        headers
+            .Keys.Where(static name => name is not ("host" or "referer" or "user-agent"))
+            .ToList()
+            .ForEach(name => headers.Remove(name));
+        foreach (
+            (string name, string value) in fields.Where(static field =>
+                field.Key is not ("content-length" or "host" or "referer" or "user-agent")
+            )
+        )
         {
             headers[name == "acl" ? "x-amz-acl" : name] = ToHeaderValue(value);
         }
@@ -54,18 +65,28 @@ internal static class FormApi
     {
         Require(
             MediaTypeHeaderValue.TryParse(call.Request["content-type"], out MediaTypeHeaderValue? type)
-            && type.MediaType.Equals("multipart/form-data", StringComparison.OrdinalIgnoreCase) && type.Boundary.Length is > 0 and <= 128,
-            MalformedPOSTRequest, "The body must be multipart/form-data.");
+                && type.MediaType.Equals("multipart/form-data", StringComparison.OrdinalIgnoreCase)
+                && type.Boundary.Length is > 0 and <= 128,
+            MalformedPOSTRequest,
+            "The body must be multipart/form-data."
+        );
         call.MarkBodyRead();
-        MultipartReader reader =
-            new(HeaderUtilities.RemoveQuotes(type.Boundary).ToString(), call.Http.Request.Body, 16 << 10) { HeadersLengthLimit = 4096 };
+        MultipartReader reader = new(
+            HeaderUtilities.RemoveQuotes(type.Boundary).ToString(),
+            call.Http.Request.Body,
+            16 << 10
+        )
+        {
+            HeadersLengthLimit = 4096,
+        };
         Dictionary<string, string> fields = [];
         byte[] buffer = new byte[MaxFieldBytes];
         try
         {
-            for (int room = buffer.Length; await reader.ReadNextSectionAsync(call.Token) is { } section;)
+            for (int room = buffer.Length; await reader.ReadNextSectionAsync(call.Token) is { } section; )
             {
-                ContentDispositionHeaderValue disposition = section.GetContentDispositionHeader() ?? throw new InvalidDataException();
+                ContentDispositionHeaderValue disposition = section.GetContentDispositionHeader()
+                    ?? throw new InvalidDataException();
                 string name = HeaderUtilities.RemoveQuotes(disposition.Name).ToString().ToLowerInvariant();
                 if (name == "file")
                 {
@@ -73,9 +94,22 @@ internal static class FormApi
                     return (fields, new FileMultipartSection(section, disposition));
                 }
 
-                int length = await section.Body.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false, call.Token);
-                Require((room -= length + name.Length + 1) > 0, MaxMessageLengthExceeded, "The fields before the file can have 20 KiB.");
-                Require(fields.TryAdd(name, Encoding.UTF8.GetString(buffer, 0, length)), InvalidArgument, $"The field {name} is repeated.");
+                int length = await section.Body.ReadAtLeastAsync(
+                    buffer,
+                    buffer.Length,
+                    throwOnEndOfStream: false,
+                    call.Token
+                );
+                Require(
+                    (room -= length + name.Length + 1) > 0,
+                    MaxMessageLengthExceeded,
+                    "The fields before the file can have 20 KiB."
+                );
+                Require(
+                    fields.TryAdd(name, Encoding.UTF8.GetString(buffer, 0, length)),
+                    InvalidArgument,
+                    $"The field {name} is repeated."
+                );
             }
         }
         catch (Exception e) when (e is InvalidDataException or ArgumentException or InvalidOperationException)
@@ -88,15 +122,39 @@ internal static class FormApi
 
     private static Task RespondAsync(S3Call call, Dictionary<string, string> fields, ObjectRecord created)
     {
-        string etag = $"\"{created.Etag}\"", location = MultipartApi.GetLocation(call);
+        string etag = $"\"{created.Etag}\"",
+            location = MultipartApi.GetLocation(call);
         string? redirect = fields.GetValueOrDefault("success_action_redirect") ?? fields.GetValueOrDefault("redirect");
         bool isRedirect = Uri.TryCreate(redirect, UriKind.Absolute, out Uri? uri) && uri.Scheme is "http" or "https";
-        call.SetHeader("location", !isRedirect ? location : ToHeaderValue(QueryHelpers.AddQueryString(
-            uri!.AbsoluteUri,
-            (KeyValuePair<string, string?>[])[new("bucket", call.Request.Bucket), new("key", call.Key), new("etag", etag)])));
-        call.Http.Response.StatusCode =
-            isRedirect ? 303 : fields.GetValueOrDefault("success_action_status") switch { "200" => 200, "201" => 201, _ => 204 };
-        return call.Http.Response.StatusCode != 201 ? Task.CompletedTask
-            : call.WriteAsync(Element("PostResponse", Element("Location", location), MultipartApi.Describe(call), Element("ETag", etag)));
+        call.SetHeader(
+            "location",
+            !isRedirect
+                ? location
+                : ToHeaderValue(
+                    QueryHelpers.AddQueryString(
+                        uri!.AbsoluteUri,
+                        (KeyValuePair<string, string?>[])
+                            [new("bucket", call.Request.Bucket), new("key", call.Key), new("etag", etag)]
+                    )
+                )
+        );
+        call.Http.Response.StatusCode = isRedirect
+            ? 303
+            : fields.GetValueOrDefault("success_action_status") switch
+            {
+                "200" => 200,
+                "201" => 201,
+                _ => 204,
+            };
+        return call.Http.Response.StatusCode != 201
+            ? Task.CompletedTask
+            : call.WriteAsync(
+                Element(
+                    "PostResponse",
+                    Element("Location", location),
+                    MultipartApi.Describe(call),
+                    Element("ETag", etag)
+                )
+            );
     }
 }

@@ -81,7 +81,11 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
     {
         BucketRecord record = await view.FindBucketAsync(name, Token) ?? throw S3Catalog.CreateNoSuchBucket(name);
         UserRecord? owner = await view.FindUserAsync(record.Owner, Token);
-        Require((request[ownerHeader] ?? record.Owner) == record.Owner, AccessDenied, "The bucket does not have the expected owner.");
+        Require(
+            (request[ownerHeader] ?? record.Owner) == record.Owner,
+            AccessDenied,
+            "The bucket does not have the expected owner."
+        );
         Require(owner?.IsSuspended != true, UserSuspended, "The owner of the bucket is suspended.");
         Bucket bucket = gateway.Store.Open(record, owner);
         bucket.AccessKey = _accessKey;
@@ -96,7 +100,11 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
         }
         catch (Client.ObjectNotFoundException) when (Source is var (bucket, key, id))
         {
-            Require(await bucket.FindAsync(key, id, Token) is not null, SlowDown, "The object was deleted or replaced while it was read.");
+            Require(
+                await bucket.FindAsync(key, id, Token) is not null,
+                SlowDown,
+                "The object was deleted or replaced while it was read."
+            );
             throw;
         }
     }
@@ -109,26 +117,42 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
         Config.Policy?.Evaluate(CreatePolicyRequest(Config, action, key ?? Key, null)) != false;
 
     public void Authorize(string action, string? permission = null, string? key = null, string? versionId = null) =>
-        Require(IsAllowed(action, permission, key, versionId), AccessDenied, $"Access denied: s3:{action} is not allowed.");
+        Require(
+            IsAllowed(action, permission, key, versionId),
+            AccessDenied,
+            $"Access denied: s3:{action} is not allowed."
+        );
 
     /// <summary>
-    /// Authorizes an action on an object, and checks that it exists. Only those who may list the bucket learn that it does not.
+    /// Authorizes an action on an object, and checks that it exists. Only those who may list the bucket learn that it
+    /// does not.
     /// </summary>
     /// <param name="action">Such as GetObjectAcl. With a version ID, that becomes GetObjectVersionAcl.</param>
     /// <param name="permission">
     /// The permission in the object's ACL that allows it. If null, the owner of the bucket may do it instead.
     /// </param>
     public ObjectRecord Authorize(
-        BucketConfig config, string key, string? versionId, ObjectRecord? version, string action, string? permission)
+        BucketConfig config,
+        string key,
+        string? versionId,
+        ObjectRecord? version,
+        string action,
+        string? permission
+    )
     {
-        bool hasVersionAction = versionId is not null && !action.EndsWith("Retention", StringComparison.Ordinal)
+        bool hasVersionAction =
+            versionId is not null
+            && !action.EndsWith("Retention", StringComparison.Ordinal)
             && !action.EndsWith("Hold", StringComparison.Ordinal);
         action = hasVersionAction ? action.Replace("Object", "ObjectVersion", StringComparison.Ordinal) : action;
         PolicyRequest asked = CreatePolicyRequest(config, action, key, version, versionId);
         if (version is { IsDeleteMarker: false })
         {
-            Require(config.Allows(asked, permission, permission is null ? null : version), AccessDenied,
-                $"Access denied: s3:{action} is not allowed.");
+            Require(
+                config.Allows(asked, permission, permission is null ? null : version),
+                AccessDenied,
+                $"Access denied: s3:{action} is not allowed."
+            );
             return version;
         }
 
@@ -136,7 +160,9 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
         Require(
             config.Policy?.Evaluate(asked) != false
                 && config.Allows(CreatePolicyRequest(config, "ListBucket", "", null), AccessControlList.Read, null),
-            AccessDenied, $"Access denied: s3:{action} is not allowed.");
+            AccessDenied,
+            $"Access denied: s3:{action} is not allowed."
+        );
         if (config == Config && key == Key)
         {
             SetHeader("x-amz-delete-marker", version is null ? "false" : "true");
@@ -144,8 +170,8 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
         }
 
         throw versionId is null ? new S3Exception(NoSuchKey, "The key does not exist.")
-            : version is null ? new S3Exception(NoSuchVersion, "The version does not exist.")
-            : new S3Exception(MethodNotAllowed, "The version is a delete marker.");
+        : version is null ? new S3Exception(NoSuchVersion, "The version does not exist.")
+        : new S3Exception(MethodNotAllowed, "The version is a delete marker.");
     }
 
     /// <inheritdoc cref="Authorize(BucketConfig, string, string?, ObjectRecord?, string, string?)"/>
@@ -156,12 +182,18 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
     public async Task<List<Pair>> ResolveGrantsAsync(List<Pair> grants)
     {
         Require(
-            Config?.BlocksPublicAcls != true || !grants.Any(AccessControlList.IsPublic), AccessDenied, "The bucket blocks public ACLs.");
+            Config?.BlocksPublicAcls != true || !grants.Any(AccessControlList.IsPublic),
+            AccessDenied,
+            "The bucket blocks public ACLs."
+        );
         foreach (Pair grant in grants.Where(grant => !grant.IsGroup() && grant.Name != User))
         {
             grant.Name = grant.Name.HasPrefix(AccessControlList.EmailPrefix)
                 ? await view.FindUserByEmailAsync(grant.Name[AccessControlList.EmailPrefix.Length..], Token)
-                    ?? throw new S3Exception(UnresolvableGrantByEmailAddress, "No user has the email address in a grant.")
+                    ?? throw new S3Exception(
+                        UnresolvableGrantByEmailAddress,
+                        "No user has the email address in a grant."
+                    )
                 : (await view.FindUserAsync(grant.Name, Token))?.Name
                     ?? throw new S3Exception(InvalidArgument, "A grantee does not exist.");
         }
@@ -199,9 +231,13 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
         using CancellationTokenSource deadline = new(TimeSpan.FromSeconds(30), gateway.Time);
         try
         {
-            for (int read; (read = await body.ReadAsync(buffer, deadline.Token)) > 0;)
+            for (int read; (read = await body.ReadAsync(buffer, deadline.Token)) > 0; )
             {
-                Require((BytesReceived += read) <= maxBytes, MaxMessageLengthExceeded, $"The document is longer than {maxBytes} bytes.");
+                Require(
+                    (BytesReceived += read) <= maxBytes,
+                    MaxMessageLengthExceeded,
+                    $"The document is longer than {maxBytes} bytes."
+                );
                 await (BytesReceived > SmallDocumentBytes ? ReserveMemoryAsync() : Task.CompletedTask);
                 document.Write(buffer, 0, read);
             }
@@ -211,12 +247,15 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
             throw new S3Exception(RequestTimeout, "The document was not received in time.");
         }
 
-        await (Bucket?.RevalidateAsync(document.Length, Token)
-            ?? (await gateway.Store.Catalog.GetViewAsync()).RequireValidAsync(_accessKey, Token));
+        await (
+            Bucket?.RevalidateAsync(document.Length, Token)
+            ?? (await gateway.Store.Catalog.GetViewAsync()).RequireValidAsync(_accessKey, Token)
+        );
         return document.ToArray();
     }
 
-    public async Task<XElement> ReadXmlAsync(string root, int maxBytes = 256 << 10) => ParseXml(await ReadDocumentAsync(maxBytes), root);
+    public async Task<XElement> ReadXmlAsync(string root, int maxBytes = 256 << 10) =>
+        ParseXml(await ReadDocumentAsync(maxBytes), root);
 
     /// <summary>Waits until this request may use megabytes of memory. It keeps that right until it ends.</summary>
     public async Task ReserveMemoryAsync()
@@ -233,9 +272,13 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
         }
     }
 
-    public void SetVersion(ObjectRecord? version, string header = "x-amz-version-id") => SetHeader(
-        header, version is null || (version.IsNull && Config.Record.Versioning == Versioning.Unversioned) ? null
-            : Buckets.Index.VersionRules.GetVersionId(version));
+    public void SetVersion(ObjectRecord? version, string header = "x-amz-version-id") =>
+        SetHeader(
+            header,
+            version is null || (version.IsNull && Config.Record.Versioning == Versioning.Unversioned)
+                ? null
+                : Buckets.Index.VersionRules.GetVersionId(version)
+        );
 
     public Task WriteAsync(XElement document) => WriteAsync(FormatXml(document), "application/xml", Declaration);
 
@@ -258,20 +301,25 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
         // In slices, because the server copies whatever it is given.
         for (int offset = 0; offset < document.Length; offset += 64 << 10)
         {
-            await response.BodyWriter.WriteAsync(document.AsMemory(offset, Math.Min(64 << 10, document.Length - offset)));
+            await response.BodyWriter.WriteAsync(
+                document.AsMemory(offset, Math.Min(64 << 10, document.Length - offset))
+            );
         }
 
         return prolog.Length + document.Length;
     }
 
     /// <summary>
-    /// Waits for slow work. As S3 does, it sends status 200 and white space meanwhile, so that the client does not time out.
+    /// Waits for slow work. As S3 does, it sends status 200 and white space meanwhile, so that the client does not time
+    /// out.
     /// </summary>
     public async Task<T> KeepAliveAsync<T>(Task<T> work)
     {
         while (true)
         {
-            await ((Task)work).WaitAsync(TimeSpan.FromSeconds(10), gateway.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await ((Task)work)
+                .WaitAsync(TimeSpan.FromSeconds(10), gateway.Time)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (work.IsCompleted)
             {
                 return await work;
@@ -285,9 +333,18 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
     public void Dispose() => _reservation?.Dispose();
 
     private PolicyRequest CreatePolicyRequest(
-        BucketConfig config, string action, string key, ObjectRecord? version, string? versionId = null) =>
-        new(User, action, key.Length == 0 ? config.Record.Name : $"{config.Record.Name}/{key}",
-            name => GetPolicyValues(name, action, version, versionId)) { IsUpload = IsUpload };
+        BucketConfig config,
+        string action,
+        string key,
+        ObjectRecord? version,
+        string? versionId = null
+    ) =>
+        new(User, action, key.Length == 0 ? config.Record.Name : $"{config.Record.Name}/{key}", name =>
+            GetPolicyValues(name, action, version, versionId)
+        )
+        {
+            IsUpload = IsUpload,
+        };
 
     private string[] GetPolicyValues(string key, string action, ObjectRecord? version, string? versionId)
     {
@@ -297,37 +354,49 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
         if (isCopy && action is ("GetObject" or "GetObjectVersion"))
         {
             // A copy reads with the SSE-C headers for its source. The ordinary ones describe its target.
-            name = name.Replace(ObjectEncryption.CustomerPrefix, ObjectEncryption.SourcePrefix, StringComparison.Ordinal);
+            name = name.Replace(
+                ObjectEncryption.CustomerPrefix,
+                ObjectEncryption.SourcePrefix,
+                StringComparison.Ordinal
+            );
         }
 
-        string? value = PolicyValues.GetValueOrDefault(name) ?? name switch
-        {
-            "aws:currenttime" => FormatIsoTime(NowMs),
-            "aws:epochtime" => $"{NowMs / 1000}",
-            "aws:referer" => request["referer"],
-            "aws:securetransport" => http.Request.IsHttps ? "true" : "false",
-            "aws:sourceip" => S3Gateway.GetClientAddress(http),
-            "aws:useragent" => request["user-agent"],
-            "aws:userid" or "aws:username" => User,
+        string? value = PolicyValues.GetValueOrDefault(name)
+            ?? name switch
+            {
+                "aws:currenttime" => FormatIsoTime(NowMs),
+                "aws:epochtime" => $"{NowMs / 1000}",
+                "aws:referer" => request["referer"],
+                "aws:securetransport" => http.Request.IsHttps ? "true" : "false",
+                "aws:sourceip" => S3Gateway.GetClientAddress(http),
+                "aws:useragent" => request["user-agent"],
+                "aws:userid" or "aws:username" => User,
 
-            // Anyone can send headers with these names.
-            "s3:x-amz-algorithm" or "s3:x-amz-credential" or "s3:x-amz-date" or "s3:x-amz-expires" or "s3:x-amz-signature"
+                // Anyone can send headers with these names.
+                "s3:x-amz-algorithm"
+                or "s3:x-amz-credential"
+                or "s3:x-amz-date"
+                or "s3:x-amz-expires"
+                or "s3:x-amz-signature"
                 or "s3:x-amz-signedheaders" => _verifiedSignature?.PolicyValues.GetValueOrDefault(name),
 
-            // A listing supplies these itself. Other requests are authorized as ListBucket too, but ignore the parameters.
-            "s3:delimiter" or "s3:max-keys" or "s3:prefix" => null,
+                // A listing supplies these itself. Other requests are authorized as ListBucket too, but ignore the
+                // parameters.
+                "s3:delimiter" or "s3:max-keys" or "s3:prefix" => null,
 
-            // Policies use these to forbid blind overwrites, which the other forms of the headers allow.
-            "s3:if-none-match" => request["if-none-match"] is "*" ? "*" : null,
-            "s3:if-match" => request["if-match"] is { } tag && tag.IndexOfAny(['*', ',']) < 0 ? tag : null,
-            "s3:versionid" => versionId,
-            "s3:existingobjecttag" => version?.Tags.FirstOrDefault(tag => tag.Name == parts[1])?.Value,
-            "s3:requestobjecttag" => Array.Find(NewTags, tag => tag.Name == parts[1])?.Value,
+                // Policies use these to forbid blind overwrites, which the other forms of the headers allow.
+                "s3:if-none-match" => request["if-none-match"] is "*" ? "*" : null,
+                "s3:if-match" => request["if-match"] is { } tag && tag.IndexOfAny(['*', ',']) < 0 ? tag : null,
+                "s3:versionid" => versionId,
+                "s3:existingobjecttag" => version?.Tags.FirstOrDefault(tag => tag.Name == parts[1])?.Value,
+                "s3:requestobjecttag" => Array.Find(NewTags, tag => tag.Name == parts[1])?.Value,
 
-            // Only a copy uses these headers. A read or a POST form can have them too.
-            _ when !isCopy && name.HasPrefix(ConditionKeys.CopySource) => null,
-            _ => request[name.HasPrefix("s3:object-lock-") ? $"x-amz-{name[3..]}" : name[3..]],
-        };
-        return name == "s3:requestobjecttagkeys" ? [.. NewTags.Select(static tag => tag.Name)] : value is null ? [] : [value];
+                // Only a copy uses these headers. A read or a POST form can have them too.
+                _ when !isCopy && name.HasPrefix(ConditionKeys.CopySource) => null,
+                _ => request[name.HasPrefix("s3:object-lock-") ? $"x-amz-{name[3..]}" : name[3..]],
+            };
+        return name == "s3:requestobjecttagkeys" ? [.. NewTags.Select(static tag => tag.Name)]
+            : value is null ? []
+            : [value];
     }
 }

@@ -1,7 +1,8 @@
 namespace Cairn.S3.Config;
 
 /// <summary>
-/// ACLs. A grant pairs a grantee with a permission. A grantee is a user name, a group's URI or, until resolved, a mailto: URI.
+/// ACLs. A grant pairs a grantee with a permission. A grantee is a user name, a group's URI or, until resolved, a
+/// mailto: URI.
 /// </summary>
 /// <remarks>Source: Amazon S3 User Guide, "Access control list (ACL) overview".</remarks>
 internal static class AccessControlList
@@ -25,9 +26,14 @@ internal static class AccessControlList
     public static bool IsPublic(this Pair grant) => grant.Name is AllUsers or AuthenticatedUsers;
 
     /// <param name="user">Null if the request is anonymous.</param>
-    public static bool Allows(IEnumerable<Pair> grants, string? user, string permission, bool ignorePublic) => grants.Any(grant =>
-        (grant.Value == permission || grant.Value == FullControl)
-        && (grant.Name == user || (!ignorePublic && (grant.Name == AllUsers || (grant.Name == AuthenticatedUsers && user is not null)))));
+    public static bool Allows(IEnumerable<Pair> grants, string? user, string permission, bool ignorePublic) =>
+        grants.Any(grant =>
+            (grant.Value == permission || grant.Value == FullControl)
+            && (
+                grant.Name == user
+                || (!ignorePublic && (grant.Name == AllUsers || (grant.Name == AuthenticatedUsers && user is not null)))
+            )
+        );
 
     public static List<Pair> CreatePrivate(string owner) => [Grant(owner, FullControl)];
 
@@ -37,12 +43,16 @@ internal static class AccessControlList
         List<Pair> grants =
         [
             .. from permission in Permissions
-               from grantee in request[$"x-amz-grant-{permission.Replace('_', '-').ToLowerInvariant()}"]?.Split(',') ?? []
-               let field = grantee.Split('=', 2, StringSplitOptions.TrimEntries)
-               select Grant(ParseGrantee(field[0].ToLowerInvariant(), field[^1].Trim('"')), permission),
+            from grantee in request[$"x-amz-grant-{permission.Replace('_', '-').ToLowerInvariant()}"]?.Split(',') ?? []
+            let field = grantee.Split('=', 2, StringSplitOptions.TrimEntries)
+            select Grant(ParseGrantee(field[0].ToLowerInvariant(), field[^1].Trim('"')), permission),
         ];
         Require(grants.Count <= MaxGrants, MalformedACLError, $"An ACL can have {MaxGrants} grants.");
-        Require(grants.Count == 0 || request["x-amz-acl"] is null, InvalidRequest, "A canned ACL cannot be combined with grants.");
+        Require(
+            grants.Count == 0 || request["x-amz-acl"] is null,
+            InvalidRequest,
+            "A canned ACL cannot be combined with grants."
+        );
         Pair own = Grant(owner, FullControl);
         return request["x-amz-acl"] switch
         {
@@ -59,36 +69,66 @@ internal static class AccessControlList
 
     public static List<Pair> FromXml(XElement policy, string owner)
     {
-        Require((policy.Find("Owner").FindText("ID") ?? owner) == owner, AccessDenied, "An ACL cannot change the owner.");
+        Require(
+            (policy.Find("Owner").FindText("ID") ?? owner) == owner,
+            AccessDenied,
+            "An ACL cannot change the owner."
+        );
         List<Pair> grants =
         [
-            .. from grant in policy.Allow("Owner", "AccessControlList").Find("AccessControlList")?.Allow("Grant").Elements() ?? []
-               let field = grant.Get("Grantee").Elements().FirstOrDefault(static e => e.Name != "DisplayName" && e.Value.Length > 0)
-               select Grant(
-                   ParseGrantee(field?.Name.LocalName.ToLowerInvariant(), field?.Value ?? ""), grant.GetChoice("Permission", Permissions)),
+            .. from grant in policy
+                .Allow("Owner", "AccessControlList")
+                .Find("AccessControlList")
+                ?.Allow("Grant")
+                .Elements()
+                ?? []
+            let field = grant
+                .Get("Grantee")
+                .Elements()
+                .FirstOrDefault(static e => e.Name != "DisplayName" && e.Value.Length > 0)
+            select Grant(
+                ParseGrantee(field?.Name.LocalName.ToLowerInvariant(), field?.Value ?? ""),
+                grant.GetChoice("Permission", Permissions)
+            ),
         ];
         Require(grants.Count <= MaxGrants, MalformedACLError, $"An ACL can have {MaxGrants} grants.");
         return grants;
     }
 
     /// <param name="describe">Returns the ID and the display name of a user.</param>
-    public static XElement ToXml(string owner, IEnumerable<Pair> grants, Func<string, XElement[]> describe) => Element(
-        "AccessControlPolicy", Element("Owner", describe(owner)),
-        Element("AccessControlList", grants.OrderBy(static grant => !grant.IsGroup()).Select(grant => Element(
-            "Grant",
+    public static XElement ToXml(string owner, IEnumerable<Pair> grants, Func<string, XElement[]> describe) =>
+        Element(
+            "AccessControlPolicy",
+            Element("Owner", describe(owner)),
             Element(
-                "Grantee", new XAttribute("type", grant.IsGroup() ? "Group" : "CanonicalUser"),
-                grant.IsGroup() ? Element("URI", grant.Name) : describe(grant.Name)),
-            Element("Permission", grant.Value)))));
+                "AccessControlList",
+                grants
+                    .OrderBy(static grant => !grant.IsGroup())
+                    .Select(grant =>
+                        Element(
+                            "Grant",
+                            Element(
+                                "Grantee",
+                                new XAttribute("type", grant.IsGroup() ? "Group" : "CanonicalUser"),
+                                grant.IsGroup() ? Element("URI", grant.Name) : describe(grant.Name)
+                            ),
+                            Element("Permission", grant.Value)
+                        )
+                    )
+            )
+        );
 
     private static Pair Grant(string grantee, string permission) => new() { Name = grantee, Value = permission };
 
-    private static string ParseGrantee(string? kind, string value) => kind switch
-    {
-        "id" when !value.Contains(':', StringComparison.Ordinal) => value,
-        "emailaddress" => EmailPrefix + value,
-        "uri" when value is AllUsers or AuthenticatedUsers => value,
-        _ => throw new S3Exception(
-            InvalidArgument, "A grantee must be a user's ID or email address, or the group of all or of authenticated users."),
-    };
+    private static string ParseGrantee(string? kind, string value) =>
+        kind switch
+        {
+            "id" when !value.Contains(':', StringComparison.Ordinal) => value,
+            "emailaddress" => EmailPrefix + value,
+            "uri" when value is AllUsers or AuthenticatedUsers => value,
+            _ => throw new S3Exception(
+                InvalidArgument,
+                "A grantee must be a user's ID or email address, or the group of all or of authenticated users."
+            ),
+        };
 }

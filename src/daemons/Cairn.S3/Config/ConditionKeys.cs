@@ -2,10 +2,10 @@ namespace Cairn.S3.Config;
 
 /// <summary>The condition keys that a policy can use, and the actions that have them.</summary>
 /// <remarks>
-/// A caller can add any parameter or header to any request. Such a value must count only for the actions that it affects, or the caller
-/// could satisfy an Allow, or escape a Deny, at no cost. For all other actions the key is absent.
-/// Source: Service Authorization Reference, "Actions, resources, and condition keys for Amazon S3". Cairn also has keys for the other
-/// x-amz-* headers, and a prefix and a delimiter for listings of uploads.
+/// A caller can add any parameter or header to any request. Such a value must count only for the actions that it
+/// affects, or the caller could satisfy an Allow, or escape a Deny, at no cost. For all other actions the key is
+/// absent. Source: Service Authorization Reference, "Actions, resources, and condition keys for Amazon S3". Cairn also
+/// has keys for the other x-amz-* headers, and a prefix and a delimiter for listings of uploads.
 /// </remarks>
 internal static class ConditionKeys
 {
@@ -14,7 +14,14 @@ internal static class ConditionKeys
     private static readonly string[] AnyAction = ["*"];
     private static readonly string[] Listings = ["ListBucket", "ListBucketVersions", "ListBucketMultipartUploads"];
     private static readonly string[] Reads = ["GetObject", "GetObjectVersion"];
-    private static readonly string[] AclWrites = ["PutObject", "PutObjectAcl", "PutObjectVersionAcl", "PutBucketAcl", "CreateBucket"];
+    private static readonly string[] AclWrites =
+    [
+        "PutObject",
+        "PutObjectAcl",
+        "PutObjectVersionAcl",
+        "PutBucketAcl",
+        "CreateBucket",
+    ];
     private static readonly string[] Deletions = ["DeleteObject", "DeleteObjectVersion"];
     private static readonly string[] RetentionWrites = ["PutObjectRetention", "BypassGovernanceRetention"];
 
@@ -39,13 +46,11 @@ internal static class ConditionKeys
         ("s3:x-amz-signature", AnyAction),
         ("s3:x-amz-signedheaders", AnyAction),
         ("s3:x-amz-user-agent", AnyAction),
-
         // Each operation supplies these itself, and only if it uses them.
         ("s3:ExistingObjectTag/*", AnyAction),
         ("s3:RequestObjectTag/*", AnyAction),
         ("s3:RequestObjectTagKeys", AnyAction),
         ("s3:VersionId", AnyAction),
-
         // These come from the parameters and headers of particular operations.
         ("s3:prefix", Listings),
         ("s3:delimiter", Listings),
@@ -64,10 +69,14 @@ internal static class ConditionKeys
         (CopySource, ["PutObject", .. Reads, "GetObjectTagging", "GetObjectVersionTagging"]),
         ("s3:x-amz-copy-source-if-*", ["PutObject", .. Reads]),
         ("s3:x-amz-copy-source-server-side-encryption-customer-*", ["PutObject", .. Reads]),
-        ("s3:x-amz-server-side-encryption-customer-*", ["PutObject", .. Reads, "GetObjectAttributes", "GetObjectVersionAttributes"]),
+        (
+            "s3:x-amz-server-side-encryption-customer-*",
+            ["PutObject", .. Reads, "GetObjectAttributes", "GetObjectVersionAttributes"]
+        ),
         ("s3:x-amz-*", ["PutObject"]),
     ];
 
     /// <returns>The actions that have the key, where "*" stands for all, or null if the key is not supported.</returns>
-    public static string[]? FindActions(string key) => Array.Find(Table, row => IsLike(key, row.Pattern, ignoreCase: true)).Actions;
+    public static string[]? FindActions(string key) =>
+        Array.Find(Table, row => IsLike(key, row.Pattern, ignoreCase: true)).Actions;
 }

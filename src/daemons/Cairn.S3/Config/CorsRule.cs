@@ -1,7 +1,13 @@
 namespace Cairn.S3.Config;
 
 /// <summary>A rule for cross-origin requests.</summary>
-internal sealed record CorsRule(string[] Origins, string[] Methods, string[] Headers, string[] Exposed, long? MaxAgeSeconds)
+internal sealed record CorsRule(
+    string[] Origins,
+    string[] Methods,
+    string[] Headers,
+    string[] Exposed,
+    long? MaxAgeSeconds
+)
 {
     public static CorsRule[] ParseAll(XElement configuration)
     {
@@ -10,7 +16,8 @@ internal sealed record CorsRule(string[] Origins, string[] Methods, string[] Hea
         return rules;
     }
 
-    public bool Matches(string origin, string method, string[] headers) => Methods.Contains(method)
+    public bool Matches(string origin, string method, string[] headers) =>
+        Methods.Contains(method)
         && Origins.Any(pattern => IsLike(origin, pattern))
         && headers.All(header => Headers.Any(pattern => IsLike(header, pattern, ignoreCase: true)));
 
@@ -19,16 +26,31 @@ internal sealed record CorsRule(string[] Origins, string[] Methods, string[] Hea
         string[] GetAll(string name) => [.. xml.Elements(name).Select(static e => e.Value)];
         xml.Allow("ID", "AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader", "MaxAgeSeconds");
         CorsRule rule = new(
-            GetAll("AllowedOrigin"), GetAll("AllowedMethod"), GetAll("AllowedHeader"), GetAll("ExposeHeader"),
-            xml.FindNumber("MaxAgeSeconds"));
-        Require(rule.Origins.Length > 0 && rule.Methods.Length > 0, MalformedXML, "A CORS rule needs an origin and a method.");
+            GetAll("AllowedOrigin"),
+            GetAll("AllowedMethod"),
+            GetAll("AllowedHeader"),
+            GetAll("ExposeHeader"),
+            xml.FindNumber("MaxAgeSeconds")
+        );
         Require(
-            rule.Methods.All(static m => m is "GET" or "PUT" or "POST" or "DELETE" or "HEAD"), InvalidRequest,
-            "A CORS rule has an invalid method.");
+            rule.Origins.Length > 0 && rule.Methods.Length > 0,
+            MalformedXML,
+            "A CORS rule needs an origin and a method."
+        );
         Require(
-            rule.Origins.Concat(rule.Headers).Concat(rule.Exposed)
-                .All(static text => text.Length <= 512 && text.Count('*') <= 1 && text.All(static c => c is > ' ' and <= '~')),
-            InvalidRequest, "An origin or a header in a CORS rule has up to 512 printable characters, and at most one wildcard.");
+            rule.Methods.All(static m => m is "GET" or "PUT" or "POST" or "DELETE" or "HEAD"),
+            InvalidRequest,
+            "A CORS rule has an invalid method."
+        );
+        Require(
+            rule.Origins.Concat(rule.Headers)
+                .Concat(rule.Exposed)
+                .All(static text =>
+                    text.Length <= 512 && text.Count('*') <= 1 && text.All(static c => c is > ' ' and <= '~')
+                ),
+            InvalidRequest,
+            "An origin or a header in a CORS rule has up to 512 printable characters, and at most one wildcard."
+        );
         return rule;
     }
 }

@@ -2,7 +2,9 @@ using System.Threading.RateLimiting;
 
 namespace Cairn.S3.Hosting;
 
-/// <summary>Admits the listings and large documents, each of which can take 10 MB. No user can take all places.</summary>
+/// <summary>
+/// Admits the listings and large documents, each of which can take 10 MB. No user can take all places.
+/// </summary>
 internal sealed class LargeRequestLimiter : IDisposable
 {
     private readonly PartitionedRateLimiter<string> _perUser = Create(static user => user, 8);
@@ -20,6 +22,9 @@ internal sealed class LargeRequestLimiter : IDisposable
     public void Dispose() => Array.ForEach([_both, _perUser, _total], static limiter => limiter.Dispose());
 
     private static PartitionedRateLimiter<string> Create(Func<string, string> getPartition, int limit) =>
-        PartitionedRateLimiter.Create<string, string>(user => RateLimitPartition.GetConcurrencyLimiter(
-            getPartition(user), _ => new() { PermitLimit = limit, QueueLimit = 512 }));
+        PartitionedRateLimiter.Create<string, string>(user =>
+            RateLimitPartition.GetConcurrencyLimiter(getPartition(user), _ =>
+                new() { PermitLimit = limit, QueueLimit = 512 }
+            )
+        );
 }

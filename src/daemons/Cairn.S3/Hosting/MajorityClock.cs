@@ -1,8 +1,8 @@
 namespace Cairn.S3.Hosting;
 
 /// <summary>
-/// The time on which most monitors and this host agree. Retention and expiry depend on it, and neither can be undone, so one wrong clock
-/// must not matter. Between updates, it follows the monotonic clock.
+/// The time on which most monitors and this host agree. Retention and expiry depend on it, and neither can be undone,
+/// so one wrong clock must not matter. Between updates, it follows the monotonic clock.
 /// </summary>
 internal sealed class MajorityClock(TimeProvider time)
 {
@@ -16,8 +16,10 @@ internal sealed class MajorityClock(TimeProvider time)
 
     public long NowMs => Volatile.Read(ref _offsetMs) + ElapsedMs;
 
-    public string? Problem => Math.Abs(HostMs - NowMs) <= 60_000 ? null
-        : $"the host's clock shows {FormatIsoTime(HostMs)}, but the cluster's time is {FormatIsoTime(NowMs)}; check its time service";
+    public string? Problem =>
+        Math.Abs(HostMs - NowMs) <= 60_000
+            ? null
+            : $"the host's clock shows {FormatIsoTime(HostMs)}, but the cluster's time is {FormatIsoTime(NowMs)}; check its time service";
 
     private long HostMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 

@@ -13,10 +13,13 @@ internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interva
 
     private readonly ConcurrentDictionary<string, (long Timestamp, string Reason)> _problems = new();
 
-    /// <summary>Ignores outages, which the monitors report themselves, and work on what has just been removed.</summary>
+    /// <summary>
+    /// Ignores outages, which the monitors report themselves, and work on what has just been removed.
+    /// </summary>
     public void Add(string what, Exception failure)
     {
-        bool isHarmless = failure is S3Exception { HttpStatus: 404 }
+        bool isHarmless =
+            failure is S3Exception { HttpStatus: 404 }
             || (failure is not NoSpaceException and CairnException cause && (cause.IsTransient || cause.MayBeApplied));
         if (!isHarmless && (_problems.Count < MaxProblems || _problems.ContainsKey(what)))
         {
@@ -24,20 +27,32 @@ internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interva
         }
     }
 
-    /// <param name="check">Refreshes the gateway's view of the monitors, and returns its lasting problems or nulls.</param>
+    /// <param name="check">
+    /// Refreshes the gateway's view of the monitors, and returns its lasting problems or nulls.
+    /// </param>
     public async Task RunAsync(Func<CairnAdmin, Task<string?[]>> check, CancellationToken stopping)
     {
         using PeriodicTimer timer = new(TimeSpan.FromSeconds(Math.Min(interval.TotalSeconds, 20)), time);
         TimeSpan lifetime = TimeSpan.FromSeconds(Math.Max(2 * interval.TotalSeconds, 5));
-        for (bool wasHealthy = true; await timer.WaitForNextTickAsync(stopping);)
+        for (bool wasHealthy = true; await timer.WaitForNextTickAsync(stopping); )
         {
-            _problems.Where(p => time.GetElapsedTime(p.Value.Timestamp) > lifetime).ToList().ForEach(p => _problems.TryRemove(p));
+            _problems
+                .Where(p => time.GetElapsedTime(p.Value.Timestamp) > lifetime)
+                .ToList()
+                .ForEach(p => _problems.TryRemove(p));
             try
             {
                 await using CairnAdmin admin = connect();
                 string[] problems =
-                    [.. (await check(admin)).OfType<string>(), .. _problems.Select(static p => $"cannot {p.Key}: {p.Value.Reason}")];
-                await (wasHealthy && problems.Length == 0 ? Task.CompletedTask : admin.Cluster.ReportProblemsAsync(problems, stopping));
+                [
+                    .. (await check(admin)).OfType<string>(),
+                    .. _problems.Select(static p => $"cannot {p.Key}: {p.Value.Reason}"),
+                ];
+                await (
+                    wasHealthy && problems.Length == 0
+                        ? Task.CompletedTask
+                        : admin.Cluster.ReportProblemsAsync(problems, stopping)
+                );
                 wasHealthy = problems.Length == 0;
             }
             catch (CairnException e) when (!stopping.IsCancellationRequested)

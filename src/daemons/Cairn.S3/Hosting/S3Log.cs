@@ -9,11 +9,23 @@ internal static partial class S3Log
     public static partial void Listening(this ILogger logger, string url);
 
     [LoggerMessage(
-        7002, LogLevel.Information,
-        "{Client} {User} {Operation} {Path} {Status} {Error} in={Received} out={Sent} ms={ElapsedMs:0.0} id={Id}")]
+        7002,
+        LogLevel.Information,
+        "{Client} {User} {Operation} {Path} {Status} {Error} in={Received} out={Sent} ms={ElapsedMs:0.0} id={Id}"
+    )]
     public static partial void Access(
-        this ILogger logger, string? client, string user, string operation, string path, int status, string error, long received, long sent,
-        double elapsedMs, string id);
+        this ILogger logger,
+        string? client,
+        string user,
+        string operation,
+        string path,
+        int status,
+        string error,
+        long received,
+        long sent,
+        double elapsedMs,
+        string id
+    );
 
     [LoggerMessage(7003, LogLevel.Error, "request {Id} failed: {Reason}")]
     public static partial void RequestFailed(this ILogger logger, string id, string reason);
@@ -21,6 +33,10 @@ internal static partial class S3Log
     [LoggerMessage(7004, LogLevel.Warning, "cannot {What}: {Reason}; it will be retried")]
     public static partial void Deferred(this ILogger logger, string what, string reason);
 
-    [LoggerMessage(7006, LogLevel.Information, "the lifecycle rules of bucket {Bucket} removed {Count} versions and uploads")]
+    [LoggerMessage(
+        7006,
+        LogLevel.Information,
+        "the lifecycle rules of bucket {Bucket} removed {Count} versions and uploads"
+    )]
     public static partial void Expired(this ILogger logger, string bucket, long count);
 }

@@ -5,8 +5,8 @@ using System.Text;
 namespace Cairn.S3.Protocol;
 
 /// <summary>
-/// Decodes a body in the aws-chunked encoding. It returns data before the chunk's signature has been verified, so that a chunk of any size
-/// needs no buffer. Nothing may be committed until <see cref="Finish"/> has succeeded.
+/// Decodes a body in the aws-chunked encoding. It returns data before the chunk's signature has been verified, so that
+/// a chunk of any size needs no buffer. Nothing may be committed until <see cref="Finish"/> has succeeded.
 /// </summary>
 /// <param name="signer">Null if the chunks are not signed.</param>
 /// <param name="trailer">The name of the trailing header, if one was announced.</param>
@@ -16,7 +16,9 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
     private const string TrailerSignature = "x-amz-trailer-signature";
     private const int MaxTextLength = 1024;
 
-    private readonly IncrementalHash? _hash = signer is null ? null : IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+    private readonly IncrementalHash? _hash = signer is null
+        ? null
+        : IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
     private readonly StringBuilder _text = new();
     private State _state;
     private long _remaining;
@@ -33,22 +35,32 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
     /// <summary>Decodes until the input is used up or the output is full.</summary>
     public (int Consumed, int Written) Decode(ReadOnlySpan<byte> input, Span<byte> output)
     {
-        int consumed = 0, written = 0;
+        int consumed = 0,
+            written = 0;
         while (consumed < input.Length && (_state != State.Data || written < output.Length))
         {
             if (_state == State.Data)
             {
-                ReadOnlySpan<byte> data =
-                    input.Slice(consumed, (int)Math.Min(_remaining, Math.Min(input.Length - consumed, output.Length - written)));
+                ReadOnlySpan<byte> data = input.Slice(
+                    consumed,
+                    (int)Math.Min(_remaining, Math.Min(input.Length - consumed, output.Length - written))
+                );
                 data.CopyTo(output[written..]);
                 _hash?.AppendData(data);
-                (consumed, written, _remaining) = (consumed + data.Length, written + data.Length, _remaining - data.Length);
+                (consumed, written, _remaining) = (
+                    consumed + data.Length,
+                    written + data.Length,
+                    _remaining - data.Length
+                );
                 _state = _remaining == 0 ? State.EndOfData : _state;
                 continue;
             }
 
-            Require(_text.Append((char)input[consumed++]).Length <= MaxTextLength, InvalidRequest,
-                "A chunk header or the trailer is too long.");
+            Require(
+                _text.Append((char)input[consumed++]).Length <= MaxTextLength,
+                InvalidRequest,
+                "A chunk header or the trailer is too long."
+            );
             if (_state != State.Trailer && _text[^1] == '\n')
             {
                 AcceptLine(_text.ToString());
@@ -68,14 +80,20 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
         // Clients disagree about the line ends, and about empty lines between the fields.
         string[][] fields =
         [
-            .. _text.ToString().Split('\n', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
+            .. _text
+                .ToString()
+                .Split('\n', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
                 .Select(static line => line.Split(':', 2, StringSplitOptions.TrimEntries)),
         ];
-        string[] expected = trailer is null ? [] : signer is null ? [trailer] : [trailer, TrailerSignature];
+        string[] expected =
+            trailer is null ? []
+            : signer is null ? [trailer]
+            : [trailer, TrailerSignature];
         Require(
             fields.Select(static field => field.Length == 2 ? field[0].ToLowerInvariant() : "").SequenceEqual(expected),
             MalformedTrailerError,
-            "The trailer is not the one that x-amz-trailer announced.");
+            "The trailer is not the one that x-amz-trailer announced."
+        );
         if (expected.Length == 2)
         {
             signer!.VerifyTrailer($"{trailer}:{fields[0][1]}\n", fields[1][1]);
@@ -93,9 +111,16 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
             string[] fields = line.EndsWith("\r\n", StringComparison.Ordinal) ? line[..^2].Split(SignatureField) : [];
             Require(
                 fields.Length == (signer is null ? 1 : 2)
-                && long.TryParse(fields[0], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out _remaining)
-                && _remaining >= 0,
-                InvalidRequest, "A chunk header is invalid.");
+                    && long.TryParse(
+                        fields[0],
+                        NumberStyles.AllowHexSpecifier,
+                        CultureInfo.InvariantCulture,
+                        out _remaining
+                    )
+                    && _remaining >= 0,
+                InvalidRequest,
+                "A chunk header is invalid."
+            );
             (_signature, _state) = (fields[^1], _remaining > 0 ? State.Data : State.Trailer);
         }
         else

@@ -2,11 +2,17 @@ namespace Cairn.S3.Protocol;
 
 /// <summary>The conditional headers of a request.</summary>
 /// <remarks>
-/// Source: RFC 9110, section 13, and Amazon S3 User Guide, "Add preconditions to S3 operations with conditional requests".
+/// Source: RFC 9110, section 13, and Amazon S3 User Guide, "Add preconditions to S3 operations with conditional
+/// requests".
 /// </remarks>
 internal sealed record Preconditions(
-    string? IfMatch = null, string? IfNoneMatch = null, long? ModifiedSince = null, long? UnmodifiedSince = null, long? ModifiedAt = null,
-    long? Size = null)
+    string? IfMatch = null,
+    string? IfNoneMatch = null,
+    long? ModifiedSince = null,
+    long? UnmodifiedSince = null,
+    long? ModifiedAt = null,
+    long? Size = null
+)
 {
     public static readonly Preconditions None = new();
 
@@ -14,12 +20,24 @@ internal sealed record Preconditions(
     public static Preconditions Parse(S3Request request, string prefix = "")
     {
         // HTTP lets a read ignore an invalid date. A write must not.
-        long? GetTime(string name) => request[name] is not { } text ? null : TryParseHttpTime(text) ?? TryParseIsoTime(text)
-            ?? (request.Method is "GET" or "HEAD" ? null : throw new S3Exception(InvalidArgument, $"The date in {name} is invalid."));
+        long? GetTime(string name) =>
+            request[name] is not { } text
+                ? null
+                : TryParseHttpTime(text)
+                    ?? TryParseIsoTime(text)
+                    ?? (
+                        request.Method is "GET" or "HEAD"
+                            ? null
+                            : throw new S3Exception(InvalidArgument, $"The date in {name} is invalid.")
+                    );
         return new(
-            request[$"{prefix}if-match"], request[$"{prefix}if-none-match"], GetTime($"{prefix}if-modified-since"),
-            GetTime($"{prefix}if-unmodified-since"), prefix == "" ? GetTime("x-amz-if-match-last-modified-time") : null,
-            prefix == "" ? S3Request.ParseCount("x-amz-if-match-size", request["x-amz-if-match-size"]) : null);
+            request[$"{prefix}if-match"],
+            request[$"{prefix}if-none-match"],
+            GetTime($"{prefix}if-modified-since"),
+            GetTime($"{prefix}if-unmodified-since"),
+            prefix == "" ? GetTime("x-amz-if-match-last-modified-time") : null,
+            prefix == "" ? S3Request.ParseCount("x-amz-if-match-size", request["x-amz-if-match-size"]) : null
+        );
     }
 
     /// <summary>Parses a Range header.</summary>
@@ -32,7 +50,8 @@ internal sealed record Preconditions(
         }
 
         (long? first, long? last) = (TryParseNumber(from), TryParseNumber(to));
-        (long Start, long End)? range = from == "" && last is { } suffix ? (Math.Max(0, size - suffix), size)
+        (long Start, long End)? range =
+            from == "" && last is { } suffix ? (Math.Max(0, size - suffix), size)
             : first is { } start && (to == "" || last >= start) ? (start, Math.Min(last ?? size, size - 1) + 1)
             : null;
         Require(range is not var (begin, end) || begin < end, InvalidRange, "The range is not satisfiable.");
@@ -64,8 +83,13 @@ internal sealed record Preconditions(
         }
     }
 
-    private static void Check(bool holds) => Require(holds, PreconditionFailed, "At least one of the preconditions did not hold.");
+    private static void Check(bool holds) =>
+        Require(holds, PreconditionFailed, "At least one of the preconditions did not hold.");
 
-    private static bool Matches(string list, ObjectRecord version) => list.Split(',', StringSplitOptions.TrimEntries)
-        .Any(tag => tag == "*" || (!version.IsDeleteMarker && (tag.HasPrefix("W/") ? tag[2..] : tag).Trim('"') == version.Etag));
+    private static bool Matches(string list, ObjectRecord version) =>
+        list.Split(',', StringSplitOptions.TrimEntries)
+            .Any(tag =>
+                tag == "*"
+                || (!version.IsDeleteMarker && (tag.HasPrefix("W/") ? tag[2..] : tag).Trim('"') == version.Etag)
+            );
 }

@@ -10,20 +10,30 @@ internal abstract class RequestSignature(string accessKey)
 
     public string AccessKey => accessKey;
 
-    /// <summary>The x-amz-* fields that this signature consists of, by condition key. A request may carry others, unverified.</summary>
+    /// <summary>
+    /// The x-amz-* fields that this signature consists of, by condition key. A request may carry others, unverified.
+    /// </summary>
     public Dictionary<string, string> PolicyValues { get; } = [];
 
     /// <summary>Parses the signature, and checks everything that does not need the secret key.</summary>
     /// <returns>Null if the request is anonymous.</returns>
     public static RequestSignature? Parse(S3Request request, long nowMs) =>
-        (request["authorization"], request.Query.ContainsKey("X-Amz-Algorithm"), request.Query.ContainsKey("AWSAccessKeyId")) switch
+        (
+            request["authorization"],
+            request.Query.ContainsKey("X-Amz-Algorithm"),
+            request.Query.ContainsKey("AWSAccessKeyId")
+        ) switch
         {
             (null, false, false) => null,
             (null, true, false) => SignatureV4.FromQuery(request, nowMs),
             (null, false, true) => SignatureV2.FromQuery(request, nowMs),
-            ({ } header, false, false) => header.HasPrefix($"{SignatureV4.Algorithm} ") ? SignatureV4.FromHeader(request, header, nowMs)
-                : header.HasPrefix("AWS ") ? SignatureV2.FromHeader(request, header, nowMs)
-                : throw new S3Exception(header.Length == 0 ? AccessDenied : InvalidArgument, "The authorization type is not supported."),
+            ({ } header, false, false) => header.HasPrefix($"{SignatureV4.Algorithm} ")
+                ? SignatureV4.FromHeader(request, header, nowMs)
+            : header.HasPrefix("AWS ") ? SignatureV2.FromHeader(request, header, nowMs)
+            : throw new S3Exception(
+                header.Length == 0 ? AccessDenied : InvalidArgument,
+                "The authorization type is not supported."
+            ),
             _ => throw new S3Exception(InvalidArgument, "A request can have only one signature."),
         };
 
@@ -35,14 +45,20 @@ internal abstract class RequestSignature(string accessKey)
         CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(expected), Encoding.UTF8.GetBytes(actual));
 
     public static void RequireMatch(bool isMatch) =>
-        Require(isMatch, SignatureDoesNotMatch, "The signature does not match. Check the secret key and the signing method.");
+        Require(
+            isMatch,
+            SignatureDoesNotMatch,
+            "The signature does not match. Check the secret key and the signing method."
+        );
 
     protected static long CheckTime(long? timeMs, long nowMs)
     {
         Require(timeMs >= 0, AccessDenied, "A signed request needs a valid Date or x-amz-date header.");
         Require(
-            Math.Abs(timeMs.Value - nowMs) <= MaxSkewMs, RequestTimeTooSkewed,
-            $"The time of the request differs by more than 15 minutes from the server's, which is {FormatIsoTime(nowMs)}.");
+            Math.Abs(timeMs.Value - nowMs) <= MaxSkewMs,
+            RequestTimeTooSkewed,
+            $"The time of the request differs by more than 15 minutes from the server's, which is {FormatIsoTime(nowMs)}."
+        );
         return timeMs.Value;
     }
 }

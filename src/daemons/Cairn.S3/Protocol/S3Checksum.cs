@@ -15,9 +15,22 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
     public const string HeaderPrefix = "x-amz-checksum-";
 
     public static readonly string[] Algorithms =
-        ["CRC32", "CRC32C", Default, "MD5", "SHA1", "SHA256", "SHA512", "XXHASH3", "XXHASH64", "XXHASH128"];
+    [
+        "CRC32",
+        "CRC32C",
+        Default,
+        "MD5",
+        "SHA1",
+        "SHA256",
+        "SHA512",
+        "XXHASH3",
+        "XXHASH64",
+        "XXHASH128",
+    ];
 
-    private readonly IncrementalHash? _secure = algorithm is ['M' or 'S', ..] ? IncrementalHash.CreateHash(new(algorithm)) : null;
+    private readonly IncrementalHash? _secure = algorithm is ['M' or 'S', ..]
+        ? IncrementalHash.CreateHash(new(algorithm))
+        : null;
 
     private readonly NonCryptographicHashAlgorithm? _fast = algorithm switch
     {
@@ -37,14 +50,21 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
     public static string GetHeader(string algorithm) => HeaderPrefix + algorithm.ToLowerInvariant();
 
     /// <returns>Null if the name is.</returns>
-    public static string? ParseAlgorithm(string? name) => name is null ? null
-        : Array.Find(Algorithms, known => known.Equals(name, StringComparison.OrdinalIgnoreCase))
-        ?? throw new S3Exception(InvalidRequest, $"The checksum algorithm must be one of {string.Join(", ", Algorithms)}.");
+    public static string? ParseAlgorithm(string? name) =>
+        name is null
+            ? null
+            : Array.Find(Algorithms, known => known.Equals(name, StringComparison.OrdinalIgnoreCase))
+                ?? throw new S3Exception(
+                    InvalidRequest,
+                    $"The checksum algorithm must be one of {string.Join(", ", Algorithms)}."
+                );
 
     /// <summary>Finds the checksum in the headers.</summary>
     public static (string? Algorithm, string? Value) FindHeader(S3Request request) =>
-        request.Headers.Where(
-            static h => h.Key.HasPrefix(HeaderPrefix) && h.Key[HeaderPrefix.Length..] is not ("algorithm" or "mode" or "type"))
+        request
+            .Headers.Where(static h =>
+                h.Key.HasPrefix(HeaderPrefix) && h.Key[HeaderPrefix.Length..] is not ("algorithm" or "mode" or "type")
+            )
             .ToArray() switch
         {
             [] => default,
@@ -53,8 +73,8 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
         };
 
     /// <summary>
-    /// Whether an SDK has computed the checksum in a presigned URL without having the body. The AWS SDK for JavaScript does that by
-    /// default, and the result is the checksum of an empty body.
+    /// Whether an SDK has computed the checksum in a presigned URL without having the body. The AWS SDK for JavaScript
+    /// does that by default, and the result is the checksum of an empty body.
     /// </summary>
     public static bool HasPlaceholder(S3Request request, string algorithm)
     {
@@ -76,13 +96,23 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
         foreach (Blob part in parts)
         {
             composite.Append(part.Checksum.Span);
-            crc = isComposite ? 0 : Shift(algorithm, bits, crc, part.Size)
-                ^ (bits == 32 ? BinaryPrimitives.ReadUInt32BigEndian(part.Checksum.Span)
-                    : BinaryPrimitives.ReadUInt64BigEndian(part.Checksum.Span));
+            crc = isComposite
+                ? 0
+                : Shift(algorithm, bits, crc, part.Size)
+                    ^ (
+                        bits == 32
+                            ? BinaryPrimitives.ReadUInt32BigEndian(part.Checksum.Span)
+                            : BinaryPrimitives.ReadUInt64BigEndian(part.Checksum.Span)
+                    );
         }
 
         byte[] value = isComposite ? composite.Finish() : ToBytes(crc, bits);
-        return new() { Algorithm = algorithm, IsComposite = isComposite, Value = ByteString.CopyFrom(value) };
+        return new()
+        {
+            Algorithm = algorithm,
+            IsComposite = isComposite,
+            Value = ByteString.CopyFrom(value),
+        };
     }
 
     public void Append(ReadOnlySpan<byte> data)
@@ -91,12 +121,13 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
         _fast?.Append(data);
     }
 
-    public byte[] Finish() => _fast switch
-    {
-        Crc32 crc => ToBytes(crc.GetCurrentHashAsUInt32(), 32),
-        Crc64 crc => ToBytes(crc.GetCurrentHashAsUInt64(), 64),
-        _ => _fast?.GetCurrentHash() ?? _secure!.GetHashAndReset(),
-    };
+    public byte[] Finish() =>
+        _fast switch
+        {
+            Crc32 crc => ToBytes(crc.GetCurrentHashAsUInt32(), 32),
+            Crc64 crc => ToBytes(crc.GetCurrentHashAsUInt64(), 64),
+            _ => _fast?.GetCurrentHash() ?? _secure!.GetHashAndReset(),
+        };
 
     public void Dispose() => _secure?.Dispose();
 
@@ -108,11 +139,17 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
     }
 
     /// <summary>
-    /// Multiplies a CRC by x^(8 * length) modulo the reflected polynomial, which is the effect of appending that much data.
+    /// Multiplies a CRC by x^(8 * length) modulo the reflected polynomial, which is the effect of appending that much
+    /// data.
     /// </summary>
     private static ulong Shift(string algorithm, int bits, ulong crc, long length)
     {
-        ulong polynomial = algorithm switch { "CRC32" => 0xEDB88320, "CRC32C" => 0x82F63B78, _ => 0x9A6C9329AC4BC9B5 };
+        ulong polynomial = algorithm switch
+        {
+            "CRC32" => 0xEDB88320,
+            "CRC32C" => 0x82F63B78,
+            _ => 0x9A6C9329AC4BC9B5,
+        };
         ulong one = 1UL << (bits - 1);
         for (ulong power = one >> 8; length > 0; length >>= 1, power = Multiply(power, power))
         {

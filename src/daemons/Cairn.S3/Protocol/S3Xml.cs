@@ -18,11 +18,18 @@ internal static class S3Xml
     private const int MaxElements = 60_000;
 
     // Keys can contain control characters, which only XML 1.1 allows. S3 writes them as character references.
-    private static readonly XmlReaderSettings ReaderSettings = new() { DtdProcessing = DtdProcessing.Prohibit, CheckCharacters = false };
+    private static readonly XmlReaderSettings ReaderSettings = new()
+    {
+        DtdProcessing = DtdProcessing.Prohibit,
+        CheckCharacters = false,
+    };
 
     private static readonly XmlWriterSettings WriterSettings = new()
     {
-        Encoding = new UTF8Encoding(false), OmitXmlDeclaration = true, CheckCharacters = false, NewLineHandling = NewLineHandling.Entitize,
+        Encoding = new UTF8Encoding(false),
+        OmitXmlDeclaration = true,
+        CheckCharacters = false,
+        NewLineHandling = NewLineHandling.Entitize,
     };
 
     /// <summary>Creates an element, or nothing if it has no value.</summary>
@@ -42,16 +49,20 @@ internal static class S3Xml
         Stack<XElement> open = new([new XElement("document")]);
         try
         {
-            using XmlReader reader =
-                XmlReader.Create(new StreamReader(new MemoryStream(document), Encoding.UTF8, false), ReaderSettings);
+            using XmlReader reader = XmlReader.Create(
+                new StreamReader(new MemoryStream(document), Encoding.UTF8, false),
+                ReaderSettings
+            );
             StringBuilder text = new();
-            for (int count = 0; reader.Read();)
+            for (int count = 0; reader.Read(); )
             {
                 if (reader.NodeType == XmlNodeType.Element)
                 {
                     Require(
-                        open.Count <= MaxDepth && ++count <= MaxElements && reader.AttributeCount <= 4, MalformedXML,
-                        "The document is too complex.");
+                        open.Count <= MaxDepth && ++count <= MaxElements && reader.AttributeCount <= 4,
+                        MalformedXML,
+                        "The document is too complex."
+                    );
                     RequireBlank(text.ToString());
                     XElement element = new(reader.LocalName);
                     open.Peek().Add(element);
@@ -60,11 +71,18 @@ internal static class S3Xml
                 }
 
                 text.Append(
-                    open.Count == 1 || reader.NodeType is XmlNodeType.Comment or XmlNodeType.ProcessingInstruction ? "" : reader.Value);
+                    open.Count == 1 || reader.NodeType is XmlNodeType.Comment or XmlNodeType.ProcessingInstruction
+                        ? ""
+                        : reader.Value
+                );
                 if (reader.IsEmptyElement || reader.NodeType == XmlNodeType.EndElement)
                 {
                     (XElement closed, string value) = (open.Pop(), text.ToString());
-                    Require(IsValidText(value), MalformedXML, $"The element {closed.Name} contains an invalid character.");
+                    Require(
+                        IsValidText(value),
+                        MalformedXML,
+                        $"The element {closed.Name} contains an invalid character."
+                    );
                     RequireBlank(closed.HasElements ? value : "");
                     closed.Add(closed.HasElements ? null : value);
                     text.Clear();
@@ -73,7 +91,10 @@ internal static class S3Xml
         }
         catch (XmlException e)
         {
-            throw new S3Exception(MalformedXML, $"The XML is not well-formed at line {e.LineNumber}, position {e.LinePosition}.");
+            throw new S3Exception(
+                MalformedXML,
+                $"The XML is not well-formed at line {e.LineNumber}, position {e.LinePosition}."
+            );
         }
 
         return open.Pop().Get(root);
@@ -100,19 +121,21 @@ internal static class S3Xml
         return element;
     }
 
-    public static XElement? Find(this XElement? element, string name) => element?.Elements(name).Take(2).ToArray() switch
-    {
-        null or [] => null,
-        [var only] => only,
-        _ => throw new S3Exception(MalformedXML, $"The element {name} is repeated."),
-    };
+    public static XElement? Find(this XElement? element, string name) =>
+        element?.Elements(name).Take(2).ToArray() switch
+        {
+            null or [] => null,
+            [var only] => only,
+            _ => throw new S3Exception(MalformedXML, $"The element {name} is repeated."),
+        };
 
     public static XElement Get(this XElement element, string name) =>
         element.Find(name) ?? throw new S3Exception(MalformedXML, $"The element {name} is missing.");
 
-    public static string? FindText(this XElement? element, string name) => element.Find(name) is { HasElements: true }
-        ? throw new S3Exception(MalformedXML, $"The element {name} must contain only text.")
-        : element.Find(name)?.Value;
+    public static string? FindText(this XElement? element, string name) =>
+        element.Find(name) is { HasElements: true }
+            ? throw new S3Exception(MalformedXML, $"The element {name} must contain only text.")
+            : element.Find(name)?.Value;
 
     public static string? FindChoice(this XElement? element, string name, params string[] choices) =>
         element.FindText(name) is var text && (text is null || choices.Contains(text))
@@ -125,14 +148,18 @@ internal static class S3Xml
     public static bool IsTrue(this XElement? element, string name) =>
         element.FindChoice(name, "true", "false", "TRUE", "FALSE", "True", "False") is "true" or "TRUE" or "True";
 
-    public static long? FindNumber(this XElement? element, string name) => element.FindText(name)?.Trim() switch
-    {
-        null => null,
-        ['-', .. var digits] when TryParseNumber(digits) is { } number => -number,
-        var text => TryParseNumber(text) ?? throw new S3Exception(MalformedXML, $"The element {name} must be an integer."),
-    };
+    public static long? FindNumber(this XElement? element, string name) =>
+        element.FindText(name)?.Trim() switch
+        {
+            null => null,
+            ['-', .. var digits] when TryParseNumber(digits) is { } number => -number,
+            var text => TryParseNumber(text)
+                ?? throw new S3Exception(MalformedXML, $"The element {name} must be an integer."),
+        };
 
-    /// <summary>Dropping the text could turn a lifecycle rule for one prefix into a rule for the entire bucket.</summary>
+    /// <summary>
+    /// Dropping the text could turn a lifecycle rule for one prefix into a rule for the entire bucket.
+    /// </summary>
     private static void RequireBlank(string text) =>
         Require(string.IsNullOrWhiteSpace(text), MalformedXML, "There is text where elements are expected.");
 

@@ -13,7 +13,13 @@ internal sealed record PlanContext(CairnAdmin Admin, ActionArguments Arguments, 
 /// <param name="Refusal">Null if it is.</param>
 internal sealed record Verdict(string? Refusal);
 
-internal sealed record ActionPreview(string Command, IReadOnlyList<string> Effects, Verdict? Verdict, string? Confirm, string? Identity);
+internal sealed record ActionPreview(
+    string Command,
+    IReadOnlyList<string> Effects,
+    Verdict? Verdict,
+    string? Confirm,
+    string? Identity
+);
 
 /// <summary>What an action would do, and the code that does it to the very things that were looked at.</summary>
 /// <param name="Run">Returns the message for the user.</param>
@@ -28,17 +34,25 @@ internal sealed record ActionPlan(Func<JobContext, Task<string>> Run, params IRe
     /// <summary>The ID behind that name. It differs if the name has been reused since the preview.</summary>
     public string? Identity { get; init; }
 
-    public static ActionPlan For(Func<CancellationToken, Task<CommandOutcome>> change, params IReadOnlyList<string> effects) =>
-        new(async job => (await change(job.Token)).Message is { Length: > 0 } message ? message : "done", effects);
+    public static ActionPlan For(
+        Func<CancellationToken, Task<CommandOutcome>> change,
+        params IReadOnlyList<string> effects
+    ) => new(async job => (await change(job.Token)).Message is { Length: > 0 } message ? message : "done", effects);
 
     /// <param name="message">What to report after the change.</param>
-    public static ActionPlan WithResult(Func<CancellationToken, Task> change, string message, params IReadOnlyList<string> effects) => new(
-        async job =>
-        {
-            await change(job.Token);
-            return message;
-        },
-        effects);
+    public static ActionPlan WithResult(
+        Func<CancellationToken, Task> change,
+        string message,
+        params IReadOnlyList<string> effects
+    ) =>
+        new(
+            async job =>
+            {
+                await change(job.Token);
+                return message;
+            },
+            effects
+        );
 
     public static implicit operator Task<ActionPlan>(ActionPlan plan) => Task.FromResult(plan);
 
@@ -46,16 +60,24 @@ internal sealed record ActionPlan(Func<JobContext, Task<string>> Run, params IRe
     {
         if (Confirm is not null && request.Confirm != Confirm)
         {
-            throw new AdminException(ErrorCode.ConfirmationRequired, $"this cannot be undone; confirm it with the name '{Confirm}'");
+            throw new AdminException(
+                ErrorCode.ConfirmationRequired,
+                $"this cannot be undone; confirm it with the name '{Confirm}'"
+            );
         }
 
         if (request.Identity is not null && request.Identity != Identity)
         {
-            throw new AdminException(ErrorCode.ConcurrentChange, "the name now refers to something else, so nothing was changed");
+            throw new AdminException(
+                ErrorCode.ConcurrentChange,
+                "the name now refers to something else, so nothing was changed"
+            );
         }
     }
 
-    /// <param name="needsAudit">Whether to log the command. That comes first, so that no change is missing from the log.</param>
+    /// <param name="needsAudit">
+    /// Whether to log the command. That comes first, so that no change is missing from the log.
+    /// </param>
     public async Task<string> RunAsync(CairnAdmin admin, string command, bool needsAudit, JobContext job)
     {
         await (needsAudit ? admin.Cluster.AuditAsync(command, job.Token) : Task.CompletedTask);
@@ -65,7 +87,8 @@ internal sealed record ActionPlan(Func<JobContext, Task<string>> Run, params IRe
         }
         catch (Exception e) when (needsAudit && !job.Token.IsCancellationRequested)
         {
-            await admin.Cluster.AuditAsync($"{command} # failed: {ApiHandler.Explain(e).Code}", job.Token)
+            await admin
+                .Cluster.AuditAsync($"{command} # failed: {ApiHandler.Explain(e).Code}", job.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }

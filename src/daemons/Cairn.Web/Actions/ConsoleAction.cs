@@ -3,14 +3,19 @@ using System.Text.Json.Serialization;
 namespace Cairn.Web.Actions;
 
 /// <summary>
-/// A change that the console offers. It is declared in the syntax of its command, from which the form, the API's description and the
-/// equivalent command line are all derived.
+/// A change that the console offers. It is declared in the syntax of its command, from which the form, the API's
+/// description and the equivalent command line are all derived.
 /// </summary>
 /// <param name="Command">The words after "cairn", such as "osd replace".</param>
-/// <param name="Plan">Looks at the cluster without changing it. It runs for the preview, and again before the action.</param>
+/// <param name="Plan">
+/// Looks at the cluster without changing it. It runs for the preview, and again before the action.
+/// </param>
 internal sealed record ConsoleAction(
-    [property: JsonIgnore] string Command, string Title, IReadOnlyList<ActionField> Fields,
-    [property: JsonIgnore] Func<PlanContext, Task<ActionPlan>> Plan)
+    [property: JsonIgnore] string Command,
+    string Title,
+    IReadOnlyList<ActionField> Fields,
+    [property: JsonIgnore] Func<PlanContext, Task<ActionPlan>> Plan
+)
 {
     public string Id => Command.Replace(' ', '-');
 
@@ -47,7 +52,12 @@ internal enum FieldKind
 /// <param name="Syntax">The name of an argument, such as "pool", or of an option, such as "--size".</param>
 /// <param name="Examples">Values to suggest.</param>
 internal sealed record ActionField(
-    [property: JsonIgnore] string Syntax, string Label, FieldKind Kind, bool IsRequired, IReadOnlyList<string> Examples)
+    [property: JsonIgnore] string Syntax,
+    string Label,
+    FieldKind Kind,
+    bool IsRequired,
+    IReadOnlyList<string> Examples
+)
 {
     public string Key => Syntax.TrimStart('-');
 
@@ -67,7 +77,7 @@ internal sealed record ActionField(
 internal static class ActionCatalog
 {
     public static IReadOnlyList<ConsoleAction> All { get; } =
-        [.. OsdActions.All, .. ClusterActions.All, .. VolumeActions.All, .. BackupActions.All, .. S3Actions.All];
+    [.. OsdActions.All, .. ClusterActions.All, .. VolumeActions.All, .. BackupActions.All, .. S3Actions.All];
 
     public static ConsoleAction? Find(string id) => All.FirstOrDefault(action => action.Id == id);
 }

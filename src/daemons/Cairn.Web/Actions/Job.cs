@@ -8,9 +8,18 @@ internal sealed record JobContext(TransferCounter Progress, CancellationToken To
 
 /// <param name="Message">The result, or empty while it is running.</param>
 /// <param name="Bytes">The data that it has processed.</param>
-internal sealed record JobInfo(string Command, DateTimeOffset Started, bool IsRunning, bool HasFailed, string Message, long Bytes);
+internal sealed record JobInfo(
+    string Command,
+    DateTimeOffset Started,
+    bool IsRunning,
+    bool HasFailed,
+    string Message,
+    long Bytes
+);
 
-/// <summary>An action that the console runs. If the console stops, that has the same effect as killing the equivalent command.</summary>
+/// <summary>
+/// An action that the console runs. If the console stops, that has the same effect as killing the equivalent command.
+/// </summary>
 internal sealed class Job
 {
     private readonly string _command;
@@ -27,7 +36,9 @@ internal sealed class Job
 
     public Task<string> Result { get; }
 
-    /// <summary>Once set, the job is hidden, because a later session may belong to another person with the same client name.</summary>
+    /// <summary>
+    /// Once set, the job is hidden, because a later session may belong to another person with the same client name.
+    /// </summary>
     public bool IsRevoked => _revoked.IsCancellationRequested;
 
     public void CancelIfRevoked() => _ = !IsRevoked && !_isAdmitted() ? _revoked.CancelAsync() : null;

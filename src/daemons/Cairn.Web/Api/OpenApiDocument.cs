@@ -8,10 +8,13 @@ using Cairn.Web.Queries;
 
 namespace Cairn.Web.Api;
 
-/// <summary>Describes the API in OpenAPI 3.1, from the tables that serve it. The front end's types are generated from this.</summary>
+/// <summary>
+/// Describes the API in OpenAPI 3.1, from the tables that serve it. The front end's types are generated from this.
+/// </summary>
 internal sealed class OpenApiDocument
 {
-    private const string Introduction = "Log in with the token of a link from 'cairn web login'. Any method other than GET needs the "
+    private const string Introduction =
+        "Log in with the token of a link from 'cairn web login'. Any method other than GET needs the "
         + $"header '{ApiHandler.CsrfHeader}: 1'. The header Cairn-Age has the age of an answer in seconds. If the answer is the last known "
         + "state, Cairn-Stale has the reason, percent-encoded.";
 
@@ -19,28 +22,52 @@ internal sealed class OpenApiDocument
 
     public static string Text => new OpenApiDocument().Build().ToJsonString(new() { WriteIndented = true });
 
-    private static JsonObject Content(JsonNode schema) => new() { ["application/json"] = new JsonObject { ["schema"] = schema } };
+    private static JsonObject Content(JsonNode schema) =>
+        new() { ["application/json"] = new JsonObject { ["schema"] = schema } };
 
-    private static JsonObject DescribeText(string description = "") => new() { ["type"] = "string", ["description"] = description };
+    private static JsonObject DescribeText(string description = "") =>
+        new() { ["type"] = "string", ["description"] = description };
 
-    private static JsonArray ToArray(IEnumerable<string> items) => new([.. items.Select(static item => JsonValue.Create(item))]);
+    private static JsonArray ToArray(IEnumerable<string> items) =>
+        new([.. items.Select(static item => JsonValue.Create(item))]);
 
     private static JsonObject DescribeRequest(ConsoleAction action)
     {
-        JsonObject fields = new(action.Fields.Select(static field => KeyValuePair.Create<string, JsonNode?>(field.Key, field.Kind switch
-        {
-            FieldKind.Flag => new JsonObject { ["type"] = "boolean", ["description"] = field.Label },
-            FieldKind.List => new JsonObject { ["type"] = "array", ["items"] = DescribeText(field.Label) },
-            _ => DescribeText(field.Label),
-        })));
-        JsonArray required = ToArray(action.Fields.Where(static field => field.IsRequired).Select(static field => field.Key));
+        JsonObject fields = new(
+            action.Fields.Select(static field =>
+                KeyValuePair.Create<string, JsonNode?>(
+                    field.Key,
+                    field.Kind switch
+                    {
+                        FieldKind.Flag => new JsonObject { ["type"] = "boolean", ["description"] = field.Label },
+                        FieldKind.List => new JsonObject { ["type"] = "array", ["items"] = DescribeText(field.Label) },
+                        _ => DescribeText(field.Label),
+                    }
+                )
+            )
+        );
+        JsonArray required = ToArray(
+            action.Fields.Where(static field => field.IsRequired).Select(static field => field.Key)
+        );
         JsonObject properties = new()
         {
-            ["arguments"] = new JsonObject { ["type"] = "object", ["properties"] = fields, ["required"] = required },
+            ["arguments"] = new JsonObject
+            {
+                ["type"] = "object",
+                ["properties"] = fields,
+                ["required"] = required,
+            },
             ["confirm"] = DescribeText("The preview's confirm, if it has one."),
-            ["identity"] = DescribeText("The preview's identity, to be refused if the name has come to mean something else."),
+            ["identity"] = DescribeText(
+                "The preview's identity, to be refused if the name has come to mean something else."
+            ),
         };
-        return new() { ["type"] = "object", ["properties"] = properties, ["required"] = ToArray(["arguments"]) };
+        return new()
+        {
+            ["type"] = "object",
+            ["properties"] = properties,
+            ["required"] = ToArray(["arguments"]),
+        };
     }
 
     private JsonObject Build()
@@ -53,14 +80,22 @@ internal sealed class OpenApiDocument
                 ["post"] = Describe("Log in", typeof(SessionInfo), GetSchema(typeof(LoginRequest))),
                 ["delete"] = Describe("Log out", typeof(SessionInfo)),
             },
-            ["/api/jobs"] = new JsonObject { ["get"] = Describe("List your long actions", typeof(IReadOnlyList<JobInfo>)) },
+            ["/api/jobs"] = new JsonObject
+            {
+                ["get"] = Describe("List your long actions", typeof(IReadOnlyList<JobInfo>)),
+            },
         };
         foreach (ConsoleQuery query in QueryCatalog.All)
         {
             JsonObject get = Describe(query.Summary, query.Result);
-            get["parameters"] = new JsonArray(
-                [.. query.Parameters.Select(static name =>
-                    new JsonObject { ["name"] = name, ["in"] = "query", ["schema"] = DescribeText() })]);
+            get["parameters"] = new JsonArray([
+                .. query.Parameters.Select(static name => new JsonObject
+                {
+                    ["name"] = name,
+                    ["in"] = "query",
+                    ["schema"] = DescribeText(),
+                }),
+            ]);
             paths[$"/api/{query.Name}"] = new JsonObject { ["get"] = get };
         }
 
@@ -69,18 +104,34 @@ internal sealed class OpenApiDocument
             JsonObject run = Describe(action.Title, typeof(JobInfo), DescribeRequest(action));
             run["responses"]!["202"] = DescribeResponse("It continues; see /api/jobs.", typeof(JobInfo));
             paths[$"/api/actions/{action.Id}"] = new JsonObject { ["post"] = run };
-            paths[$"/api/actions/{action.Id}/preview"] =
-                new JsonObject { ["post"] = Describe($"Preview: {action.Title}", typeof(ActionPreview), DescribeRequest(action)) };
+            paths[$"/api/actions/{action.Id}/preview"] = new JsonObject
+            {
+                ["post"] = Describe($"Preview: {action.Title}", typeof(ActionPreview), DescribeRequest(action)),
+            };
         }
 
-        JsonObject cookie = new() { ["type"] = "apiKey", ["in"] = "cookie", ["name"] = SessionRegistry.SecureCookie };
+        JsonObject cookie = new()
+        {
+            ["type"] = "apiKey",
+            ["in"] = "cookie",
+            ["name"] = SessionRegistry.SecureCookie,
+        };
         return new()
         {
             ["openapi"] = "3.1.0",
-            ["info"] = new JsonObject { ["title"] = "Cairn console", ["version"] = ReleaseVersion.Text, ["description"] = Introduction },
+            ["info"] = new JsonObject
+            {
+                ["title"] = "Cairn console",
+                ["version"] = ReleaseVersion.Text,
+                ["description"] = Introduction,
+            },
             ["security"] = new JsonArray(new JsonObject { ["session"] = new JsonArray() }),
             ["paths"] = paths,
-            ["components"] = new JsonObject { ["schemas"] = _schemas, ["securitySchemes"] = new JsonObject { ["session"] = cookie } },
+            ["components"] = new JsonObject
+            {
+                ["schemas"] = _schemas,
+                ["securitySchemes"] = new JsonObject { ["session"] = cookie },
+            },
         };
     }
 
@@ -103,15 +154,23 @@ internal sealed class OpenApiDocument
     private JsonObject DescribeResponse(string description, Type type) =>
         new() { ["description"] = description, ["content"] = Content(GetSchema(type)) };
 
-    private JsonNode GetSchema(Type type) => WebJsonContext.Default.GetTypeInfo(type)!
-        .GetJsonSchemaAsNode(new() { TreatNullObliviousAsNonNullable = true, TransformSchemaNode = MoveToComponents });
+    private JsonNode GetSchema(Type type) =>
+        WebJsonContext
+            .Default.GetTypeInfo(type)!
+            .GetJsonSchemaAsNode(
+                new() { TreatNullObliviousAsNonNullable = true, TransformSchemaNode = MoveToComponents }
+            );
 
     private JsonNode MoveToComponents(JsonSchemaExporterContext context, JsonNode schema)
     {
         if (context.TypeInfo.Kind != JsonTypeInfoKind.Object)
         {
             // The exporter allows null for a property without a setter.
-            if (context.PropertyInfo is { IsGetNullable: false } && schema is JsonObject && schema["type"] is JsonArray types)
+            if (
+                context.PropertyInfo is { IsGetNullable: false }
+                && schema is JsonObject
+                && schema["type"] is JsonArray types
+            )
             {
                 schema["type"] = types[0]!.DeepClone();
             }
@@ -123,14 +182,20 @@ internal sealed class OpenApiDocument
         if (!_schemas.ContainsKey(name) && schema["properties"] is JsonObject properties)
         {
             // The serializer writes every property, except those that it omits when they are null.
-            IEnumerable<string> required = context.TypeInfo.Properties.Where(static p => p is { Get: not null, ShouldSerialize: null })
+            IEnumerable<string> required = context
+                .TypeInfo.Properties.Where(static p => p is { Get: not null, ShouldSerialize: null })
                 .Select(static p => p.Name);
-            _schemas[name] =
-                new JsonObject { ["type"] = "object", ["properties"] = properties.DeepClone(), ["required"] = ToArray(required) };
+            _schemas[name] = new JsonObject
+            {
+                ["type"] = "object",
+                ["properties"] = properties.DeepClone(),
+                ["required"] = ToArray(required),
+            };
         }
 
         JsonObject reference = new() { ["$ref"] = $"#/components/schemas/{name}" };
-        return context.PropertyInfo is not { IsGetNullable: true } ? reference
+        return context.PropertyInfo is not { IsGetNullable: true }
+            ? reference
             : new JsonObject { ["anyOf"] = new JsonArray(reference, new JsonObject { ["type"] = "null" }) };
     }
 }

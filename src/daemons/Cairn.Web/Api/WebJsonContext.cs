@@ -12,8 +12,12 @@ namespace Cairn.Web.Api;
 
 /// <summary>The types of the JSON API. Input that is not understood is refused.</summary>
 [JsonSourceGenerationOptions(
-    PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower, UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow,
-    RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true, AllowDuplicateProperties = false)]
+    PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower,
+    UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow,
+    RespectNullableAnnotations = true,
+    RespectRequiredConstructorParameters = true,
+    AllowDuplicateProperties = false
+)]
 [JsonSerializable(typeof(ActionPreview))]
 [JsonSerializable(typeof(ActionRequest))]
 [JsonSerializable(typeof(ApiError))]

@@ -5,8 +5,11 @@ namespace Cairn.Web.Hosting;
 /// <summary>Serves the front end from the executable, and adds the security headers to every response.</summary>
 internal static class StaticAssets
 {
-    /// <summary>Trusted Types make the browser refuse any assignment of HTML, so a name can only ever become text.</summary>
-    private const string ContentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+    /// <summary>
+    /// Trusted Types make the browser refuse any assignment of HTML, so a name can only ever become text.
+    /// </summary>
+    private const string ContentSecurityPolicy =
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
         + "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
 
     private static readonly Dictionary<string, ResponseBody> Files = new()
@@ -20,10 +23,20 @@ internal static class StaticAssets
     public static Task ServeAsync(HttpContext context, RequestDelegate next)
     {
         IHeaderDictionary headers = context.Response.Headers;
-        (headers.ContentSecurityPolicy, headers.XContentTypeOptions, headers.CacheControl) = (ContentSecurityPolicy, "nosniff", "no-store");
-        (headers["Referrer-Policy"], headers["Cross-Origin-Opener-Policy"], headers["Cross-Origin-Resource-Policy"]) =
-            ("same-origin", "same-origin", "same-origin");
-        if (!HttpMethods.IsGet(context.Request.Method) || !Files.TryGetValue(context.Request.Path.Value ?? "", out ResponseBody? file))
+        (headers.ContentSecurityPolicy, headers.XContentTypeOptions, headers.CacheControl) = (
+            ContentSecurityPolicy,
+            "nosniff",
+            "no-store"
+        );
+        (headers["Referrer-Policy"], headers["Cross-Origin-Opener-Policy"], headers["Cross-Origin-Resource-Policy"]) = (
+            "same-origin",
+            "same-origin",
+            "same-origin"
+        );
+        if (
+            !HttpMethods.IsGet(context.Request.Method)
+            || !Files.TryGetValue(context.Request.Path.Value ?? "", out ResponseBody? file)
+        )
         {
             return next(context);
         }

@@ -15,9 +15,16 @@ namespace Cairn.Web.Login;
 /// <summary>The file given with <c>--oidc</c>.</summary>
 /// <param name="Users">The client for each value of the claim. Nobody else can log in.</param>
 internal sealed record OidcSettings(
-    string Issuer, string ClientId, string ClientSecret, IReadOnlyDictionary<string, string> Users, string Claim = "email");
+    string Issuer,
+    string ClientId,
+    string ClientSecret,
+    IReadOnlyDictionary<string, string> Users,
+    string Claim = "email"
+);
 
-/// <summary>Logs users in with the framework's OpenID Connect handler, using the authorization code flow with PKCE.</summary>
+/// <summary>
+/// Logs users in with the framework's OpenID Connect handler, using the authorization code flow with PKCE.
+/// </summary>
 internal sealed class OidcLogin
 {
     private const string Scheme = "oidc";
@@ -48,10 +55,16 @@ internal sealed class OidcLogin
 
         // The keys protect only logins in progress, so they are not stored.
         builder.Services.AddSingleton<IDataProtectionProvider>(new EphemeralDataProtectionProvider());
-        builder.Services.Remove(builder.Services.Single(static s => s.ImplementationType?.Name == "DataProtectionHostedService"));
+        builder.Services.Remove(
+            builder.Services.Single(static s => s.ImplementationType?.Name == "DataProtectionHostedService")
+        );
         authentication.AddOpenIdConnect(Scheme, options =>
         {
-            (options.Authority, options.ClientId, options.ClientSecret) = (_settings.Issuer, _settings.ClientId, _settings.ClientSecret);
+            (options.Authority, options.ClientId, options.ClientSecret) = (
+                _settings.Issuer,
+                _settings.ClientId,
+                _settings.ClientSecret
+            );
             (options.ResponseType, options.ResponseMode, options.CallbackPath) = ("code", "query", "/oidc/callback");
             options.SignInScheme = "unused"; // The session is started below.
             (options.MapInboundClaims, options.GetClaimsFromUserInfoEndpoint) = (false, true);
@@ -67,10 +80,14 @@ internal sealed class OidcLogin
             }
 
             // The handler relies on TLS alone for a token from the token endpoint, if it has no signature.
-            options.Events.OnTokenValidated = token => token.SecurityToken.RawSignature is { Length: > 0 }
-                ? RequireAddressWithVerificationAsync(JsonElement.Parse(token.SecurityToken.Payload.SerializeToJson()))
-                : throw new AdminException(ErrorCode.PermissionDenied, "the provider has not signed the ID token");
-            options.Events.OnUserInformationReceived = info => RequireAddressWithVerificationAsync(info.User.RootElement);
+            options.Events.OnTokenValidated = token =>
+                token.SecurityToken.RawSignature is { Length: > 0 }
+                    ? RequireAddressWithVerificationAsync(
+                        JsonElement.Parse(token.SecurityToken.Payload.SerializeToJson())
+                    )
+                    : throw new AdminException(ErrorCode.PermissionDenied, "the provider has not signed the ID token");
+            options.Events.OnUserInformationReceived = info =>
+                RequireAddressWithVerificationAsync(info.User.RootElement);
             options.Events.OnTicketReceived = ticket =>
             {
                 ticket.HandleResponse();
@@ -80,8 +97,16 @@ internal sealed class OidcLogin
         });
     }
 
-    public static void AddTo(WebApplication server) => server.Use(ShowFailureAsync).UseAuthentication().Use(static (context, next) =>
-        context.Request.Path == "/oidc/login" ? context.ChallengeAsync(Scheme, new() { RedirectUri = "/" }) : next(context));
+    public static void AddTo(WebApplication server) =>
+        server
+            .Use(ShowFailureAsync)
+            .UseAuthentication()
+            .Use(
+                static (context, next) =>
+                    context.Request.Path == "/oidc/login"
+                        ? context.ChallengeAsync(Scheme, new() { RedirectUri = "/" })
+                        : next(context)
+            );
 
     private static async Task ShowFailureAsync(HttpContext context, RequestDelegate next)
     {
@@ -105,12 +130,18 @@ internal sealed class OidcLogin
     {
         try
         {
-            return JsonSerializer.Deserialize(File.ReadAllBytes(path), WebJsonContext.Default.OidcSettings) is { } settings
+            return
+                JsonSerializer.Deserialize(File.ReadAllBytes(path), WebJsonContext.Default.OidcSettings) is { } settings
                 && Uri.TryCreate(settings.Issuer, UriKind.Absolute, out Uri? issuer)
-                && issuer is { Scheme: "https" } or { Scheme: "http", IsLoopback: true } && settings.ClientId.Length > 0
-                && settings.Users.Values.All(static user => EntityName.TryParse(user, out var name) && name.Type == EntityType.Client)
-                    ? settings
-                    : throw new JsonException("expected an HTTPS URL as the issuer, a client ID, and client.NAME for each user");
+                && issuer is { Scheme: "https" } or { Scheme: "http", IsLoopback: true }
+                && settings.ClientId.Length > 0
+                && settings.Users.Values.All(static user =>
+                    EntityName.TryParse(user, out var name) && name.Type == EntityType.Client
+                )
+                ? settings
+                : throw new JsonException(
+                    "expected an HTTPS URL as the issuer, a client ID, and client.NAME for each user"
+                );
         }
         catch (Exception e) when (e is JsonException or IOException or UnauthorizedAccessException)
         {
@@ -118,32 +149,54 @@ internal sealed class OidcLogin
         }
     }
 
-    /// <summary>The claims of both responses are merged, so one of them must not vouch for an address that only the other names.</summary>
+    /// <summary>
+    /// The claims of both responses are merged, so one of them must not vouch for an address that only the other names.
+    /// </summary>
     private Task RequireAddressWithVerificationAsync(JsonElement claims) =>
-        _settings.Claim == "email" && claims.TryGetProperty("email_verified", out _)
+        _settings.Claim == "email"
+        && claims.TryGetProperty("email_verified", out _)
         && !(claims.TryGetProperty("email", out JsonElement address) && address.ValueKind == JsonValueKind.String)
-            ? throw new AdminException(ErrorCode.PermissionDenied, "the provider has sent 'email_verified' without the address")
+            ? throw new AdminException(
+                ErrorCode.PermissionDenied,
+                "the provider has sent 'email_verified' without the address"
+            )
             : Task.CompletedTask;
 
     private void LogIn(HttpContext context, ClaimsPrincipal principal)
     {
-        string identity = principal.FindAll(_settings.Claim).Select(static c => c.Value).Distinct().ToArray() is [var value] ? value
-            : throw new AdminException(ErrorCode.PermissionDenied, $"the provider did not send exactly one claim '{_settings.Claim}'");
+        string identity = principal.FindAll(_settings.Claim).Select(static c => c.Value).Distinct().ToArray()
+            is [var value]
+            ? value
+            : throw new AdminException(
+                ErrorCode.PermissionDenied,
+                $"the provider did not send exactly one claim '{_settings.Claim}'"
+            );
 
         // At many providers, anyone can enter any address.
-        if (_settings.Claim == "email"
-            && principal.FindAll("email_verified").Select(static c => c.Value.ToUpperInvariant()).Distinct().ToArray() is not ["TRUE"])
+        if (
+            _settings.Claim == "email"
+            && principal.FindAll("email_verified").Select(static c => c.Value.ToUpperInvariant()).Distinct().ToArray()
+                is not ["TRUE"]
+        )
         {
-            throw new AdminException(ErrorCode.PermissionDenied, $"the provider has not verified the address {identity}");
+            throw new AdminException(
+                ErrorCode.PermissionDenied,
+                $"the provider has not verified the address {identity}"
+            );
         }
 
         string user = FindUser(identity)
-            ?? throw new AdminException(ErrorCode.PermissionDenied, $"{identity} is not among the console's users; ask an administrator");
+            ?? throw new AdminException(
+                ErrorCode.PermissionDenied,
+                $"{identity} is not among the console's users; ask an administrator"
+            );
         _sessions.LogIn(context, user, PrintableText.Sanitize(identity), () => FindUser(identity) == user);
         context.Response.Redirect("/");
     }
 
-    /// <summary>The users are read again every second, so that removing one ends the sessions. An unusable file admits nobody.</summary>
+    /// <summary>
+    /// The users are read again every second, so that removing one ends the sessions. An unusable file admits nobody.
+    /// </summary>
     private string? FindUser(string identity)
     {
         lock (_lock)

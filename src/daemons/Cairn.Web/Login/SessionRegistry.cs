@@ -7,10 +7,15 @@ namespace Cairn.Web.Login;
 /// <param name="IsAdmitted">Whether the user still has the rights with which the session began.</param>
 internal sealed record Session(WebUser User, UserAccount Account, long Started, Func<bool> IsAdmitted);
 
-/// <summary>The sessions. They are only in memory, so a restart logs everyone out. Every request checks its session.</summary>
-internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProvider time, ILogger logger) : IAsyncDisposable
+/// <summary>
+/// The sessions. They are only in memory, so a restart logs everyone out. Every request checks its session.
+/// </summary>
+internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProvider time, ILogger logger)
+    : IAsyncDisposable
 {
-    /// <summary>The prefix keeps other hosts of the domain from setting the cookie. Browsers accept it only over HTTPS.</summary>
+    /// <summary>
+    /// The prefix keeps other hosts of the domain from setting the cookie. Browsers accept it only over HTTPS.
+    /// </summary>
     public const string SecureCookie = "__Host-cairn-session";
 
     private const int MaxSessionsPerUser = 20;
@@ -47,16 +52,24 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
     {
         lock (_lock)
         {
-            return _sessions.TryGetValue(GetId(context), out Session? session) && (IsValid(session) || !_sessions.Remove(GetId(context)))
+            return
+                _sessions.TryGetValue(GetId(context), out Session? session)
+                && (IsValid(session) || !_sessions.Remove(GetId(context)))
                 ? session
                 : null;
         }
     }
 
-    public Session Require(HttpContext context) => Find(context)
-        ?? throw new AdminException(ErrorCode.TokenInvalid, "you are not logged in, or your session has ended; run 'cairn web login'");
+    public Session Require(HttpContext context) =>
+        Find(context)
+        ?? throw new AdminException(
+            ErrorCode.TokenInvalid,
+            "you are not logged in, or your session has ended; run 'cairn web login'"
+        );
 
-    /// <summary>Ends the sessions and jobs of users whose rights have changed, and closes the connections that nobody needs.</summary>
+    /// <summary>
+    /// Ends the sessions and jobs of users whose rights have changed, and closes the connections that nobody needs.
+    /// </summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         gate.Changed += EndRevoked;
@@ -92,12 +105,18 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
         await Task.WhenAll(all.Select(static account => account.DisposeAsync().AsTask()));
     }
 
-    private static string GetCookieName(HttpContext context) => context.Request.IsHttps ? SecureCookie : "cairn-session";
+    private static string GetCookieName(HttpContext context) =>
+        context.Request.IsHttps ? SecureCookie : "cairn-session";
 
     private static string GetId(HttpContext context) => context.Request.Cookies[GetCookieName(context)] ?? "";
 
     private static CookieOptions GetCookieOptions(HttpContext context) =>
-        new() { HttpOnly = true, Secure = context.Request.IsHttps, SameSite = SameSiteMode.Strict };
+        new()
+        {
+            HttpOnly = true,
+            Secure = context.Request.IsHttps,
+            SameSite = SameSiteMode.Strict,
+        };
 
     private void EndRevoked()
     {
@@ -116,9 +135,14 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
         lock (_lock)
         {
             _sessions.Remove(GetId(context));
-            _sessions.Where(s => s.Value.User.Name == user.Name).OrderByDescending(static s => s.Value.Started).Skip(MaxSessionsPerUser - 1)
-                .ToList().ForEach(s => _sessions.Remove(s.Key));
-            UserAccount account = _accounts.GetValueOrDefault(user.Name) ?? (_accounts[user.Name] = new(gateway.ActAs(user.Name), time));
+            _sessions
+                .Where(s => s.Value.User.Name == user.Name)
+                .OrderByDescending(static s => s.Value.Started)
+                .Skip(MaxSessionsPerUser - 1)
+                .ToList()
+                .ForEach(s => _sessions.Remove(s.Key));
+            UserAccount account = _accounts.GetValueOrDefault(user.Name)
+                ?? (_accounts[user.Name] = new(gateway.ActAs(user.Name), time));
             _sessions.Add(id, new(user, account, time.GetTimestamp(), () => gate.IsAdmitted(user) && isStillMapped()));
         }
 

@@ -2,7 +2,9 @@ using Cairn.Web.Actions;
 
 namespace Cairn.Web.Login;
 
-/// <summary>What the sessions of one user share: the connection that acts for the user, and the actions that are running.</summary>
+/// <summary>
+/// What the sessions of one user share: the connection that acts for the user, and the actions that are running.
+/// </summary>
 internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncDisposable
 {
     private const int MaxCalls = 48;
@@ -19,8 +21,13 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
     {
         lock (_lock)
         {
-            _calls += _calls < MaxCalls && !_isClosed ? 1
-                : throw new AdminException(ErrorCode.Unavailable, "too many of your requests are waiting for the cluster");
+            _calls +=
+                _calls < MaxCalls && !_isClosed
+                    ? 1
+                    : throw new AdminException(
+                        ErrorCode.Unavailable,
+                        "too many of your requests are waiting for the cluster"
+                    );
         }
 
         try
@@ -42,11 +49,18 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
         {
             if (isLong && _jobs.Count(static job => !job.Result.IsCompleted) >= MaxRunningJobs)
             {
-                throw new AdminException(ErrorCode.LimitExceeded, $"you are already running {MaxRunningJobs} actions; wait for one to end");
+                throw new AdminException(
+                    ErrorCode.LimitExceeded,
+                    $"you are already running {MaxRunningJobs} actions; wait for one to end"
+                );
             }
 
             _ = _jobs.Count >= MaxJobs && _jobs.Remove(_jobs.First(static job => job.Result.IsCompleted));
-            _jobs.Add(new(command, time.GetUtcNow(), session.IsAdmitted, context => Task.Run(() => UseAsync(user => run(user, context)))));
+            _jobs.Add(
+                new(command, time.GetUtcNow(), session.IsAdmitted, context =>
+                    Task.Run(() => UseAsync(user => run(user, context)))
+                )
+            );
             return _jobs[^1];
         }
     }
@@ -59,9 +73,16 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
         }
     }
 
-    /// <summary>The list has only the first line of a result. The others, such as a secret key, are for the request that waited.</summary>
-    public IReadOnlyList<JobInfo> ListJobs() => [.. GetJobs().Where(static job => !job.IsRevoked).Select(static job => job.Describe())
-        .Select(static job => job with { Message = job.Message.Split('\n')[0] })];
+    /// <summary>
+    /// The list has only the first line of a result. The others, such as a secret key, are for the request that waited.
+    /// </summary>
+    public IReadOnlyList<JobInfo> ListJobs() =>
+        [
+            .. GetJobs()
+                .Where(static job => !job.IsRevoked)
+                .Select(static job => job.Describe())
+                .Select(static job => job with { Message = job.Message.Split('\n')[0] }),
+        ];
 
     public void CancelRevokedJobs() => Array.ForEach(GetJobs(), static job => job.CancelIfRevoked());
 

@@ -8,17 +8,23 @@ namespace Cairn.Web.Queries;
 internal sealed record CapacityForecast(double BytesPerDay, long BasisSeconds, double? DaysLeft);
 
 /// <summary>
-/// Hourly samples of the raw space that the pools take, for the last week. Unlike the OSDs' usage, that does not change when an OSD fails.
+/// Hourly samples of the raw space that the pools take, for the last week. Unlike the OSDs' usage, that does not change
+/// when an OSD fails.
 /// </summary>
 internal sealed record CapacityHistory(ImmutableArray<(long UnixSeconds, long Bytes)> Samples)
 {
-    private const long Hour = 3600, Day = 24 * Hour, MinBasis = 300;
+    private const long Hour = 3600,
+        Day = 24 * Hour,
+        MinBasis = 300;
 
     /// <summary>Samples from the future are dropped too, because the clock was wrong.</summary>
     public CapacityHistory Add(long now, long bytes)
     {
-        ImmutableArray<(long UnixSeconds, long)> kept = Samples.RemoveAll(s => s.UnixSeconds > now || s.UnixSeconds < now - (7 * Day));
-        return kept is [.., var last] && now - last.UnixSeconds < Hour ? (kept.Length == Samples.Length ? this : new(kept))
+        ImmutableArray<(long UnixSeconds, long)> kept = Samples.RemoveAll(s =>
+            s.UnixSeconds > now || s.UnixSeconds < now - (7 * Day)
+        );
+        return kept is [.., var last] && now - last.UnixSeconds < Hour
+            ? (kept.Length == Samples.Length ? this : new(kept))
             : new(kept.Add((now, bytes)));
     }
 

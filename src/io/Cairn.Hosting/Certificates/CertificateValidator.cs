@@ -6,8 +6,9 @@ using Cairn.Security;
 namespace Cairn.Hosting.Certificates;
 
 /// <summary>
-/// Determines which certificates are still accepted. Certificates are valid for years, and keys remain on discarded disks and in backups,
-/// so an OSD's certificate is accepted only while the OSD is in the map, and no certificate is accepted once the map has revoked it.
+/// Determines which certificates are still accepted. Certificates are valid for years, and keys remain on discarded
+/// disks and in backups, so an OSD's certificate is accepted only while the OSD is in the map, and no certificate is
+/// accepted once the map has revoked it.
 /// </summary>
 /// <remarks>Clients are authorized by their capabilities, and monitors by their membership.</remarks>
 public static class CertificateValidator
@@ -17,7 +18,8 @@ public static class CertificateValidator
         GetRefusalReason(holder.Name, map) ?? holder.GetRevocationReason(map);
 
     /// <returns>
-    /// The reason why all of the OSD's certificates are rejected, or null if the OSD is in the map or the entity is not an OSD.
+    /// The reason why all of the OSD's certificates are rejected, or null if the OSD is in the map or the entity is not
+    /// an OSD.
     /// </returns>
     public static string? GetRefusalReason(EntityName entity, OsdMap map)
     {
@@ -27,8 +29,10 @@ public static class CertificateValidator
         }
 
         OsdState? state = map.GetOsd(new OsdId(int.Parse(entity.Id, CultureInfo.InvariantCulture)));
-        return state is null ? $"{entity} does not exist in the OSD map (epoch {map.Epoch}); create it first with 'cairn osd new'"
-            : state.Destroyed ? $"{entity} was destroyed and its data was discarded; create a new store with 'cairn-osd mkfs'"
+        return state is null
+                ? $"{entity} does not exist in the OSD map (epoch {map.Epoch}); create it first with 'cairn osd new'"
+            : state.Destroyed
+                ? $"{entity} was destroyed and its data was discarded; create a new store with 'cairn-osd mkfs'"
             : null;
     }
 }

@@ -10,8 +10,8 @@ using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
 namespace Cairn.Hosting.Certificates;
 
 /// <summary>
-/// The cluster's certificate authority, including its private key. It is needed only where certificates are issued. Keys are ECDSA P-256,
-/// and files are in PEM format.
+/// The cluster's certificate authority, including its private key. It is needed only where certificates are issued.
+/// Keys are ECDSA P-256, and files are in PEM format.
 /// </summary>
 public sealed class ClusterCa : IDisposable
 {
@@ -42,7 +42,13 @@ public sealed class ClusterCa : IDisposable
     /// <remarks>Its key is appended to ca.key, so that the file keeps its owner and mode.</remarks>
     /// <param name="number">A number that distinguishes its name from those of the cluster's earlier CAs.</param>
     public static ClusterCa CreateSuccessor(string tlsDirectory, Guid fsid, uint number, TimeProvider time) =>
-        Generate(tlsDirectory, FileMode.Append, $"cairn cluster {fsid} {number}", TrustedCas.Read(tlsDirectory).Current, time);
+        Generate(
+            tlsDirectory,
+            FileMode.Append,
+            $"cairn cluster {fsid} {number}",
+            TrustedCas.Read(tlsDirectory).Current,
+            time
+        );
 
     /// <summary>Opens the issuing CA listed in ca.crt.</summary>
     /// <exception cref="IdentityException">The directory does not contain a matching ca.crt and ca.key.</exception>
@@ -69,9 +75,14 @@ public sealed class ClusterCa : IDisposable
 
             throw new CryptographicException($"{KeyFile} does not contain the private key for '{authority.Subject}'");
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
+        catch (Exception e)
+            when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
         {
-            throw new IdentityException(ErrorCode.CertificateInvalid, $"cannot open the cluster CA in {tlsDirectory}: {e.Message}", e);
+            throw new IdentityException(
+                ErrorCode.CertificateInvalid,
+                $"cannot open the cluster CA in {tlsDirectory}: {e.Message}",
+                e
+            );
         }
     }
 
@@ -79,7 +90,8 @@ public sealed class ClusterCa : IDisposable
     public static ECDsa GenerateKey() => ECDsa.Create(ECCurve.NamedCurves.nistP256);
 
     /// <summary>
-    /// Replaces ca.crt with one that expires later. The name and key are unchanged, so the old and new files accept the same certificates.
+    /// Replaces ca.crt with one that expires later. The name and key are unchanged, so the old and new files accept the
+    /// same certificates.
     /// </summary>
     public void Renew(string tlsDirectory, TimeProvider time)
     {
@@ -90,13 +102,19 @@ public sealed class ClusterCa : IDisposable
         PemFile.Replace(Path.Combine(tlsDirectory, TrustedCas.FileName), known.ToPem(), isSecret: false);
     }
 
-    /// <summary>Issues a certificate of generation 0, which is valid unless the entity's keys have ever been revoked.</summary>
+    /// <summary>
+    /// Issues a certificate of generation 0, which is valid unless the entity's keys have ever been revoked.
+    /// </summary>
     /// <inheritdoc cref="Issue(string, Credential, TimeProvider, IEnumerable{string})"/>
     public void Issue(string tlsDirectory, EntityName entity, TimeProvider time, params IEnumerable<string> hosts) =>
         Issue(tlsDirectory, new Credential(entity), time, hosts);
 
-    /// <summary>Writes a new NAME.crt and NAME.key to <paramref name="tlsDirectory"/>, replacing any existing ones.</summary>
-    /// <param name="hosts">Host names and addresses for applications that verify hosts rather than entities, such as NBD clients.</param>
+    /// <summary>
+    /// Writes a new NAME.crt and NAME.key to <paramref name="tlsDirectory"/>, replacing any existing ones.
+    /// </summary>
+    /// <param name="hosts">
+    /// Host names and addresses for applications that verify hosts rather than entities, such as NBD clients.
+    /// </param>
     public void Issue(string tlsDirectory, Credential holder, TimeProvider time, params IEnumerable<string> hosts)
     {
         using ECDsa key = GenerateKey();
@@ -105,21 +123,27 @@ public sealed class ClusterCa : IDisposable
     }
 
     /// <summary>
-    /// Creates a short-lived identity that no map can have revoked. It lets the holder of the CA key act even if an attacker has revoked
-    /// the administrator's keys.
+    /// Creates a short-lived identity that no map can have revoked. It lets the holder of the CA key act even if an
+    /// attacker has revoked the administrator's keys.
     /// </summary>
     public EntityIdentity CreateEphemeralIdentity(EntityName entity, TrustedCas trusted, TimeProvider time)
     {
         using ECDsa key = GenerateKey();
         using X509Certificate2 certificate = Sign(
-            new Credential(entity, uint.MaxValue).ToSubject(), new PublicKey(key), null, Credential.EphemeralValidity - ClockSkew, time);
+            new Credential(entity, uint.MaxValue).ToSubject(),
+            new PublicKey(key),
+            null,
+            Credential.EphemeralValidity - ClockSkew,
+            time
+        );
         return EntityIdentity.CreateEphemeral(entity, certificate.CopyWithPrivateKey(key), trusted, time);
     }
 
     /// <summary>Issues a certificate for a public key whose private key is held elsewhere.</summary>
     public X509Certificate2 Sign(Credential holder, PublicKey key, IEnumerable<string> hosts, TimeProvider time)
     {
-        // gRPC libraries for other languages verify a DNS name and allow it to be overridden. The entity name serves as that name.
+        // gRPC libraries for other languages verify a DNS name and allow it to be overridden. The entity name serves as
+        // that name.
         SubjectAlternativeNameBuilder names = new();
         names.AddDnsName(holder.Name.ToString());
         foreach (string host in hosts)
@@ -139,24 +163,33 @@ public sealed class ClusterCa : IDisposable
 
     /// <summary>Issues a certificate with the same content as this one, and a later end of validity.</summary>
     /// <remarks>
-    /// Its validity starts no later than it must. A clock that is years ahead makes renewals due, and they must work once it is corrected.
+    /// Its validity starts no later than it must. A clock that is years ahead makes renewals due, and they must work
+    /// once it is corrected.
     /// </remarks>
-    public X509Certificate2 Reissue(X509Certificate2 old, TimeProvider time) => Sign(
-        old.SubjectName, old.PublicKey, old.Extensions[AlternativeNamesOid], EntityLifetime, time,
-        latestStart: old.NotBefore > Certificate.NotBefore ? old.NotBefore : Certificate.NotBefore);
+    public X509Certificate2 Reissue(X509Certificate2 old, TimeProvider time) =>
+        Sign(
+            old.SubjectName,
+            old.PublicKey,
+            old.Extensions[AlternativeNamesOid],
+            EntityLifetime,
+            time,
+            latestStart: old.NotBefore > Certificate.NotBefore ? old.NotBefore : Certificate.NotBefore
+        );
 
     /// <summary>Describes, for the monitors' list, the certificate that this CA would now issue for a key.</summary>
-    public CertificateRecord Describe(Credential holder, TimeProvider time) => new()
-    {
-        Entity = holder.Name.ToString(),
-        KeyId = holder.KeyId,
-        Generation = holder.Generation,
-        IssuerKeyId = Credential.GetKeyId(Certificate.PublicKey),
-        IssuedUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
-        ExpiresUnixMs = Math.Min(
-            (time.GetUtcNow() + EntityLifetime).ToUnixTimeMilliseconds(),
-            new DateTimeOffset(Certificate.NotAfter).ToUnixTimeMilliseconds()),
-    };
+    public CertificateRecord Describe(Credential holder, TimeProvider time) =>
+        new()
+        {
+            Entity = holder.Name.ToString(),
+            KeyId = holder.KeyId,
+            Generation = holder.Generation,
+            IssuerKeyId = Credential.GetKeyId(Certificate.PublicKey),
+            IssuedUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
+            ExpiresUnixMs = Math.Min(
+                (time.GetUtcNow() + EntityLifetime).ToUnixTimeMilliseconds(),
+                new DateTimeOffset(Certificate.NotAfter).ToUnixTimeMilliseconds()
+            ),
+        };
 
     /// <summary>Signs a list of CAs, to prove that the holder of this CA's key has chosen them.</summary>
     public ByteString Sign(TrustedCaList list)
@@ -175,15 +208,23 @@ public sealed class ClusterCa : IDisposable
     public void Dispose() => Certificate.Dispose();
 
     private X509Certificate2 Sign(
-        X500DistinguishedName subject, PublicKey key, X509Extension? names, TimeSpan lifetime, TimeProvider time,
-        DateTimeOffset? latestStart = null)
+        X500DistinguishedName subject,
+        PublicKey key,
+        X509Extension? names,
+        TimeSpan lifetime,
+        TimeProvider time,
+        DateTimeOffset? latestStart = null
+    )
     {
         CertificateRequest request = new(subject, key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, true));
         request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, true));
         request.CertificateExtensions.Add(
-            new X509EnhancedKeyUsageExtension([new Oid("1.3.6.1.5.5.7.3.1"), new Oid("1.3.6.1.5.5.7.3.2")], false));
-        request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(Certificate, true, false));
+            new X509EnhancedKeyUsageExtension([new Oid("1.3.6.1.5.5.7.3.1"), new Oid("1.3.6.1.5.5.7.3.2")], false)
+        );
+        request.CertificateExtensions.Add(
+            X509AuthorityKeyIdentifierExtension.CreateFromCertificate(Certificate, true, false)
+        );
         if (names is not null)
         {
             request.CertificateExtensions.Add(names);
@@ -193,7 +234,9 @@ public sealed class ClusterCa : IDisposable
         if (now >= Certificate.NotAfter)
         {
             throw new IdentityException(
-                ErrorCode.CertificateExpired, "the CA certificate has expired; run 'cairn auth renew-ca' to renew it");
+                ErrorCode.CertificateExpired,
+                "the CA certificate has expired; run 'cairn auth renew-ca' to renew it"
+            );
         }
 
         DateTimeOffset end = now + lifetime;
@@ -203,28 +246,52 @@ public sealed class ClusterCa : IDisposable
             X509SignatureGenerator.CreateForECDsa(own),
             latestStart < now - ClockSkew ? latestStart.Value : now - ClockSkew,
             end < Certificate.NotAfter ? end : Certificate.NotAfter,
-            RandomNumberGenerator.GetBytes(16));
+            RandomNumberGenerator.GetBytes(16)
+        );
     }
 
-    private static ClusterCa Generate(string tlsDirectory, FileMode keyMode, string name, X509Certificate2? predecessor, TimeProvider time)
+    private static ClusterCa Generate(
+        string tlsDirectory,
+        FileMode keyMode,
+        string name,
+        X509Certificate2? predecessor,
+        TimeProvider time
+    )
     {
         using ECDsa key = GenerateKey();
-        string separator = keyMode == FileMode.Append ? "\n" : ""; // A file restored by copy and paste may lack its final newline.
-        PemFile.Write(Path.Combine(tlsDirectory, KeyFile), keyMode, $"{separator}{key.ExportPkcs8PrivateKeyPem()}\n", isSecret: true);
+
+        // A file restored by copy and paste may lack its final newline.
+        string separator = keyMode == FileMode.Append ? "\n" : "";
+        PemFile.Write(
+            Path.Combine(tlsDirectory, KeyFile),
+            keyMode,
+            $"{separator}{key.ExportPkcs8PrivateKeyPem()}\n",
+            isSecret: true
+        );
         return new ClusterCa(CreateSelfSigned(new X500DistinguishedName($"CN={name}"), key, predecessor, time));
     }
 
     private static X509Certificate2 CreateSelfSigned(
-        X500DistinguishedName name, ECDsa key, X509Certificate2? predecessor, TimeProvider time)
+        X500DistinguishedName name,
+        ECDsa key,
+        X509Certificate2? predecessor,
+        TimeProvider time
+    )
     {
         CertificateRequest request = new(name, key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, true, 0, true));
-        request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign, true));
+        request.CertificateExtensions.Add(
+            new X509KeyUsageExtension(X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign, true)
+        );
         request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, false));
         DateTimeOffset now = time.GetUtcNow();
 
-        // If this host's clock is ahead, a CA that became valid only now would lock out the whole cluster once the clock is corrected.
-        DateTimeOffset start = predecessor is not null && predecessor.NotBefore < now - ClockSkew ? predecessor.NotBefore : now - ClockSkew;
+        // If this host's clock is ahead, a CA that became valid only now would lock out the whole cluster once the
+        // clock is corrected.
+        DateTimeOffset start =
+            predecessor is not null && predecessor.NotBefore < now - ClockSkew
+                ? predecessor.NotBefore
+                : now - ClockSkew;
         return request.CreateSelfSigned(start, now + CaLifetime);
     }
 }

@@ -3,8 +3,9 @@ using System.Net;
 namespace Cairn.Hosting.Listening;
 
 /// <summary>
-/// Bounds the connections of peers that have not authenticated. A new one is always admitted: when there are too many, the host with the
-/// most connections loses its oldest. No host can therefore lock out another by connecting and sending nothing.
+/// Bounds the connections of peers that have not authenticated. A new one is always admitted: when there are too many,
+/// the host with the most connections loses its oldest. No host can therefore lock out another by connecting and
+/// sending nothing.
 /// </summary>
 public sealed class AnonymousConnectionPool(int max)
 {

@@ -4,8 +4,9 @@ using Cairn.Security;
 namespace Cairn.Hosting.Listening;
 
 /// <summary>
-/// Shares a limited number of slots, such as connections or calls, among clients. While slots are free, a client may have any number. When
-/// all are in use, the client with the most loses one to a client with fewer, so a greedy client only locks itself out.
+/// Shares a limited number of slots, such as connections or calls, among clients. While slots are free, a client may
+/// have any number. When all are in use, the client with the most loses one to a client with fewer, so a greedy client
+/// only locks itself out.
 /// </summary>
 /// <param name="max">The number of slots.</param>
 /// <param name="resourceName">What the slots are used for, such as "connections". Shown in health messages.</param>
@@ -13,21 +14,30 @@ namespace Cairn.Hosting.Listening;
 /// Returns whether a client has any capabilities. A client without any gets few slots and is evicted first.
 /// </param>
 /// <typeparam name="T">The type that occupies a slot.</typeparam>
-public sealed class ClientSlotPool<T>(int max, string resourceName, Func<Credential, bool> hasCapabilities, RejectionLog rejectionLog)
+public sealed class ClientSlotPool<T>(
+    int max,
+    string resourceName,
+    Func<Credential, bool> hasCapabilities,
+    RejectionLog rejectionLog
+)
     where T : class
 {
-    /// <summary>Enough for a client to learn that it has no capabilities, even if it runs many processes concurrently.</summary>
+    /// <summary>
+    /// Enough for a client to learn that it has no capabilities, even if it runs many processes concurrently.
+    /// </summary>
     private const int MaxUnauthorizedSlots = 64;
 
     private readonly Lock _gate = new();
 
-    // Slots are counted per certificate, so that a stolen, revoked key does not count against the name's legitimate owner.
+    // Slots are counted per certificate, so that a stolen, revoked key does not count against the name's legitimate
+    // owner.
     private readonly Dictionary<Credential, List<T>> _slotsByClient = [];
     private int _count;
 
     /// <summary>Tries to acquire a slot.</summary>
     /// <param name="evict">
-    /// Closes a holder that is evicted to free a slot. It must not block, and is not called for a holder that has released its slot.
+    /// Closes a holder that is evicted to free a slot. It must not block, and is not called for a holder that has
+    /// released its slot.
     /// </param>
     /// <returns>False if no slot is available.</returns>
     public bool TryAcquire(Credential client, T candidate, Action<T> evict)
@@ -43,8 +53,12 @@ public sealed class ClientSlotPool<T>(int max, string resourceName, Func<Credent
 
             if (_count >= max)
             {
-                (Credential topClient, List<T> held) = _slotsByClient.MaxBy(t => hasCapabilities(t.Key) ? t.Value.Count : int.MaxValue);
-                rejectionLog.Record($"the limit of {max} {resourceName} from clients has been reached; top consumer: {topClient.Name}");
+                (Credential topClient, List<T> held) = _slotsByClient.MaxBy(t =>
+                    hasCapabilities(t.Key) ? t.Value.Count : int.MaxValue
+                );
+                rejectionLog.Record(
+                    $"the limit of {max} {resourceName} from clients has been reached; top consumer: {topClient.Name}"
+                );
                 if (hasCapabilities(topClient) && held.Count <= ownCount + 1)
                 {
                     return false;

@@ -18,7 +18,8 @@ public sealed class DataListener : IAsyncDisposable
     private const string ModeChanged = "the cluster now requires secure connections";
 
     /// <summary>
-    /// While other clients are waiting for budget, a client must send a chunk of its payload (up to 512 KiB) within this time.
+    /// While other clients are waiting for budget, a client must send a chunk of its payload (up to 512 KiB) within
+    /// this time.
     /// </summary>
     private static readonly TimeSpan StallCheckInterval = TimeSpan.FromSeconds(5);
 
@@ -39,16 +40,21 @@ public sealed class DataListener : IAsyncDisposable
     private int _open;
     private DataPlaneMode _modeAtLastCheck = DataPlaneMode.Crc;
 
-    /// <param name="endPoint">The address to listen on. Port 0 selects any free port; see <see cref="Address"/>.</param>
+    /// <param name="endPoint">
+    /// The address to listen on. Port 0 selects any free port; see <see cref="Address"/>.
+    /// </param>
     /// <param name="accept">Returns the handler for a new connection. The peer has already been authenticated.</param>
-    /// <param name="getBudget">Returns the budget for a peer's requests, or null for OSDs, which throttle themselves.</param>
+    /// <param name="getBudget">
+    /// Returns the budget for a peer's requests, or null for OSDs, which throttle themselves.
+    /// </param>
     /// <exception cref="IOException">The address cannot be bound.</exception>
     public DataListener(
         DataPlaneOptions options,
         IPEndPoint endPoint,
         Func<DataConnection, IFrameHandler> accept,
         Func<EntityName, ReceiveBudget?> getBudget,
-        ILogger logger)
+        ILogger logger
+    )
     {
         _options = options;
         _accept = accept;
@@ -56,14 +62,22 @@ public sealed class DataListener : IAsyncDisposable
         _logger = logger;
         // A quarter of the connection slots is reserved for OSDs.
         _clients = new(
-            options.MaxConnections - (options.MaxConnections / 4), "data connections", options.HasCapabilities, options.RejectionLog);
-        _socket = Bind(new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp), endPoint, listens: true);
+            options.MaxConnections - (options.MaxConnections / 4),
+            "data connections",
+            options.HasCapabilities,
+            options.RejectionLog
+        );
+        _socket = Bind(
+            new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp),
+            endPoint,
+            listens: true
+        );
         var address = (IPEndPoint)_socket.LocalEndPoint!;
         Address = HostPort.From(address);
         try
         {
-            // Bind the Unix socket name even if it is unused. Otherwise another process could bind it, and clients would connect to that
-            // process.
+            // Bind the Unix socket name even if it is unused. Otherwise another process could bind it, and clients
+            // would connect to that process.
             _local = Bind(LocalSocket.Create(), LocalSocket.GetEndPoint(address), listens: options.LocalSockets);
         }
         catch
@@ -74,7 +88,11 @@ public sealed class DataListener : IAsyncDisposable
 
         _handshakeTracker = new(options.Time);
         _stallCheck = options.Time.CreateTimer(
-            static listener => ((DataListener)listener!).CloseStalledConnections(), this, StallCheckInterval, StallCheckInterval);
+            static listener => ((DataListener)listener!).CloseStalledConnections(),
+            this,
+            StallCheckInterval,
+            StallCheckInterval
+        );
         Socket[] listening = options.LocalSockets ? [_socket, _local] : [_socket];
         _accepting = Task.WhenAll(listening.Select(socket => Task.Run(() => AcceptLoopAsync(socket))));
     }
@@ -108,8 +126,8 @@ public sealed class DataListener : IAsyncDisposable
     }
 
     /// <summary>
-    /// Closes the connections of clients that have been stalled in the middle of a payload since the previous call, if other clients are
-    /// waiting for budget, and the connections that have had too weak a mode since then.
+    /// Closes the connections of clients that have been stalled in the middle of a payload since the previous call, if
+    /// other clients are waiting for budget, and the connections that have had too weak a mode since then.
     /// </summary>
     internal void CloseStalledConnections()
     {
@@ -135,7 +153,8 @@ public sealed class DataListener : IAsyncDisposable
         {
             foreach (DataConnection connection in _connections)
             {
-                // Clients resend at once what was lost. OSDs do not, so they get time to replace their connections without a loss.
+                // Clients resend at once what was lost. OSDs do not, so they get time to replace their connections
+                // without a loss.
                 bool isTooWeak = !connection.Peer.IsOsd && connection.Mode < _options.RequiredMode;
                 if ((isTooWeak ? ModeChanged : _options.RefusalReason(connection.Credential)) is { } reason)
                 {
@@ -179,7 +198,9 @@ public sealed class DataListener : IAsyncDisposable
                 Socket socket = await listening.AcceptAsync(_stopping.Token).ConfigureAwait(false);
                 if (Interlocked.Increment(ref _open) > _options.MaxConnections && !_handshakeTracker.TryCloseOldest())
                 {
-                    _options.RejectionLog.Record($"the limit of {_options.MaxConnections} data connections has been reached");
+                    _options.RejectionLog.Record(
+                        $"the limit of {_options.MaxConnections} data connections has been reached"
+                    );
                     LogTooManyConnections(GetRemoteAddress(socket));
                     Interlocked.Decrement(ref _open);
                     socket.Dispose();
@@ -194,7 +215,8 @@ public sealed class DataListener : IAsyncDisposable
             }
             catch (SocketException e)
             {
-                // The process is out of file descriptors, or the peer aborted the connection. Keep accepting, but avoid a busy loop.
+                // The process is out of file descriptors, or the peer aborted the connection. Keep accepting, but avoid
+                // a busy loop.
                 MessagingLog.AcceptFailed(_logger, Address, e);
                 await Task.Delay(TimeSpan.FromMilliseconds(50), _options.Time).ConfigureAwait(false);
             }
@@ -238,7 +260,13 @@ public sealed class DataListener : IAsyncDisposable
             }
         }
         catch (Exception e)
-            when (e is IOException or SocketException or OperationCanceledException or ObjectDisposedException or TimeoutException)
+            when (e
+                    is IOException
+                        or SocketException
+                        or OperationCanceledException
+                        or ObjectDisposedException
+                        or TimeoutException
+            )
         {
             if (!_stopping.IsCancellationRequested && _logLimiter.TryAcquire(_options.Time))
             {
@@ -253,7 +281,9 @@ public sealed class DataListener : IAsyncDisposable
         }
     }
 
-    /// <summary>Acquires a slot for a client's connection, if necessary by evicting a connection of a client that has more.</summary>
+    /// <summary>
+    /// Acquires a slot for a client's connection, if necessary by evicting a connection of a client that has more.
+    /// </summary>
     private void AcquireSlot(DataConnection accepted)
     {
         void Evict(DataConnection victim)
@@ -292,7 +322,10 @@ public sealed class DataListener : IAsyncDisposable
         }
 
         Handshaker handshaker = new(
-            new LoopChannel(socket, EventLoop.AcceptLoop) { StallTimeout = _options.UserTimeout }, remote, _options);
+            new LoopChannel(socket, EventLoop.AcceptLoop) { StallTimeout = _options.UserTimeout },
+            remote,
+            _options
+        );
         try
         {
             HandshakeResult handshake = await handshaker.AcceptAsync(timeout.Token).ConfigureAwait(false);
@@ -304,7 +337,9 @@ public sealed class DataListener : IAsyncDisposable
         {
             if (handshaker.IsPeerModeTooWeak)
             {
-                _options.RejectionLog.Record($"a client at {remote.Host} does not use the secure mode; set its ms_mode");
+                _options.RejectionLog.Record(
+                    $"a client at {remote.Host} does not use the secure mode; set its ms_mode"
+                );
             }
 
             handshaker.Abort();

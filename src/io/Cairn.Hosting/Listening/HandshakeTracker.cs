@@ -3,12 +3,14 @@ using Cairn.Messaging;
 namespace Cairn.Hosting.Listening;
 
 /// <summary>
-/// Tracks connections whose peers have not authenticated yet. When slots run out, the oldest is closed. Otherwise anyone could lock out
-/// even the daemons by connecting and sending nothing.
+/// Tracks connections whose peers have not authenticated yet. When slots run out, the oldest is closed. Otherwise
+/// anyone could lock out even the daemons by connecting and sending nothing.
 /// </summary>
 public sealed class HandshakeTracker(TimeProvider time)
 {
-    /// <summary>A handshake takes milliseconds. One that is younger than this may only be waiting for a busy CPU.</summary>
+    /// <summary>
+    /// A handshake takes milliseconds. One that is younger than this may only be waiting for a busy CPU.
+    /// </summary>
     private const long GracePeriodMs = 1000;
 
     private readonly Lock _gate = new();

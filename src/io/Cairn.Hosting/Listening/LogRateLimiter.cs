@@ -3,8 +3,8 @@ using Cairn.Messaging;
 namespace Cairn.Hosting.Listening;
 
 /// <summary>
-/// Limits the log messages that unauthenticated peers can trigger, so that they cannot fill a disk or push everything else out of the
-/// journal.
+/// Limits the log messages that unauthenticated peers can trigger, so that they cannot fill a disk or push everything
+/// else out of the journal.
 /// </summary>
 public sealed class LogRateLimiter
 {

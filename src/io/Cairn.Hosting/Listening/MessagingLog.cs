@@ -11,7 +11,10 @@ internal static partial class MessagingLog
     public static partial void HandshakeFailed(ILogger logger, HostPort remote, string reason);
 
     [LoggerMessage(
-        2002, LogLevel.Warning, "rejected connection from {Remote}: the limit of {Max} connections has been reached (ms_max_connections)")]
+        2002,
+        LogLevel.Warning,
+        "rejected connection from {Remote}: the limit of {Max} connections has been reached (ms_max_connections)"
+    )]
     public static partial void TooManyConnections(ILogger logger, HostPort remote, int max);
 
     [LoggerMessage(2003, LogLevel.Warning, "cannot accept a connection on {Address}")]

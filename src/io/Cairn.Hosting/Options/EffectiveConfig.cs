@@ -5,8 +5,9 @@ using Cairn.Messaging.Wire;
 namespace Cairn.Hosting.Options;
 
 /// <summary>
-/// The effective configuration of a running daemon. Changes to the central configuration take effect immediately, except for options that
-/// require a restart, such as the daemon's addresses and disks, which keep their startup values.
+/// The effective configuration of a running daemon. Changes to the central configuration take effect immediately,
+/// except for options that require a restart, such as the daemon's addresses and disks, which keep their startup
+/// values.
 /// </summary>
 public sealed class EffectiveConfig
 {
@@ -15,11 +16,13 @@ public sealed class EffectiveConfig
 
     /// <param name="local">The options from the file, the environment and the command line.</param>
     public EffectiveConfig(CairnConfig local)
-        : this(local, [], [])
-    {
-    }
+        : this(local, [], []) { }
 
-    private EffectiveConfig(CairnConfig local, KeyValuePair<string, string>[] central, KeyValuePair<string, string>[] startupValues)
+    private EffectiveConfig(
+        CairnConfig local,
+        KeyValuePair<string, string>[] central,
+        KeyValuePair<string, string>[] startupValues
+    )
     {
         _local = local;
         _fixed = startupValues;
@@ -35,7 +38,8 @@ public sealed class EffectiveConfig
     public CairnConfig AfterRestart { get; }
 
     /// <summary>
-    /// The central options that only a newer release recognizes. They are ignored so that the other options still apply during an upgrade.
+    /// The central options that only a newer release recognizes. They are ignored so that the other options still apply
+    /// during an upgrade.
     /// </summary>
     public IReadOnlyList<string> UnknownOptions { get; }
 
@@ -49,21 +53,30 @@ public sealed class EffectiveConfig
 
     /// <summary>Applies changed central options to a running daemon.</summary>
     /// <inheritdoc cref="WithStartupOptions"/>
-    public EffectiveConfig WithUpdatedOptions(IEnumerable<KeyValuePair<string, string>> central) => new(_local, [.. central], _fixed);
+    public EffectiveConfig WithUpdatedOptions(IEnumerable<KeyValuePair<string, string>> central) =>
+        new(_local, [.. central], _fixed);
 
     /// <param name="all">Whether to include options that have their default value.</param>
     public ShowConfigReply Describe(bool all)
     {
         ShowConfigReply reply = new();
-        foreach (ConfigOption option in KnownOptions.All.Where(o => all || Config.IsSet(o.Name) || AfterRestart.IsSet(o.Name)))
+        foreach (
+            ConfigOption option in KnownOptions.All.Where(o =>
+                all || Config.IsSet(o.Name) || AfterRestart.IsSet(o.Name)
+            )
+        )
         {
             string value = GetValueText(Config, option);
             string next = GetValueText(AfterRestart, option);
-            reply.Options.Add(new ShowConfigReply.Types.Option
-            {
-                Name = option.Name, Value = UrlSecrets.Mask(value), Origin = Config.GetOrigin(option.Name),
-                PendingValue = next == value ? "" : UrlSecrets.Mask(next),
-            });
+            reply.Options.Add(
+                new ShowConfigReply.Types.Option
+                {
+                    Name = option.Name,
+                    Value = UrlSecrets.Mask(value),
+                    Origin = Config.GetOrigin(option.Name),
+                    PendingValue = next == value ? "" : UrlSecrets.Mask(next),
+                }
+            );
         }
 
         return reply;
@@ -72,5 +85,6 @@ public sealed class EffectiveConfig
     private static string GetValueText(CairnConfig config, ConfigOption option) =>
         config.IsSet(option.Name) || option.Default is not null ? config.GetText(option.Name) : "";
 
-    private static bool RequiresRestart(KeyValuePair<string, string> option) => KnownOptions.Find(option.Key) is { RequiresRestart: true };
+    private static bool RequiresRestart(KeyValuePair<string, string> option) =>
+        KnownOptions.Find(option.Key) is { RequiresRestart: true };
 }

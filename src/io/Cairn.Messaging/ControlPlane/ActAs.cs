@@ -9,12 +9,15 @@ public static class ActAs
     /// <summary>The header that names the user, such as <c>client.alice</c>.</summary>
     public const string Header = "cairn-act-as";
 
-    /// <summary>Returns the options for a call on behalf of the user, or the same options if the user is null.</summary>
+    /// <summary>
+    /// Returns the options for a call on behalf of the user, or the same options if the user is null.
+    /// </summary>
     public static CallOptions ForUser(this CallOptions options, string? user) =>
         user is null ? options : options.WithHeaders([.. options.Headers ?? [], new Metadata.Entry(Header, user)]);
 
     /// <summary>Returns an invoker that makes all its calls on behalf of the user, unless that is null.</summary>
-    public static CallInvoker ForUser(this ChannelBase channel, string? user) => user is null
-        ? channel.CreateCallInvoker()
-        : channel.Intercept(headers => [.. headers, new Metadata.Entry(Header, user)]);
+    public static CallInvoker ForUser(this ChannelBase channel, string? user) =>
+        user is null
+            ? channel.CreateCallInvoker()
+            : channel.Intercept(headers => [.. headers, new Metadata.Entry(Header, user)]);
 }

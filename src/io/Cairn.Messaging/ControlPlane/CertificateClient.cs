@@ -9,7 +9,9 @@ using Grpc.Net.Client;
 
 namespace Cairn.Messaging.ControlPlane;
 
-/// <summary>Requests certificates from the monitors. It tries each monitor in turn, because some may not have the CA key.</summary>
+/// <summary>
+/// Requests certificates from the monitors. It tries each monitor in turn, because some may not have the CA key.
+/// </summary>
 public static class CertificateClient
 {
     private static readonly TimeSpan RenewalTimeout = TimeSpan.FromSeconds(3);
@@ -18,17 +20,25 @@ public static class CertificateClient
     private static readonly TimeSpan RedeemTimeout = TimeSpan.FromSeconds(15);
 
     /// <summary>Renews the identity's certificate, whether or not renewal is due.</summary>
-    /// <exception cref="MonitorException">The monitors rejected the request, or none of them could process it.</exception>
-    public static async Task RenewAsync(EntityIdentity identity, IEnumerable<HostPort> monitors, CancellationToken cancellationToken)
+    /// <exception cref="MonitorException">
+    /// The monitors rejected the request, or none of them could process it.
+    /// </exception>
+    public static async Task RenewAsync(
+        EntityIdentity identity,
+        IEnumerable<HostPort> monitors,
+        CancellationToken cancellationToken
+    )
     {
         RenewRequest request = new() { Certificate = ByteString.CopyFrom(identity.Certificate.RawData) };
         (X509Certificate2 renewed, TrustedCas trustedCas) = await RequestCertificateAsync(
-            monitors,
-            monitor => GrpcChannelFactory.CreateAnonymous(monitor, identity.TrustedCas, identity),
-            RenewalTimeout,
-            identity.Time,
-            (client, options) => client.RenewAsync(request, options),
-            cancellationToken).ConfigureAwait(false);
+                monitors,
+                monitor => GrpcChannelFactory.CreateAnonymous(monitor, identity.TrustedCas, identity),
+                RenewalTimeout,
+                identity.Time,
+                (client, options) => client.RenewAsync(request, options),
+                cancellationToken
+            )
+            .ConfigureAwait(false);
         try
         {
             identity.Update(renewed, trustedCas);
@@ -40,13 +50,21 @@ public static class CertificateClient
     }
 
     /// <summary>Exchanges a join token for a certificate. The private key never leaves this process.</summary>
-    /// <exception cref="MonitorException">The monitors rejected the request, or none of them could process it.</exception>
+    /// <exception cref="MonitorException">
+    /// The monitors rejected the request, or none of them could process it.
+    /// </exception>
     public static Task<(X509Certificate2 Certificate, TrustedCas TrustedCas)> RedeemJoinTokenAsync(
-        Token token, PublicKey key, TimeProvider time, CancellationToken cancellationToken)
+        Token token,
+        PublicKey key,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
     {
         RedeemRequest request = new()
         {
-            Claim = token.Claim, Epoch = token.Epoch, PublicKey = ByteString.CopyFrom(key.ExportSubjectPublicKeyInfo()),
+            Claim = token.Claim,
+            Epoch = token.Epoch,
+            PublicKey = ByteString.CopyFrom(key.ExportSubjectPublicKeyInfo()),
         };
         return RequestCertificateAsync(
             token.Monitors.Select(HostPort.Parse),
@@ -54,7 +72,8 @@ public static class CertificateClient
             RedeemTimeout,
             time,
             (client, options) => client.RedeemAsync(request, options),
-            cancellationToken);
+            cancellationToken
+        );
     }
 
     private static async Task<(X509Certificate2, TrustedCas)> RequestCertificateAsync(
@@ -63,7 +82,8 @@ public static class CertificateClient
         TimeSpan timeout,
         TimeProvider time,
         Func<CertificateService.CertificateServiceClient, CallOptions, AsyncUnaryCall<CertificateReply>> call,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken
+    )
     {
         RpcException? last = null;
         HostPort[] order = [.. monitors];
@@ -74,11 +94,14 @@ public static class CertificateClient
             try
             {
                 CertificateReply reply = await call(
-                    new CertificateService.CertificateServiceClient(channel),
-                    new CallOptions(deadline: time.GetDeadline(timeout), cancellationToken: cancellationToken)).ConfigureAwait(false);
+                        new CertificateService.CertificateServiceClient(channel),
+                        new CallOptions(deadline: time.GetDeadline(timeout), cancellationToken: cancellationToken)
+                    )
+                    .ConfigureAwait(false);
                 return (
                     X509CertificateLoader.LoadCertificate(reply.Certificate.Span),
-                    TrustedCas.From(reply.TrustedCasVersion, reply.TrustedCas));
+                    TrustedCas.From(reply.TrustedCasVersion, reply.TrustedCas)
+                );
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.PermissionDenied or StatusCode.InvalidArgument)
             {

@@ -5,7 +5,8 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>
-/// Renews the process's certificate when it is about to expire, has expired, or was issued by a CA that is being retired.
+/// Renews the process's certificate when it is about to expire, has expired, or was issued by a CA that is being
+/// retired.
 /// </summary>
 /// <param name="renew">Renews the certificate, or throws <see cref="MonitorException"/>.</param>
 public sealed class CertificateRenewer(EntityIdentity identity, Func<CancellationToken, Task> renew, ILogger logger)
@@ -13,7 +14,9 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
     private static readonly TimeSpan MinDelay = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan MaxDelay = TimeSpan.FromHours(1);
 
-    /// <summary>Short, because a process with an expired certificate can do nothing else, and the monitors may just be starting.</summary>
+    /// <summary>
+    /// Short, because a process with an expired certificate can do nothing else, and the monitors may just be starting.
+    /// </summary>
     private static readonly TimeSpan MaxDelayWhenExpired = TimeSpan.FromSeconds(2);
 
     private readonly LogThrottle _failureLogThrottle = new();
@@ -53,7 +56,9 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
     /// <summary>Renews the certificate as needed until canceled.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
-        var changes = Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
+        var changes = Channel.CreateBounded<bool>(
+            new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite }
+        );
         uint version = identity.TrustedCas.Version;
         void OnChanged()
         {
@@ -62,7 +67,8 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
                 ControlPlaneLog.CertificateNotSaved(logger, reason);
             }
 
-            // A renewal also raises this event. Ignore it, or a CA that is itself about to expire would trigger renewals in a tight loop.
+            // A renewal also raises this event. Ignore it, or a CA that is itself about to expire would trigger
+            // renewals in a tight loop.
             if (Interlocked.Exchange(ref version, identity.TrustedCas.Version) != identity.TrustedCas.Version)
             {
                 changes.Writer.TryWrite(true);
@@ -72,13 +78,22 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
         identity.Changed += OnChanged;
         try
         {
-            for (TimeSpan retry = MinDelay; ;)
+            for (TimeSpan retry = MinDelay; ; )
             {
                 bool hasFailed = await RenewIfDueAsync(stop).ConfigureAwait(false) is not null;
                 TimeSpan delayLimit = identity.IsExpired ? MaxDelayWhenExpired : MaxDelay;
-                retry = !hasFailed ? MinDelay : retry * 2 < delayLimit ? retry * 2 : delayLimit;
-                if (await WaitForCaChangeAsync(changes.Reader, hasFailed ? retry * (0.5 + Random.Shared.NextDouble()) : MaxDelay, stop)
-                    .ConfigureAwait(false))
+                retry =
+                    !hasFailed ? MinDelay
+                    : retry * 2 < delayLimit ? retry * 2
+                    : delayLimit;
+                if (
+                    await WaitForCaChangeAsync(
+                            changes.Reader,
+                            hasFailed ? retry * (0.5 + Random.Shared.NextDouble()) : MaxDelay,
+                            stop
+                        )
+                        .ConfigureAwait(false)
+                )
                 {
                     retry = MinDelay;
                 }

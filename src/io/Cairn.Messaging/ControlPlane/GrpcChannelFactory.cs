@@ -13,51 +13,75 @@ namespace Cairn.Messaging.ControlPlane;
 /// <summary>Creates mutually authenticated gRPC channels to the cluster's daemons.</summary>
 public static class GrpcChannelFactory
 {
-    /// <summary>The maximum message size in either direction. It is large enough for the full map of a large cluster.</summary>
+    /// <summary>
+    /// The maximum message size in either direction. It is large enough for the full map of a large cluster.
+    /// </summary>
     public const int MaxMessageBytes = 64 << 20;
 
-    /// <summary>The kernel accepts a connection however busy the daemon is, so this detects only a host that is unreachable.</summary>
+    /// <summary>
+    /// The kernel accepts a connection however busy the daemon is, so this detects only a host that is unreachable.
+    /// </summary>
     private static readonly TimeSpan TcpConnectTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// Includes the TLS handshake. If callers abandoned it early and started again, a busy daemon would complete none. It is shorter than
-    /// the usual deadline of 10 s, so that a hung daemon is reported as unavailable.
+    /// Includes the TLS handshake. If callers abandoned it early and started again, a busy daemon would complete none.
+    /// It is shorter than the usual deadline of 10 s, so that a hung daemon is reported as unavailable.
     /// </summary>
     private static readonly TimeSpan DefaultConnectTimeout = TimeSpan.FromSeconds(8);
 
     /// <param name="address">The daemon's address.</param>
-    /// <param name="peerType">The required type of the peer, so that a client cannot mistake an OSD's reply for a monitor's.</param>
-    public static GrpcChannel Create(HostPort address, EntityIdentity identity, EntityType peerType, TimeSpan? connectTimeout = null) =>
-        Create(address, connectTimeout, new SslClientAuthenticationOptions
-        {
-            EnabledSslProtocols = SslProtocols.Tls13,
-            // No host name is verified, because certificates are issued to entities.
-            ClientCertificates = new X509CertificateCollection { identity.Certificate },
-            LocalCertificateSelectionCallback = (_, _, _, _, _) => identity.Certificate,
-            RemoteCertificateValidationCallback =
-                identity.CreatePeerValidator(peer => peer.Name.Type == peerType && identity.GetRefusalReason(peer) is null),
-        });
+    /// <param name="peerType">
+    /// The required type of the peer, so that a client cannot mistake an OSD's reply for a monitor's.
+    /// </param>
+    public static GrpcChannel Create(
+        HostPort address,
+        EntityIdentity identity,
+        EntityType peerType,
+        TimeSpan? connectTimeout = null
+    ) =>
+        Create(
+            address,
+            connectTimeout,
+            new SslClientAuthenticationOptions
+            {
+                EnabledSslProtocols = SslProtocols.Tls13,
+                // No host name is verified, because certificates are issued to entities.
+                ClientCertificates = new X509CertificateCollection { identity.Certificate },
+                LocalCertificateSelectionCallback = (_, _, _, _, _) => identity.Certificate,
+                RemoteCertificateValidationCallback = identity.CreatePeerValidator(peer =>
+                    peer.Name.Type == peerType && identity.GetRefusalReason(peer) is null
+                ),
+            }
+        );
 
     /// <summary>Creates a channel on which only the monitor authenticates. It is used to obtain certificates.</summary>
     /// <param name="identity">
-    /// The caller's identity, if it already has a certificate. It is used to check whether the monitor's certificate has been revoked.
+    /// The caller's identity, if it already has a certificate. It is used to check whether the monitor's certificate
+    /// has been revoked.
     /// </param>
     public static GrpcChannel CreateAnonymous(HostPort monitor, TrustedCas trusted, EntityIdentity? identity = null) =>
-        Create(monitor, null, new SslClientAuthenticationOptions
-        {
-            EnabledSslProtocols = SslProtocols.Tls13,
-            RemoteCertificateValidationCallback = (_, certificate, _, _) => certificate is X509Certificate2 peer
-                && EntityIdentity.TryVerify(trusted, peer, out Credential credential, out _) && credential.Name.Type == EntityType.Monitor
-                && identity?.GetRefusalReason(credential) is null,
-        });
+        Create(
+            monitor,
+            null,
+            new SslClientAuthenticationOptions
+            {
+                EnabledSslProtocols = SslProtocols.Tls13,
+                RemoteCertificateValidationCallback = (_, certificate, _, _) =>
+                    certificate is X509Certificate2 peer
+                    && EntityIdentity.TryVerify(trusted, peer, out Credential credential, out _)
+                    && credential.Name.Type == EntityType.Monitor
+                    && identity?.GetRefusalReason(credential) is null,
+            }
+        );
 
     private static GrpcChannel Create(HostPort address, TimeSpan? connectTimeout, SslClientAuthenticationOptions tls)
     {
         SocketsHttpHandler handler = new()
         {
             ConnectTimeout = connectTimeout ?? DefaultConnectTimeout,
-            // With a custom callback, the channel does not connect before the first call. This avoids a hang in Grpc.Net.Client 2.85: once
-            // connecting has failed for the duration of ConnectTimeout, it sometimes waits forever for an attempt that is never started.
+            // With a custom callback, the channel does not connect before the first call. This avoids a hang in
+            // Grpc.Net.Client 2.85: once connecting has failed for the duration of ConnectTimeout, it sometimes waits
+            // forever for an attempt that is never started.
             ConnectCallback = ConnectAsync,
             // If a monitor disappears silently, its subscribers must notice quickly and fail over.
             KeepAlivePingDelay = TimeSpan.FromSeconds(3),
@@ -68,13 +92,16 @@ public static class GrpcChannelFactory
             UseProxy = false,
             SslOptions = tls,
         };
-        return GrpcChannel.ForAddress($"https://{address}", new GrpcChannelOptions
-        {
-            HttpHandler = new ConnectTimeoutTranslator(handler),
-            DisposeHttpClient = true,
-            MaxReceiveMessageSize = MaxMessageBytes,
-            MaxSendMessageSize = MaxMessageBytes,
-        });
+        return GrpcChannel.ForAddress(
+            $"https://{address}",
+            new GrpcChannelOptions
+            {
+                HttpHandler = new ConnectTimeoutTranslator(handler),
+                DisposeHttpClient = true,
+                MaxReceiveMessageSize = MaxMessageBytes,
+                MaxSendMessageSize = MaxMessageBytes,
+            }
+        );
     }
 
     /// <summary>Creates a channel to a process on this host over its Unix socket.</summary>
@@ -87,7 +114,9 @@ public static class GrpcChannelFactory
                 Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
                 try
                 {
-                    await socket.ConnectAsync(new UnixDomainSocketEndPoint(socketPath), cancellationToken).ConfigureAwait(false);
+                    await socket
+                        .ConnectAsync(new UnixDomainSocketEndPoint(socketPath), cancellationToken)
+                        .ConfigureAwait(false);
                     return new NetworkStream(socket, ownsSocket: true);
                 }
                 catch
@@ -98,10 +127,16 @@ public static class GrpcChannelFactory
             },
             UseProxy = false,
         };
-        return GrpcChannel.ForAddress("http://localhost", new GrpcChannelOptions { HttpHandler = handler, DisposeHttpClient = true });
+        return GrpcChannel.ForAddress(
+            "http://localhost",
+            new GrpcChannelOptions { HttpHandler = handler, DisposeHttpClient = true }
+        );
     }
 
-    private static async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellationToken)
+    private static async ValueTask<Stream> ConnectAsync(
+        SocketsHttpConnectionContext context,
+        CancellationToken cancellationToken
+    )
     {
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         using TimeoutSource limit = new(TcpConnectTimeout, TimeProvider.System, cancellationToken);
@@ -114,7 +149,8 @@ public static class GrpcChannelFactory
         {
             socket.Dispose();
 
-            // The HTTP handler recognizes its connect timeout only by its own token. It would report the linked one as an internal error.
+            // The HTTP handler recognizes its connect timeout only by its own token. It would report the linked one as
+            // an internal error.
             cancellationToken.ThrowIfCancellationRequested();
             throw new SocketException((int)SocketError.TimedOut);
         }
@@ -125,16 +161,22 @@ public static class GrpcChannelFactory
         }
     }
 
-    /// <summary>Makes a connect timeout <c>Unavailable</c>. gRPC would report it as a cancellation without a message.</summary>
+    /// <summary>
+    /// Makes a connect timeout <c>Unavailable</c>. gRPC would report it as a cancellation without a message.
+    /// </summary>
     private sealed class ConnectTimeoutTranslator(HttpMessageHandler inner) : DelegatingHandler(inner)
     {
-        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        protected override async Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request,
+            CancellationToken cancellationToken
+        )
         {
             try
             {
                 return await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
             }
-            catch (OperationCanceledException e) when (e.InnerException is TimeoutException && !cancellationToken.IsCancellationRequested)
+            catch (OperationCanceledException e)
+                when (e.InnerException is TimeoutException && !cancellationToken.IsCancellationRequested)
             {
                 TimeoutException cause = new($"timed out connecting to {request.RequestUri!.Authority}");
                 throw new RpcException(new Status(StatusCode.Unavailable, cause.Message, cause));

@@ -5,7 +5,9 @@ using Grpc.Core;
 
 namespace Cairn.Messaging.ControlPlane;
 
-/// <summary>What the client library needs of a <see cref="MonitorSession"/>. The simulator has the other implementation.</summary>
+/// <summary>
+/// What the client library needs of a <see cref="MonitorSession"/>. The simulator has the other implementation.
+/// </summary>
 public interface IMonitorSession : IAsyncDisposable
 {
     /// <inheritdoc cref="MonitorSession.Fault"/>
@@ -25,9 +27,13 @@ public interface IMonitorSession : IAsyncDisposable
 
     /// <inheritdoc cref="MonitorSession.CallAsync"/>
     Task<T> CallAsync<T>(
-        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken);
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call,
+        CancellationToken cancellationToken
+    );
 
-    /// <summary>Checks that the monitors are not known to have lost map history. OSDs ignore clients that use their maps.</summary>
+    /// <summary>
+    /// Checks that the monitors are not known to have lost map history. OSDs ignore clients that use their maps.
+    /// </summary>
     /// <exception cref="MonitorException">The leader reports such a loss.</exception>
     Task VerifyHistoryAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 }

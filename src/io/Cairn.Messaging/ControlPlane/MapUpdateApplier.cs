@@ -8,15 +8,19 @@ namespace Cairn.Messaging.ControlPlane;
 /// <summary>Applies map updates from a monitor.</summary>
 public static class MapUpdateApplier
 {
-    /// <summary>Applies an update to <paramref name="map"/> and passes each newer map to <paramref name="sink"/>.</summary>
+    /// <summary>
+    /// Applies an update to <paramref name="map"/> and passes each newer map to <paramref name="sink"/>.
+    /// </summary>
     /// <returns>The newest map.</returns>
-    /// <exception cref="DivergentMapException">The monitor's maps do not descend from <paramref name="map"/>.</exception>
+    /// <exception cref="DivergentMapException">
+    /// The monitor's maps do not descend from <paramref name="map"/>.
+    /// </exception>
     /// <exception cref="OsdMapMismatchException">An incremental map does not apply.</exception>
     /// <exception cref="MapFormatException">The monitor sent a malformed map.</exception>
     public static OsdMap? Apply(OsdMap? map, MapUpdate update, IMapSink sink)
     {
-        // After a reconnect, the full map may be older than ours, and the incrementals that follow it advance beyond ours. A full map of
-        // the same epoch means that we requested it because an incremental did not apply.
+        // After a reconnect, the full map may be older than ours, and the incrementals that follow it advance beyond
+        // ours. A full map of the same epoch means that we requested it because an incremental did not apply.
         if (!update.Full.IsEmpty && (map is null || update.FullEpoch >= map.Epoch.Value))
         {
             OsdMap full = OsdMap.Decode(update.Full.Span);
@@ -42,7 +46,9 @@ public static class MapUpdateApplier
             }
 
             map = map?.Apply(incremental)
-                ?? throw new OsdMapMismatchException($"received the incremental map for epoch {incremental.Epoch} before any full map");
+                ?? throw new OsdMapMismatchException(
+                    $"received the incremental map for epoch {incremental.Epoch} before any full map"
+                );
             sink.OnMap(map);
         }
 
@@ -50,7 +56,9 @@ public static class MapUpdateApplier
     }
 
     /// <summary>Returns the epoch and digest that identify a map to the monitors.</summary>
-    public static MapId? ToWire(this OsdMap? map) => map is null ? null : new MapId { Epoch = map.Epoch.Value, Digest = map.Digest };
+    public static MapId? ToWire(this OsdMap? map) =>
+        map is null ? null : new MapId { Epoch = map.Epoch.Value, Digest = map.Digest };
 
-    public static MapVersion? ToMapVersion(this MapId? wire) => wire is null ? null : new MapVersion(new Epoch(wire.Epoch), wire.Digest);
+    public static MapVersion? ToMapVersion(this MapId? wire) =>
+        wire is null ? null : new MapVersion(new Epoch(wire.Epoch), wire.Digest);
 }

@@ -8,8 +8,8 @@ using Grpc.Net.Client;
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>
-/// The monitors that a session tries in turn. It starts with the configured monitors and then switches to those in the map. The configured
-/// ones are tried again only if none of those in the map responds.
+/// The monitors that a session tries in turn. It starts with the configured monitors and then switches to those in the
+/// map. The configured ones are tried again only if none of those in the map responds.
 /// </summary>
 internal sealed class MonitorSelector : IDisposable
 {
@@ -117,7 +117,8 @@ internal sealed class MonitorSelector : IDisposable
         }
     }
 
-    // A channel stays open when its monitor is removed, because calls may still be in flight and the monitor may return.
+    // A channel stays open when its monitor is removed, because calls may still be in flight and the monitor may
+    // return.
     private Monitor GetOrConnect(HostPort address)
     {
         if (_opened.Find(m => m.Address == address) is { } known)

@@ -14,9 +14,9 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>
-/// A client's or OSD's session with the monitors, for calls, streams and the map subscription. Any monitor can be used, because monitors
-/// forward requests to the leader as needed. If one fails, the next is tried. If one is slow to respond, the request is also sent to the
-/// next, and the first reply wins.
+/// A client's or OSD's session with the monitors, for calls, streams and the map subscription. Any monitor can be used,
+/// because monitors forward requests to the leader as needed. If one fails, the next is tried. If one is slow to
+/// respond, the request is also sent to the next, and the first reply wins.
 /// </summary>
 public sealed class MonitorSession : IMonitorSession
 {
@@ -25,6 +25,7 @@ public sealed class MonitorSession : IMonitorSession
 
     // The delay is shorter until the first reply, because no monitor is known to be working yet.
     private static readonly TimeSpan InitialHedgeDelay = TimeSpan.FromMilliseconds(100);
+
     // Long enough for an election or two. Without a quorum, maps are accepted unchecked, since no new ones are created.
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan MinBackoff = TimeSpan.FromMilliseconds(50);
@@ -48,17 +49,29 @@ public sealed class MonitorSession : IMonitorSession
 
     /// <param name="user">The client on whose behalf all calls are made, or null.</param>
     public MonitorSession(CairnConfig config, EntityIdentity identity, ILogger logger, string? user = null)
-        : this(MonitorAddressCache.For(config), config, identity, logger, user)
-    {
-    }
+        : this(MonitorAddressCache.For(config), config, identity, logger, user) { }
 
-    private MonitorSession(MonitorAddressCache cache, CairnConfig config, EntityIdentity identity, ILogger logger, string? user)
+    private MonitorSession(
+        MonitorAddressCache cache,
+        CairnConfig config,
+        EntityIdentity identity,
+        ILogger logger,
+        string? user
+    )
         : this(cache.GetAddresses(), identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), logger, user) =>
         _addressCache = cache;
 
-    /// <param name="callTimeout">The timeout for one call, including retries on other monitors (<c>rados_mon_op_timeout</c>).</param>
+    /// <param name="callTimeout">
+    /// The timeout for one call, including retries on other monitors (<c>rados_mon_op_timeout</c>).
+    /// </param>
     public MonitorSession(
-        IReadOnlyList<HostPort> monitors, EntityIdentity identity, Guid fsid, TimeSpan callTimeout, ILogger logger, string? user = null)
+        IReadOnlyList<HostPort> monitors,
+        EntityIdentity identity,
+        Guid fsid,
+        TimeSpan callTimeout,
+        ILogger logger,
+        string? user = null
+    )
     {
         if (monitors.Count == 0)
         {
@@ -74,7 +87,8 @@ public sealed class MonitorSession : IMonitorSession
     }
 
     /// <summary>
-    /// The error that ended the subscription before the first map arrived: the monitors belong to another cluster or denied access.
+    /// The error that ended the subscription before the first map arrived: the monitors belong to another cluster or
+    /// denied access.
     /// </summary>
     public MonitorException? Fault { get; private set; }
 
@@ -87,16 +101,18 @@ public sealed class MonitorSession : IMonitorSession
     public IEnumerable<MonitorService.MonitorServiceClient> GetClients(string? user) =>
         _ring.All.Select(m => new MonitorService.MonitorServiceClient(m.Channel.ForUser(user)));
 
-    /// <summary>A monitor renews its own certificate, and applies maps to its identity before any session receives them.</summary>
+    /// <summary>
+    /// A monitor renews its own certificate, and applies maps to its identity before any session receives them.
+    /// </summary>
     private bool MaintainsIdentity => _identity.Name.Type != EntityType.Monitor;
 
     /// <summary>
-    /// Subscribes to maps, starting from <paramref name="knownMap"/> or, if that is null, from the newest map, until the session is
-    /// disposed. Call it once per session.
+    /// Subscribes to maps, starting from <paramref name="knownMap"/> or, if that is null, from the newest map, until
+    /// the session is disposed. Call it once per session.
     /// </summary>
     /// <param name="isOsd">
-    /// True for an OSD, which never abandons its map history. A client may have received its first map from the wrong monitors, so it
-    /// switches to a different history once most OSDs follow that history and none contradicts it.
+    /// True for an OSD, which never abandons its map history. A client may have received its first map from the wrong
+    /// monitors, so it switches to a different history once most OSDs follow that history and none contradicts it.
     /// </param>
     public void Subscribe(OsdMap? knownMap, IMapSink sink, bool isOsd = false)
     {
@@ -108,11 +124,15 @@ public sealed class MonitorSession : IMonitorSession
     }
 
     /// <summary>Renews the certificate now. The session also does this automatically when renewal is due.</summary>
-    /// <exception cref="MonitorException">The monitors rejected the request, or none of them could process it.</exception>
+    /// <exception cref="MonitorException">
+    /// The monitors rejected the request, or none of them could process it.
+    /// </exception>
     public Task RenewCertificateAsync(CancellationToken cancellationToken) =>
         CertificateClient.RenewAsync(_identity, _ring.All.Select(static m => m.Address), cancellationToken);
 
-    /// <summary>Submits a command, assigning it an ID if it has none. The command is applied only once even if it is retried.</summary>
+    /// <summary>
+    /// Submits a command, assigning it an ID if it has none. The command is applied only once even if it is retried.
+    /// </summary>
     /// <returns>The result, which may be a rejection.</returns>
     public Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken) =>
         SubmitCommandAsync(command, user: null, cancellationToken);
@@ -128,54 +148,73 @@ public sealed class MonitorSession : IMonitorSession
             sent.Id = ByteString.CopyFrom(Guid.NewGuid().ToByteArray(bigEndian: true));
         }
 
-        return CallAsync((client, options) => client.SubmitCommandAsync(sent, options.ForUser(user)), cancellationToken);
+        return CallAsync(
+            (client, options) => client.SubmitCommandAsync(sent, options.ForUser(user)),
+            cancellationToken
+        );
     }
 
     /// <summary>Makes an idempotent call.</summary>
     /// <exception cref="MonitorException">The request was rejected, or no monitor replied in time.</exception>
     public Task<T> CallAsync<T>(
-        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken) =>
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call,
+        CancellationToken cancellationToken
+    ) =>
         CallWithFailoverAsync(
             (monitor, options) =>
             {
                 AsyncUnaryCall<T> started = call(monitor.Client, options);
                 return (started, started.ResponseAsync);
             },
-            cancellationToken);
+            cancellationToken
+        );
 
     /// <summary>Reads a finite stream to its end. The stream may be restarted from the beginning on failure.</summary>
     /// <exception cref="MonitorException">The request was rejected, or no monitor replied in time.</exception>
     public Task<List<T>> ReadStreamAsync<T>(
-        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken) =>
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call,
+        CancellationToken cancellationToken
+    ) =>
         CallWithFailoverAsync(
             (monitor, options) =>
             {
                 AsyncServerStreamingCall<T> started = call(monitor.Client, options);
                 return (started, ReadAllAsync(started, options.CancellationToken));
             },
-            cancellationToken);
+            cancellationToken
+        );
 
     /// <summary>
-    /// Opens an unbounded stream on a responsive monitor, which sends its headers immediately. If the stream breaks, the caller must open a
-    /// new one.
+    /// Opens an unbounded stream on a responsive monitor, which sends its headers immediately. If the stream breaks,
+    /// the caller must open a new one.
     /// </summary>
     /// <exception cref="MonitorException">The request was rejected, or no monitor replied in time.</exception>
     public async Task<(HostPort Monitor, AsyncServerStreamingCall<T> Stream)> OpenServerStreamAsync<T>(
-        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken)
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call,
+        CancellationToken cancellationToken
+    )
     {
-        (MonitorSelector.Monitor monitor, AsyncServerStreamingCall<T> stream) =
-            await OpenStreamAsync(call, cancellationToken).ConfigureAwait(false);
+        (MonitorSelector.Monitor monitor, AsyncServerStreamingCall<T> stream) = await OpenStreamAsync(
+                call,
+                cancellationToken
+            )
+            .ConfigureAwait(false);
         return (monitor.Address, stream);
     }
 
-    /// <summary>Returns the newest epoch known to the monitors, for callers that cannot find something in their own map.</summary>
+    /// <summary>
+    /// Returns the newest epoch known to the monitors, for callers that cannot find something in their own map.
+    /// </summary>
     /// <exception cref="MonitorException">
     /// No monitor replied in time, or the monitors report that they have lost part of their map history.
     /// </exception>
     public async Task<Epoch> GetLatestEpochAsync(CancellationToken cancellationToken)
     {
         MonStatReply stat = await CallAsync(
-            static (client, options) => client.MonStatAsync(new MonStatRequest(), options), cancellationToken).ConfigureAwait(false);
+                static (client, options) => client.MonStatAsync(new MonStatRequest(), options),
+                cancellationToken
+            )
+            .ConfigureAwait(false);
         return await ProbeLeaderAsync(cancellationToken).ConfigureAwait(false) is { HistoryLoss: { Length: > 0 } lost }
             ? throw new MonitorException(StatusCode.FailedPrecondition, lost) { Code = ErrorCode.HistoryDiverged }
             : new Epoch(stat.Epoch);
@@ -184,8 +223,10 @@ public sealed class MonitorSession : IMonitorSession
     public async Task VerifyHistoryAsync(CancellationToken cancellationToken)
     {
         // Clients also work without a quorum, and then do not wait for a leader.
-        if (await TryProbeAsync(confirm: false, cancellationToken).ConfigureAwait(false) is { HasLeader: true }
-            && await ProbeLeaderAsync(cancellationToken).ConfigureAwait(false) is { HistoryLoss: { Length: > 0 } lost })
+        if (
+            await TryProbeAsync(confirm: false, cancellationToken).ConfigureAwait(false) is { HasLeader: true }
+            && await ProbeLeaderAsync(cancellationToken).ConfigureAwait(false) is { HistoryLoss: { Length: > 0 } lost }
+        )
         {
             throw new MonitorException(StatusCode.FailedPrecondition, lost) { Code = ErrorCode.HistoryDiverged };
         }
@@ -200,19 +241,26 @@ public sealed class MonitorSession : IMonitorSession
         _ring.Dispose();
     }
 
-    /// <summary>Sends subsequent calls and subscriptions to another monitor, because the current one has nothing usable.</summary>
+    /// <summary>
+    /// Sends subsequent calls and subscriptions to another monitor, because the current one has nothing usable.
+    /// </summary>
     public void SwitchMonitor() => _ring.SwitchToNextMonitor(_ring.Current);
 
     /// <summary>Asks for the current monitors, unless the session receives them with its maps.</summary>
     private async Task RememberMonitorsAsync()
     {
-        if (_addressCache is { IsEnabled: true } && _subscription.IsCompleted && _lastResponder is { } monitor
-            && !_stopping.IsCancellationRequested)
+        if (
+            _addressCache is { IsEnabled: true }
+            && _subscription.IsCompleted
+            && _lastResponder is { } monitor
+            && !_stopping.IsCancellationRequested
+        )
         {
             try
             {
-                ProbeReply reply =
-                    await monitor.Client.ProbeAsync(new ProbeRequest(), deadline: Time.GetDeadline(HedgeDelay)).ConfigureAwait(false);
+                ProbeReply reply = await monitor
+                    .Client.ProbeAsync(new ProbeRequest(), deadline: Time.GetDeadline(HedgeDelay))
+                    .ConfigureAwait(false);
                 _addressCache.Save(reply.HasLeader ? MonitorMap.FromWire(reply.Monitors) : MonitorMap.None);
             }
             catch (RpcException)
@@ -223,14 +271,20 @@ public sealed class MonitorSession : IMonitorSession
     }
 
     private Task<(MonitorSelector.Monitor Monitor, AsyncServerStreamingCall<T> Stream)> OpenStreamAsync<T>(
-        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken) =>
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call,
+        CancellationToken cancellationToken
+    ) =>
         CallWithFailoverAsync(
             (monitor, options) =>
             {
-                AsyncServerStreamingCall<T> started = call(monitor.Client, new CallOptions(cancellationToken: options.CancellationToken));
+                AsyncServerStreamingCall<T> started = call(
+                    monitor.Client,
+                    new CallOptions(cancellationToken: options.CancellationToken)
+                );
                 return (started, WaitForHeadersAsync(monitor, started));
             },
-            cancellationToken);
+            cancellationToken
+        );
 
     private async Task RunSubscriptionAsync(OsdMap? knownMap, IMapSink sink, bool isOsd)
     {
@@ -244,13 +298,20 @@ public sealed class MonitorSession : IMonitorSession
             MonitorSelector.Monitor monitor = _ring.Current;
             try
             {
-                SubscribeMapsRequest request = CreateSubscribeRequest(wantsFull ? Epoch.None : map!.Epoch, map.ToWire() ?? confirmed);
+                SubscribeMapsRequest request = CreateSubscribeRequest(
+                    wantsFull ? Epoch.None : map!.Epoch,
+                    map.ToWire() ?? confirmed
+                );
                 (monitor, AsyncServerStreamingCall<MapUpdate> opened) = await OpenStreamAsync(
-                    (client, options) => client.SubscribeMaps(request, options), _stopping.Token).ConfigureAwait(false);
+                        (client, options) => client.SubscribeMaps(request, options),
+                        _stopping.Token
+                    )
+                    .ConfigureAwait(false);
                 using AsyncServerStreamingCall<MapUpdate> stream = opened;
                 Task<bool> next = stream.ResponseStream.MoveNext(_stopping.Token);
-                await (map is null ? VerifyFirstMapAsync(next, stream, confirmed) : VerifyMonitorsAsync(next, map, isOsd))
-                    .ConfigureAwait(false);
+                await (
+                    map is null ? VerifyFirstMapAsync(next, stream, confirmed) : VerifyMonitorsAsync(next, map, isOsd)
+                ).ConfigureAwait(false);
                 for (; await next.ConfigureAwait(false); next = stream.ResponseStream.MoveNext(_stopping.Token))
                 {
                     map = MapUpdateApplier.Apply(map, stream.ResponseStream.Current, sink);
@@ -300,16 +361,17 @@ public sealed class MonitorSession : IMonitorSession
         }
     }
 
-    private SubscribeMapsRequest CreateSubscribeRequest(Epoch have, MapId? newest) => new()
-    {
-        HaveEpoch = have.Value,
-        Fsid = ByteString.CopyFrom(_fsid.ToByteArray(bigEndian: true)),
-        Newest = newest,
-    };
+    private SubscribeMapsRequest CreateSubscribeRequest(Epoch have, MapId? newest) =>
+        new()
+        {
+            HaveEpoch = have.Value,
+            Fsid = ByteString.CopyFrom(_fsid.ToByteArray(bigEndian: true)),
+            Newest = newest,
+        };
 
     /// <summary>
-    /// Switches to a new key if an administrator has installed one. Any failure is a reason to look, because a certificate that is rejected
-    /// in the TLS handshake looks like an unreachable monitor.
+    /// Switches to a new key if an administrator has installed one. Any failure is a reason to look, because a
+    /// certificate that is rejected in the TLS handshake looks like an unreachable monitor.
     /// </summary>
     private bool TryReloadKey()
     {
@@ -361,45 +423,72 @@ public sealed class MonitorSession : IMonitorSession
     }
 
     /// <summary>
-    /// Checks that the monitors have not lost map history, before accepting the first update after resubscribing. Monitors restored from an
-    /// old backup would mislead any client that has not seen the lost maps.
+    /// Checks that the monitors have not lost map history, before accepting the first update after resubscribing.
+    /// Monitors restored from an old backup would mislead any client that has not seen the lost maps.
     /// </summary>
-    /// <exception cref="DivergentMapException">OSDs contradict the monitors, or the monitors lack the current map.</exception>
+    /// <exception cref="DivergentMapException">
+    /// OSDs contradict the monitors, or the monitors lack the current map.
+    /// </exception>
     private async Task VerifyMonitorsAsync(Task<bool> firstUpdate, OsdMap map, bool isOsd)
     {
-        // Monitors that lack this epoch send nothing until they reach it, so a client asks their leader. An OSD finds out by its reports.
+        // Monitors that lack this epoch send nothing until they reach it, so a client asks their leader. An OSD finds
+        // out by its reports.
         ProbeReply? leader = null;
-        while (!isOsd && leader is null
-            && await Task.WhenAny(firstUpdate, Task.Delay(MaxBackoff, Time, CancellationToken.None)).ConfigureAwait(false) != firstUpdate)
+        while (
+            !isOsd
+            && leader is null
+            && await Task.WhenAny(firstUpdate, Task.Delay(MaxBackoff, Time, CancellationToken.None))
+                .ConfigureAwait(false) != firstUpdate
+        )
         {
             leader = await ProbeLeaderAsync(_stopping.Token).ConfigureAwait(false);
         }
 
         if (leader?.Epoch < map.Epoch.Value)
         {
-            throw new DivergentMapException($"its latest map is {new Epoch(leader.Epoch)}, but the local map is {map.Version}");
+            throw new DivergentMapException(
+                $"its latest map is {new Epoch(leader.Epoch)}, but the local map is {map.Version}"
+            );
         }
 
-        if (await firstUpdate.ConfigureAwait(false)
-            && await ProbeLeaderAsync(_stopping.Token).ConfigureAwait(false) is { HistoryLoss: { Length: > 0 } lost })
+        if (
+            await firstUpdate.ConfigureAwait(false)
+            && await ProbeLeaderAsync(_stopping.Token).ConfigureAwait(false) is { HistoryLoss: { Length: > 0 } lost }
+        )
         {
             throw new DivergentMapException(lost);
         }
     }
 
     /// <summary>
-    /// Checks that a full map descends from the confirmed one, if any. A monitor outside the quorum may still have the abandoned history.
+    /// Checks that a full map descends from the confirmed one, if any. A monitor outside the quorum may still have the
+    /// abandoned history.
     /// </summary>
-    private static async Task VerifyFirstMapAsync(Task<bool> firstUpdate, AsyncServerStreamingCall<MapUpdate> stream, MapId? confirmed)
+    private static async Task VerifyFirstMapAsync(
+        Task<bool> firstUpdate,
+        AsyncServerStreamingCall<MapUpdate> stream,
+        MapId? confirmed
+    )
     {
-        if (confirmed is not null && await firstUpdate.ConfigureAwait(false) && stream.ResponseStream.Current is var update
-            && (update.FullEpoch < confirmed.Epoch || (update.Ancestor?.Epoch == confirmed.Epoch && !update.Ancestor.Equals(confirmed))))
+        if (
+            confirmed is not null
+            && await firstUpdate.ConfigureAwait(false)
+            && stream.ResponseStream.Current is var update
+            && (
+                update.FullEpoch < confirmed.Epoch
+                || (update.Ancestor?.Epoch == confirmed.Epoch && !update.Ancestor.Equals(confirmed))
+            )
+        )
         {
-            throw new DivergentMapException($"the monitor does not have map {confirmed.ToMapVersion()}, which OSDs have confirmed");
+            throw new DivergentMapException(
+                $"the monitor does not have map {confirmed.ToMapVersion()}, which OSDs have confirmed"
+            );
         }
     }
 
-    /// <returns>The latest of the leader's maps that an OSD has, or null unless the OSDs confirm the leader's history.</returns>
+    /// <returns>
+    /// The latest of the leader's maps that an OSD has, or null unless the OSDs confirm the leader's history.
+    /// </returns>
     private async Task<MapId?> FindConfirmedMapAsync() =>
         await ProbeLeaderAsync(_stopping.Token).ConfigureAwait(false) is { HistoryLoss: "" } leader
         && (leader.HistoryConfirmed || !leader.HasHistoryConfirmed)
@@ -407,7 +496,8 @@ public sealed class MonitorSession : IMonitorSession
             : null;
 
     /// <returns>What the leader knows about its map history, or null if there is no leader.</returns>
-    private Task<ProbeReply?> ProbeLeaderAsync(CancellationToken cancellationToken) => TryProbeAsync(confirm: true, cancellationToken);
+    private Task<ProbeReply?> ProbeLeaderAsync(CancellationToken cancellationToken) =>
+        TryProbeAsync(confirm: true, cancellationToken);
 
     private async Task<ProbeReply?> TryProbeAsync(bool confirm, CancellationToken cancellationToken)
     {
@@ -415,8 +505,10 @@ public sealed class MonitorSession : IMonitorSession
         try
         {
             return await CallAsync(
-                (client, options) => client.ProbeAsync(new ProbeRequest { Confirm = confirm }, options),
-                timeout.Token).ConfigureAwait(false);
+                    (client, options) => client.ProbeAsync(new ProbeRequest { Confirm = confirm }, options),
+                    timeout.Token
+                )
+                .ConfigureAwait(false);
         }
         catch (Exception e) when (e is MonitorException or OperationCanceledException)
         {
@@ -426,7 +518,9 @@ public sealed class MonitorSession : IMonitorSession
 
     /// <param name="startCall">Starts a call. The call is canceled if another monitor replies first.</param>
     private async Task<T> CallWithFailoverAsync<T>(
-        Func<MonitorSelector.Monitor, CallOptions, (IDisposable Call, Task<T> Answer)> startCall, CancellationToken cancellationToken)
+        Func<MonitorSelector.Monitor, CallOptions, (IDisposable Call, Task<T> Answer)> startCall,
+        CancellationToken cancellationToken
+    )
     {
         DateTime deadline = Time.GetDeadline(_callTimeout);
         await EnsureCertificateAsync(cancellationToken).ConfigureAwait(false);
@@ -441,7 +535,9 @@ public sealed class MonitorSession : IMonitorSession
                 if (!pendingCalls.ContainsKey(current))
                 {
                     pendingCalls.Add(
-                        current, startCall(current, new CallOptions(deadline: deadline, cancellationToken: cancellationToken)));
+                        current,
+                        startCall(current, new CallOptions(deadline: deadline, cancellationToken: cancellationToken))
+                    );
                 }
 
                 if (await WaitForFirstCompletedAsync(pendingCalls).ConfigureAwait(false) is not { } ended)
@@ -486,8 +582,8 @@ public sealed class MonitorSession : IMonitorSession
     }
 
     /// <summary>
-    /// Tries once to renew the certificate before the first call, because a short-lived command has no map subscription to do so. No call
-    /// can succeed without a valid certificate.
+    /// Tries once to renew the certificate before the first call, because a short-lived command has no map subscription
+    /// to do so. No call can succeed without a valid certificate.
     /// </summary>
     private async Task EnsureCertificateAsync(CancellationToken cancellationToken)
     {
@@ -497,15 +593,23 @@ public sealed class MonitorSession : IMonitorSession
         }
 
         _hasTriedRenewal = true;
-        if (await _renewer.RenewIfDueAsync(cancellationToken).ConfigureAwait(false) is { } failure && _identity.IsExpired)
+        if (
+            await _renewer.RenewIfDueAsync(cancellationToken).ConfigureAwait(false) is { } failure
+            && _identity.IsExpired
+        )
         {
-            throw new MonitorException(failure.Status, $"{failure.Message}; {_identity.FormatValidityError()}", failure);
+            throw new MonitorException(
+                failure.Status,
+                $"{failure.Message}; {_identity.FormatValidityError()}",
+                failure
+            );
         }
     }
 
     /// <summary>
-    /// Detects that this host missed the end of a CA rotation. It then still trusts the monitors, but they reject its certificate during
-    /// the TLS handshake, which looks as if they were down. Only a renewal, which needs no client certificate, returns the reason.
+    /// Detects that this host missed the end of a CA rotation. It then still trusts the monitors, but they reject its
+    /// certificate during the TLS handshake, which looks as if they were down. Only a renewal, which needs no client
+    /// certificate, returns the reason.
     /// </summary>
     private async Task ThrowIfUntrustedAsync(CancellationToken cancellationToken)
     {
@@ -527,15 +631,21 @@ public sealed class MonitorSession : IMonitorSession
 
     /// <returns>The monitor whose call completed first, or null if none completed in time.</returns>
     private async Task<MonitorSelector.Monitor?> WaitForFirstCompletedAsync<T>(
-        Dictionary<MonitorSelector.Monitor, (IDisposable, Task<T> Answer)> pendingCalls)
+        Dictionary<MonitorSelector.Monitor, (IDisposable, Task<T> Answer)> pendingCalls
+    )
     {
         TimeSpan delay = _lastResponder is not null ? HedgeDelay : InitialHedgeDelay;
         Task firstAnswer = Task.WhenAny(pendingCalls.Values.Select(static a => a.Answer));
-        await firstAnswer.WaitAsync(delay, Time, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await firstAnswer
+            .WaitAsync(delay, Time, CancellationToken.None)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return pendingCalls.FirstOrDefault(static a => a.Value.Answer.IsCompleted).Key;
     }
 
-    private static async Task<List<T>> ReadAllAsync<T>(AsyncServerStreamingCall<T> call, CancellationToken cancellationToken)
+    private static async Task<List<T>> ReadAllAsync<T>(
+        AsyncServerStreamingCall<T> call,
+        CancellationToken cancellationToken
+    )
     {
         List<T> all = [];
         await foreach (T item in call.ResponseStream.ReadAllAsync(cancellationToken).ConfigureAwait(false))
@@ -547,7 +657,9 @@ public sealed class MonitorSession : IMonitorSession
     }
 
     private static async Task<(MonitorSelector.Monitor, AsyncServerStreamingCall<T>)> WaitForHeadersAsync<T>(
-        MonitorSelector.Monitor monitor, AsyncServerStreamingCall<T> call)
+        MonitorSelector.Monitor monitor,
+        AsyncServerStreamingCall<T> call
+    )
     {
         await call.ResponseHeadersAsync.ConfigureAwait(false);
         return (monitor, call);
@@ -574,8 +686,9 @@ public sealed class MonitorSession : IMonitorSession
             throw new MonitorException(
                 StatusCode.Unavailable,
                 $"no monitor was available within {_callTimeout.TotalSeconds:0.###}s (tried "
-                + $"{string.Join(", ", _ring.All.Select(static m => m.Address))}): {FormatReason(last)}",
-                last);
+                    + $"{string.Join(", ", _ring.All.Select(static m => m.Address))}): {FormatReason(last)}",
+                last
+            );
         }
     }
 
@@ -589,6 +702,11 @@ public sealed class MonitorSession : IMonitorSession
     private static TimeSpan GetNextBackoff(TimeSpan backoff) => backoff * 2 < MaxBackoff ? backoff * 2 : MaxBackoff;
 
     private static bool IsTransient(StatusCode status) =>
-        status is StatusCode.Unavailable or StatusCode.DeadlineExceeded or StatusCode.Cancelled
-            or StatusCode.Aborted or StatusCode.Internal or StatusCode.Unknown;
+        status
+            is StatusCode.Unavailable
+                or StatusCode.DeadlineExceeded
+                or StatusCode.Cancelled
+                or StatusCode.Aborted
+                or StatusCode.Internal
+                or StatusCode.Unknown;
 }

@@ -12,16 +12,17 @@ public static class RpcErrors
     public static ErrorCode GetErrorCode(RpcException failure) =>
         ErrorCodes.FromName(failure.Trailers.GetValue(Trailer)) ?? GetErrorCode(failure.StatusCode);
 
-    internal static ErrorCode GetErrorCode(StatusCode status) => status switch
-    {
-        StatusCode.InvalidArgument => ErrorCode.InvalidArgument,
-        StatusCode.NotFound => ErrorCode.NotFound,
-        StatusCode.PermissionDenied or StatusCode.Unauthenticated => ErrorCode.PermissionDenied,
-        StatusCode.FailedPrecondition => ErrorCode.Refused,
-        StatusCode.ResourceExhausted => ErrorCode.LimitExceeded,
-        StatusCode.DeadlineExceeded => ErrorCode.TimedOut,
-        StatusCode.Unavailable => ErrorCode.Unavailable,
-        StatusCode.Unimplemented => ErrorCode.UpgradeRequired,
-        _ => ErrorCode.Failed,
-    };
+    internal static ErrorCode GetErrorCode(StatusCode status) =>
+        status switch
+        {
+            StatusCode.InvalidArgument => ErrorCode.InvalidArgument,
+            StatusCode.NotFound => ErrorCode.NotFound,
+            StatusCode.PermissionDenied or StatusCode.Unauthenticated => ErrorCode.PermissionDenied,
+            StatusCode.FailedPrecondition => ErrorCode.Refused,
+            StatusCode.ResourceExhausted => ErrorCode.LimitExceeded,
+            StatusCode.DeadlineExceeded => ErrorCode.TimedOut,
+            StatusCode.Unavailable => ErrorCode.Unavailable,
+            StatusCode.Unimplemented => ErrorCode.UpgradeRequired,
+            _ => ErrorCode.Failed,
+        };
 }

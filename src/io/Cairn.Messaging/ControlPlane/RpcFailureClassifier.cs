@@ -10,10 +10,13 @@ internal static class RpcFailureClassifier
     public const string NotTrusted = "its certificate is not trusted by this host";
 
     /// <summary>
-    /// Picks the more informative failure. An error returned by a monitor is more useful than a failure to reach another one.
+    /// Picks the more informative failure. An error returned by a monitor is more useful than a failure to reach
+    /// another one.
     /// </summary>
     public static RpcException SelectErrorToReport(RpcException? previous, RpcException next) =>
-        previous is not null && IsServerReportedUnavailable(previous) && !IsServerReportedUnavailable(next) ? previous : next;
+        previous is not null && IsServerReportedUnavailable(previous) && !IsServerReportedUnavailable(next)
+            ? previous
+            : next;
 
     // gRPC wraps the reason in its own message; the innermost exception has the system error.
     public static string GetReason(RpcException failure)
@@ -25,7 +28,8 @@ internal static class RpcFailureClassifier
                 exception = inner;
             }
 
-            // Errors from the TLS library are nested more deeply. This exception is innermost only when certificate validation fails.
+            // Errors from the TLS library are nested more deeply. This exception is innermost only when certificate
+            // validation fails.
             return exception is AuthenticationException ? NotTrusted : exception.Message;
         }
 

@@ -7,9 +7,10 @@ using Cairn.Common;
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// Recycles payload arrays, because touching fresh memory is expensive. Small arrays come from the shared .NET pool. Arrays of 16 KiB and
-/// more are pinned, and their usable part starts on a page boundary. While the total size exceeds a limit, idle arrays are released to the
-/// garbage collector. Arrays that stay idle for some time are decommitted. Thread-safe.
+/// Recycles payload arrays, because touching fresh memory is expensive. Small arrays come from the shared .NET pool.
+/// Arrays of 16 KiB and more are pinned, and their usable part starts on a page boundary. While the total size exceeds
+/// a limit, idle arrays are released to the garbage collector. Arrays that stay idle for some time are decommitted.
+/// Thread-safe.
 /// </summary>
 internal sealed class BufferPool
 {
@@ -17,14 +18,16 @@ internal sealed class BufferPool
     private const int MinAlignedBytes = 16 << 10;
 
     /// <summary>
-    /// The extra space in each size class beyond its power of two. Object sizes are often a power of two, and a replica receives a few
-    /// hundred bytes along with the object's data.
+    /// The extra space in each size class beyond its power of two. Object sizes are often a power of two, and a replica
+    /// receives a few hundred bytes along with the object's data.
     /// </summary>
     private const int SlackBytes = 4096;
     private const int MinClassLog2 = 14;
     private const int ClassCount = 14; // 16 KiB, 32 KiB, ... 128 MiB.
 
-    /// <summary>The amount of growth after which the owner is notified, because it is significant for a memory target.</summary>
+    /// <summary>
+    /// The amount of growth after which the owner is notified, because it is significant for a memory target.
+    /// </summary>
     private const long GrowthBytes = 8 << 20;
 
     private readonly Lock _lock = new();
@@ -38,7 +41,9 @@ internal sealed class BufferPool
     /// <summary>The total array size above which idle arrays are discarded.</summary>
     public long MaxBytes { get; set; } = 128L << 20;
 
-    /// <summary>Called on the renting thread when the pool's memory has grown significantly. It must not block.</summary>
+    /// <summary>
+    /// Called on the renting thread when the pool's memory has grown significantly. It must not block.
+    /// </summary>
     public Action? OnGrowth { get; set; }
 
     /// <summary>The memory used by all arrays, in use or idle, excluding decommitted ones.</summary>
@@ -70,7 +75,9 @@ internal sealed class BufferPool
         return new PooledBuffer(large, start, length, share, pendingBytes);
     }
 
-    /// <returns>A pinned array and the offset of its usable part, which is at least one page longer than requested.</returns>
+    /// <returns>
+    /// A pinned array and the offset of its usable part, which is at least one page longer than requested.
+    /// </returns>
     public (byte[] Array, int Start) RentArray(int length)
     {
         int index = GetSizeClass(length);
@@ -125,7 +132,9 @@ internal sealed class BufferPool
 
     public void Return(byte[] array) => Return(array, array.Length);
 
-    /// <summary>Returns a partly written array. Poisoning the rest of it would commit memory that no budget covers.</summary>
+    /// <summary>
+    /// Returns a partly written array. Poisoning the rest of it would commit memory that no budget covers.
+    /// </summary>
     public void Return(byte[] array, int usedBytes)
     {
         if (array.Length < MinAlignedBytes + PageBytes)
@@ -180,8 +189,7 @@ internal sealed class BufferPool
                         _decommitted += array.Length;
                     }
                 }
-            }
-            while (array is not null);
+            } while (array is not null);
 
             lock (_lock)
             {
@@ -206,7 +214,8 @@ internal sealed class BufferPool
         return true;
     }
 
-    // Decommitted arrays are dropped first, then the others. Size classes that are no longer used must free space for those in use.
+    // Decommitted arrays are dropped first, then the others. Size classes that are no longer used must free space for
+    // those in use.
     private byte[]? EvictIdleArray(int keptClass)
     {
         for (int index = ClassCount - 1; index >= 0; index--)
@@ -230,14 +239,17 @@ internal sealed class BufferPool
     }
 
     private static int GetSizeClass(int length) =>
-        length - SlackBytes <= MinAlignedBytes ? 0 : BitOperations.Log2((uint)(length - SlackBytes) - 1) + 1 - MinClassLog2;
+        length - SlackBytes <= MinAlignedBytes
+            ? 0
+            : BitOperations.Log2((uint)(length - SlackBytes) - 1) + 1 - MinClassLog2;
 
     private static int GetSizeClassBytes(int index) => (1 << (MinClassLog2 + index)) + SlackBytes;
 
     private static unsafe int GetAlignedOffset(byte[] array)
     {
         // The array is pinned, so its address never changes.
-        nuint address = (nuint)System.Runtime.CompilerServices.Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(array));
+        nuint address = (nuint)
+            System.Runtime.CompilerServices.Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(array));
         return (int)(-(nint)address & (PageBytes - 1));
     }
 

@@ -11,25 +11,27 @@ using Cairn.Security;
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// An authenticated connection that carries frames. Any thread may send. Frames are queued, and one thread at a time sends the entire queue
-/// in as few system calls as possible. An event loop receives frames and calls the handler. Frames arrive in the order in which they were
-/// sent, or the connection is closed.
+/// An authenticated connection that carries frames. Any thread may send. Frames are queued, and one thread at a time
+/// sends the entire queue in as few system calls as possible. An event loop receives frames and calls the handler.
+/// Frames arrive in the order in which they were sent, or the connection is closed.
 /// </summary>
 public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
 {
     private const int FrameOverheadBytes = 256;
 
     /// <summary>
-    /// If more than this is queued, the thread pool sends it, because the sender blocks while the kernel copies the data and an event loop
-    /// has other work to do. Sending a few 64 KiB payloads inline is faster than waking a thread, and saves 8 to 10% of the CPU time of
-    /// such a write.
+    /// If more than this is queued, the thread pool sends it, because the sender blocks while the kernel copies the
+    /// data and an event loop has other work to do. Sending a few 64 KiB payloads inline is faster than waking a
+    /// thread, and saves 8 to 10% of the CPU time of such a write.
     /// </summary>
     private const int MaxInlineSendBytes = 512 << 10;
 
     /// <summary>The number of frames handled in a row before the work they generated is run.</summary>
     private const int FramesPerIteration = 64;
 
-    /// <summary>A peer that has not received the newest map yet makes a connection secure again, so that is not retried at once.</summary>
+    /// <summary>
+    /// A peer that has not received the newest map yet makes a connection secure again, so that is not retried at once.
+    /// </summary>
     private const int DowngradeDelayMs = 3000;
 
     private readonly IByteChannel _channel;
@@ -89,9 +91,13 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
 
     public DataPlaneMode Mode => _channel is TlsChannel ? DataPlaneMode.Secure : DataPlaneMode.Crc;
 
-    /// <summary>Whether the cluster has changed to another mode, so that the initiator should replace the connection.</summary>
+    /// <summary>
+    /// Whether the cluster has changed to another mode, so that the initiator should replace the connection.
+    /// </summary>
     public bool HasOutdatedMode =>
-        _options.ClusterMode is { } wanted && wanted != Mode && (wanted == DataPlaneMode.Secure || ConnectedMs > DowngradeDelayMs);
+        _options.ClusterMode is { } wanted
+        && wanted != Mode
+        && (wanted == DataPlaneMode.Secure || ConnectedMs > DowngradeDelayMs);
 
     /// <summary>The error that closed the connection, or null if it is open or was closed cleanly.</summary>
     internal Exception? CloseReason => _closeReason;
@@ -107,8 +113,8 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
 
     /// <inheritdoc/>
     /// <remarks>
-    /// Inside an event loop iteration, the frame is sent at the end of the iteration. Otherwise it is sent before this method returns,
-    /// unless another thread is sending or a lot of data is queued.
+    /// Inside an event loop iteration, the frame is sent at the end of the iteration. Otherwise it is sent before this
+    /// method returns, unless another thread is sending or a lot of data is queued.
     /// </remarks>
     public bool Send(Frame frame, IDisposable? release = null) => Send(frame, release, isDeferred: false);
 
@@ -172,7 +178,8 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     }
 
     /// <summary>
-    /// Closes the connection immediately and drops queued frames. To wait for the shutdown to finish, use <see cref="Closed"/>.
+    /// Closes the connection immediately and drops queued frames. To wait for the shutdown to finish, use
+    /// <see cref="Closed"/>.
     /// </summary>
     public void Close(Exception? closeReason = null)
     {
@@ -193,8 +200,8 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     }
 
     /// <summary>
-    /// Closes the connection if the peer has stalled in the middle of a payload, that is, if no progress was made since the previous call
-    /// while the payload occupies part of the budget.
+    /// Closes the connection if the peer has stalled in the middle of a payload, that is, if no progress was made since
+    /// the previous call while the payload occupies part of the budget.
     /// </summary>
     internal void CloseIfStalled()
     {
@@ -253,15 +260,14 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     {
         try
         {
-            while (await ReceiveBatchAsync().ConfigureAwait(false))
-            {
-            }
+            while (await ReceiveBatchAsync().ConfigureAwait(false)) { }
 
             Close();
         }
         catch (InvariantException bug)
         {
-            // A violated invariant in a handler is a bug and must crash the daemon, so rethrow it where nothing can catch it.
+            // A violated invariant in a handler is a bug and must crash the daemon, so rethrow it where nothing can
+            // catch it.
             ThreadPool.UnsafeQueueUserWorkItem(static e => ExceptionDispatchInfo.Throw(e), bug, preferLocal: false);
         }
         catch (Exception e)
@@ -294,7 +300,10 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         return true;
     }
 
-    /// <summary>Whether replies to this peer have backed up. If so, its requests are not read until it has consumed some of them.</summary>
+    /// <summary>
+    /// Whether replies to this peer have backed up. If so, its requests are not read until it has consumed some of
+    /// them.
+    /// </summary>
     private bool IsReaderSlow => _pausesForSlowReader && QueuedBytes > _options.MaxSendQueueBytes;
 
     private bool HandleBatch(Frame frame, PooledBuffer payload)
@@ -337,9 +346,12 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         }
 
         _handler.OnFrame(
-            this, frame is OsdOpFrame { ConnectedMs: > 0 and var sentAtMs } op
+            this,
+            frame is OsdOpFrame { ConnectedMs: > 0 and var sentAtMs } op
                 ? op.WithTransitDelay(_transitEstimator.EstimateMs(sentAtMs, ConnectedMs))
-                : frame, payload);
+                : frame,
+            payload
+        );
         return true;
     }
 
@@ -351,7 +363,9 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         }
     }
 
-    /// <summary>Sends until the queue is empty. Only the thread that set <see cref="_isSending"/> may call this.</summary>
+    /// <summary>
+    /// Sends until the queue is empty. Only the thread that set <see cref="_isSending"/> may call this.
+    /// </summary>
     private async Task DrainSendQueueAsync()
     {
         try
@@ -394,7 +408,9 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         lock (_lock)
         {
             return _isSending
-                ? (_sendingCompleted ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task
+                ? (
+                    _sendingCompleted ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
+                ).Task
                 : Task.CompletedTask;
         }
     }
@@ -413,7 +429,11 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
             }
 
             await _writer.FlushAsync(_closing.Token).ConfigureAwait(false);
-            DataPlaneCounters.RecordFramesSent(_sending.Count, _writer.GetAndResetPayloadBytes(), _writer.GetAndResetCopiedBytes());
+            DataPlaneCounters.RecordFramesSent(
+                _sending.Count,
+                _writer.GetAndResetPayloadBytes(),
+                _writer.GetAndResetCopiedBytes()
+            );
         }
         finally
         {

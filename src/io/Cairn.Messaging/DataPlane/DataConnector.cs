@@ -19,26 +19,38 @@ public sealed class DataConnector(DataPlaneOptions options)
     public DataPlaneOptions Options => options;
 
     /// <summary>
-    /// Defers sends while the connections' thread is running continuations (<see cref="EventLoop.RunInline"/>), so that they are sent in
-    /// larger batches.
+    /// Defers sends while the connections' thread is running continuations (<see cref="EventLoop.RunInline"/>), so that
+    /// they are sent in larger batches.
     /// </summary>
-    /// <returns>False if the thread is not running continuations, in which case the caller must send immediately.</returns>
+    /// <returns>
+    /// False if the thread is not running continuations, in which case the caller must send immediately.
+    /// </returns>
     public bool TryDeferSends(IDeferredSender sends) => _loop.TryDeferSends(sends);
 
     /// <summary>Connects and authenticates. The handler may be called before this method returns.</summary>
     /// <param name="expected">The expected peer, or null to accept any peer.</param>
-    /// <exception cref="HandshakeException">The peer has a different name, cluster, protocol version or mode.</exception>
+    /// <exception cref="HandshakeException">
+    /// The peer has a different name, cluster, protocol version or mode.
+    /// </exception>
     /// <exception cref="IOException">Nothing is listening at the address, or the connection failed.</exception>
     /// <exception cref="TimeoutException">Connecting took longer than <c>ms_connect_timeout</c>.</exception>
     public async Task<DataConnection> ConnectAsync(
-        HostPort address, EntityName? expected, IFrameHandler handler, CancellationToken cancellationToken)
+        HostPort address,
+        EntityName? expected,
+        IFrameHandler handler,
+        CancellationToken cancellationToken
+    )
     {
         using TimeoutSource timeout = new(options.ConnectTimeout, Time, cancellationToken);
         Handshaker? handshaker = null;
         try
         {
             IPEndPoint endPoint = await address.ResolveAsync(timeout.Token).ConfigureAwait(false);
-            handshaker = new Handshaker(await ConnectSocketAsync(endPoint, timeout.Token).ConfigureAwait(false), address, options);
+            handshaker = new Handshaker(
+                await ConnectSocketAsync(endPoint, timeout.Token).ConfigureAwait(false),
+                address,
+                options
+            );
             HandshakeResult handshake = await handshaker.InitiateAsync(expected, timeout.Token).ConfigureAwait(false);
             DataConnection connection = new(handshake, options, address, isAccepted: false);
             connection.Start(handler);
@@ -48,12 +60,16 @@ public sealed class DataConnector(DataPlaneOptions options)
         {
             handshaker?.Abort();
             throw new TimeoutException(
-                $"{expected?.ToString() ?? "the peer"} at {address} did not respond within {options.ConnectTimeout.TotalSeconds} s");
+                $"{expected?.ToString() ?? "the peer"} at {address} did not respond within {options.ConnectTimeout.TotalSeconds} s"
+            );
         }
         catch (SocketException e)
         {
             handshaker?.Abort();
-            throw new IOException($"cannot connect to {expected?.ToString() ?? "the peer"} at {address}: {e.Message}", e);
+            throw new IOException(
+                $"cannot connect to {expected?.ToString() ?? "the peer"} at {address}: {e.Message}",
+                e
+            );
         }
         catch
         {
@@ -64,8 +80,11 @@ public sealed class DataConnector(DataPlaneOptions options)
 
     private async ValueTask<LoopChannel> ConnectSocketAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
     {
-        if (options.LocalSockets && LocalSocket.IsLocalAddress(endPoint)
-            && await TryConnectUnixSocketAsync(endPoint, cancellationToken).ConfigureAwait(false) is { } local)
+        if (
+            options.LocalSockets
+            && LocalSocket.IsLocalAddress(endPoint)
+            && await TryConnectUnixSocketAsync(endPoint, cancellationToken).ConfigureAwait(false) is { } local
+        )
         {
             return local;
         }
@@ -74,7 +93,9 @@ public sealed class DataConnector(DataPlaneOptions options)
         try
         {
             SocketConfigurator.Apply(socket, options);
-            LoopChannel channel = await LoopChannel.ConnectAsync(socket, endPoint, _loop, cancellationToken).ConfigureAwait(false);
+            LoopChannel channel = await LoopChannel
+                .ConnectAsync(socket, endPoint, _loop, cancellationToken)
+                .ConfigureAwait(false);
             LocalCongestionControl.DisablePacingIfLocal(socket);
             return channel;
         }
@@ -86,13 +107,17 @@ public sealed class DataConnector(DataPlaneOptions options)
     }
 
     /// <returns>The channel, or null if no process on this host is listening at the address.</returns>
-    private async ValueTask<LoopChannel?> TryConnectUnixSocketAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
+    private async ValueTask<LoopChannel?> TryConnectUnixSocketAsync(
+        IPEndPoint endPoint,
+        CancellationToken cancellationToken
+    )
     {
         Socket socket = LocalSocket.Create();
         try
         {
-            LoopChannel channel = await LoopChannel.ConnectAsync(
-                socket, LocalSocket.GetEndPoint(endPoint), _loop, cancellationToken).ConfigureAwait(false);
+            LoopChannel channel = await LoopChannel
+                .ConnectAsync(socket, LocalSocket.GetEndPoint(endPoint), _loop, cancellationToken)
+                .ConfigureAwait(false);
             channel.StallTimeout = options.SendTimeout;
             return channel;
         }

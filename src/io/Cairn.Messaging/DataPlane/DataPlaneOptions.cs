@@ -23,12 +23,13 @@ public sealed record DataPlaneOptions
     public Func<OsdMap?> GetMap { get; init; } = static () => null;
 
     /// <summary>The mode that the map sets, if any.</summary>
-    internal DataPlaneMode? ClusterMode => GetMap()?.Encryption.Mode switch
-    {
-        null or ConnectionMode.Unspecified => null,
-        ConnectionMode.Crc => DataPlaneMode.Crc,
-        _ => DataPlaneMode.Secure,
-    };
+    internal DataPlaneMode? ClusterMode =>
+        GetMap()?.Encryption.Mode switch
+        {
+            null or ConnectionMode.Unspecified => null,
+            ConnectionMode.Crc => DataPlaneMode.Crc,
+            _ => DataPlaneMode.Secure,
+        };
 
     /// <summary>The weakest mode that a new connection may have.</summary>
     internal DataPlaneMode RequiredMode => ClusterMode ?? Mode;
@@ -41,8 +42,9 @@ public sealed record DataPlaneOptions
     public TimeSpan UserTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// How long a peer may go without accepting any data. An OSD whose budget is exhausted stops reading a client's requests, which the
-    /// client cannot distinguish from a dead peer. A client therefore waits longer and relies on the map to learn which OSDs are down.
+    /// How long a peer may go without accepting any data. An OSD whose budget is exhausted stops reading a client's
+    /// requests, which the client cannot distinguish from a dead peer. A client therefore waits longer and relies on
+    /// the map to learn which OSDs are down.
     /// </summary>
     internal TimeSpan SendTimeout => Identity.Name.IsOsd ? UserTimeout : 6 * UserTimeout;
 
@@ -55,15 +57,19 @@ public sealed record DataPlaneOptions
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
     /// <summary>
-    /// Returns the reason for rejecting a peer that has a valid certificate, or null to accept it. Both ends call this during each
-    /// handshake.
+    /// Returns the reason for rejecting a peer that has a valid certificate, or null to accept it. Both ends call this
+    /// during each handshake.
     /// </summary>
     public Func<Credential, string?> RefusalReason { get; init; } = static _ => null;
 
-    /// <summary>When more than this many bytes are queued for an accepted client, its requests are no longer read.</summary>
+    /// <summary>
+    /// When more than this many bytes are queued for an accepted client, its requests are no longer read.
+    /// </summary>
     public long MaxSendQueueBytes { get; init; } = 64L << 20;
 
-    /// <summary>When more than this many bytes are queued, a daemon closes the connection, because its peer is not reading.</summary>
+    /// <summary>
+    /// When more than this many bytes are queued, a daemon closes the connection, because its peer is not reading.
+    /// </summary>
     public long HardMaxSendQueueBytes { get; init; } = 1L << 30;
 
     /// <summary>Whether a client has any capabilities. Checked before budget is reserved for a large request.</summary>
@@ -72,17 +78,18 @@ public sealed record DataPlaneOptions
     /// <summary>The log in which a listener records rejected clients.</summary>
     public RejectionLog RejectionLog { get; init; } = new(TimeProvider.System);
 
-    public static DataPlaneOptions From(CairnConfig config, EntityIdentity identity) => new()
-    {
-        Fsid = config.Fsid,
-        Identity = identity,
-        Time = identity.Time,
-        Mode = config.GetText("ms_mode") == "secure" ? DataPlaneMode.Secure : DataPlaneMode.Crc,
-        LocalSockets = config.GetBool("ms_local_sockets"),
-        ConnectTimeout = config.GetDuration("ms_connect_timeout"),
-        UserTimeout = config.GetDuration("ms_tcp_user_timeout"),
-        KeepAliveIdle = config.GetDuration("ms_tcp_keepalive_idle"),
-        MaxConnections = Math.Min(config.GetInt("ms_max_connections"), OpenFileLimit.Max / 2),
-        MaxSendQueueBytes = config.GetBytes("ms_send_queue_bytes"),
-    };
+    public static DataPlaneOptions From(CairnConfig config, EntityIdentity identity) =>
+        new()
+        {
+            Fsid = config.Fsid,
+            Identity = identity,
+            Time = identity.Time,
+            Mode = config.GetText("ms_mode") == "secure" ? DataPlaneMode.Secure : DataPlaneMode.Crc,
+            LocalSockets = config.GetBool("ms_local_sockets"),
+            ConnectTimeout = config.GetDuration("ms_connect_timeout"),
+            UserTimeout = config.GetDuration("ms_tcp_user_timeout"),
+            KeepAliveIdle = config.GetDuration("ms_tcp_keepalive_idle"),
+            MaxConnections = Math.Min(config.GetInt("ms_max_connections"), OpenFileLimit.Max / 2),
+            MaxSendQueueBytes = config.GetBytes("ms_send_queue_bytes"),
+        };
 }

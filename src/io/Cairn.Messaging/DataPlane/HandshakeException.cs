@@ -1,7 +1,8 @@
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>The handshake failed. The numeric values of the reasons are part of the wire format.</summary>
-public sealed class HandshakeException(HandshakeFailure reason, string message, Exception? inner = null) : IOException(message, inner)
+public sealed class HandshakeException(HandshakeFailure reason, string message, Exception? inner = null)
+    : IOException(message, inner)
 {
     public HandshakeFailure Reason { get; } = reason;
 }

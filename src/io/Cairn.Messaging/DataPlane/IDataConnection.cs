@@ -2,7 +2,9 @@ using Cairn.Messaging.DataPlane.Frames;
 
 namespace Cairn.Messaging.DataPlane;
 
-/// <summary>What the client library needs of a <see cref="DataConnection"/>. The simulator has the other implementation.</summary>
+/// <summary>
+/// What the client library needs of a <see cref="DataConnection"/>. The simulator has the other implementation.
+/// </summary>
 public interface IDataConnection
 {
     bool IsClosed { get; }

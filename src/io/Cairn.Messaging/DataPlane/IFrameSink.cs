@@ -20,7 +20,8 @@ public interface IFrameSink
     bool IsClosed { get; }
 
     /// <summary>
-    /// Whether data that has not been read from disk (<see cref="Objects.IDeferredData"/>) can be sent without reading it into memory.
+    /// Whether data that has not been read from disk (<see cref="Objects.IDeferredData"/>) can be sent without reading
+    /// it into memory.
     /// </summary>
     bool SupportsSendFile => false;
 

@@ -8,11 +8,13 @@ public interface ILoopWorkItem : IThreadPoolWorkItem
 }
 
 /// <summary>
-/// One iteration of an event loop, from the return of epoll to the next wait. Work that arises during the iteration, such as a connection's
-/// sends or a shard's tasks, is deferred to its end. The same thread then runs it in one batch, which avoids waking another thread, a cost
-/// greater than that of most such work. Sends run last.
+/// One iteration of an event loop, from the return of epoll to the next wait. Work that arises during the iteration,
+/// such as a connection's sends or a shard's tasks, is deferred to its end. The same thread then runs it in one batch,
+/// which avoids waking another thread, a cost greater than that of most such work. Sends run last.
 /// </summary>
-/// <remarks>Code that runs in an iteration must not wait for work that it has deferred, because that work would never start.</remarks>
+/// <remarks>
+/// Code that runs in an iteration must not wait for work that it has deferred, because that work would never start.
+/// </remarks>
 public static class LoopIteration
 {
     [ThreadStatic]
@@ -33,7 +35,8 @@ public static class LoopIteration
 
         try
         {
-            // The iteration lasts until the work is done, so a shard's sends are also deferred and go out when the shard finishes.
+            // The iteration lasts until the work is done, so a shard's sends are also deferred and go out when the
+            // shard finishes.
             for (int sent = 0; state.Work.Count > 0 || sent < state.Sends.Count; sent++)
             {
                 RunDeferredWork();
@@ -51,7 +54,9 @@ public static class LoopIteration
     }
 
     /// <summary>Defers work to the end of this thread's iteration.</summary>
-    /// <returns>False if the thread is not in an iteration, in which case the caller must schedule the work elsewhere.</returns>
+    /// <returns>
+    /// False if the thread is not in an iteration, in which case the caller must schedule the work elsewhere.
+    /// </returns>
     public static bool TryDefer(ILoopWorkItem work) => TryAdd(work, isSend: false);
 
     /// <summary>Defers a send to the end of this thread's iteration, after all other work.</summary>

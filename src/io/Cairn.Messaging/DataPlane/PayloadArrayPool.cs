@@ -1,8 +1,8 @@
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// Exposes the pool of arrays used for large payloads, so that other components can fill and send them. The arrays are pinned, are used
-/// starting at a page boundary, and count toward <see cref="PooledBuffer.MaxPooledBytes"/>.
+/// Exposes the pool of arrays used for large payloads, so that other components can fill and send them. The arrays are
+/// pinned, are used starting at a page boundary, and count toward <see cref="PooledBuffer.MaxPooledBytes"/>.
 /// </summary>
 public static class PayloadArrayPool
 {
@@ -10,7 +10,8 @@ public static class PayloadArrayPool
     public const int MinBytes = 16 << 10;
 
     /// <returns>
-    /// The array and the offset of a page boundary in it. From that offset, it is at least one page longer than requested.
+    /// The array and the offset of a page boundary in it. From that offset, it is at least one page longer than
+    /// requested.
     /// </returns>
     public static (byte[] Array, int Start) Rent(int length)
     {

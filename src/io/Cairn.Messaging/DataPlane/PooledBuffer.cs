@@ -4,10 +4,12 @@ using Cairn.Objects;
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// Received bytes in a pooled array, with a reference count. It starts with one reference. Each <see cref="Retain"/> adds one, and each
-/// <see cref="Dispose"/> drops one. After the last, the array is reused.
+/// Received bytes in a pooled array, with a reference count. It starts with one reference. Each <see cref="Retain"/>
+/// adds one, and each <see cref="Dispose"/> drops one. After the last, the array is reused.
 /// </summary>
-/// <remarks>Buffers of 16 KiB and more start on a page boundary, so that a store can write them with O_DIRECT.</remarks>
+/// <remarks>
+/// Buffers of 16 KiB and more start on a page boundary, so that a store can write them with O_DIRECT.
+/// </remarks>
 public sealed class PooledBuffer : IDisposable
 {
     private readonly byte[] _array;
@@ -33,7 +35,9 @@ public sealed class PooledBuffer : IDisposable
     /// <summary>The empty buffer. Retaining or disposing it has no effect.</summary>
     public static PooledBuffer Empty { get; } = new([], 0, 0, null);
 
-    /// <summary>The total size of this process's large buffers, in use or idle, above which idle buffers are discarded.</summary>
+    /// <summary>
+    /// The total size of this process's large buffers, in use or idle, above which idle buffers are discarded.
+    /// </summary>
     public static long MaxPooledBytes
     {
         get => BufferPool.Shared.MaxBytes;
@@ -66,7 +70,10 @@ public sealed class PooledBuffer : IDisposable
 
     /// <summary>Copies the bytes into a new buffer once the budget allows it.</summary>
     public static async ValueTask<PooledBuffer> CopyAsync(
-        ReadOnlyMemory<byte> bytes, ClientReceiveBudget share, CancellationToken cancellationToken)
+        ReadOnlyMemory<byte> bytes,
+        ClientReceiveBudget share,
+        CancellationToken cancellationToken
+    )
     {
         await share.AcquireAsync(bytes.Length, pendingBytes: 0, cancellationToken).ConfigureAwait(false);
         PooledBuffer copy = BufferPool.Shared.Rent(bytes.Length, share);
@@ -75,7 +82,8 @@ public sealed class PooledBuffer : IDisposable
     }
 
     /// <summary>Attaches block checksums to the buffer's memory.</summary>
-    internal void SetChecksums(uint[] checksums) => _checksummed = new ChecksummedMemory(_array, _start, Length, checksums);
+    internal void SetChecksums(uint[] checksums) =>
+        _checksummed = new ChecksummedMemory(_array, _start, Length, checksums);
 
     /// <summary>Records that more bytes have arrived. From now on, they count against other clients' budget.</summary>
     internal void RecordReceived(int bytes)

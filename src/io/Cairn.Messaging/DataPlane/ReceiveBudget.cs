@@ -3,15 +3,16 @@ using Cairn.Security;
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// Limits the number and total size of the requests and replies that a daemon holds in memory. When the budget is exhausted, the receive
-/// loop waits, and TCP backpressure makes the sender wait too. Each <see cref="PooledBuffer"/> releases its reservation when its last owner
-/// disposes it.
+/// Limits the number and total size of the requests and replies that a daemon holds in memory. When the budget is
+/// exhausted, the receive loop waits, and TCP backpressure makes the sender wait too. Each <see cref="PooledBuffer"/>
+/// releases its reservation when its last owner disposes it.
 /// </summary>
 /// <remarks>
-/// Any client may use the first half. Beyond that, a client may hold at most twice the free amount. One client that never reads its replies
-/// gets two thirds, two get two fifths each, and some budget always remains for others. The rule is from Choudhury and Hahne, "Dynamic
-/// Queue Length Thresholds for Shared-Memory Packet Switches", 1998. A client is an entity, with any number of connections. Bytes that it
-/// has announced but not yet sent count against itself but not against others.
+/// Any client may use the first half. Beyond that, a client may hold at most twice the free amount. One client that
+/// never reads its replies gets two thirds, two get two fifths each, and some budget always remains for others. The
+/// rule is from Choudhury and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998. A
+/// client is an entity, with any number of connections. Bytes that it has announced but not yet sent count against
+/// itself but not against others.
 /// </remarks>
 public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time)
 {
@@ -29,7 +30,9 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
 
     public int Count => Volatile.Read(ref _count);
 
-    /// <summary>Whether more than half of the budget is in use, in which case requests that hold it for a long time must yield.</summary>
+    /// <summary>
+    /// Whether more than half of the budget is in use, in which case requests that hold it for a long time must yield.
+    /// </summary>
     public bool IsHalfUsed => Volatile.Read(ref _chargedBytes) > maxBytes / 2 || Count > maxCount / 2;
 
     /// <summary>Whether any request is waiting for budget.</summary>
@@ -45,8 +48,8 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
     }
 
     /// <summary>
-    /// Describes the shortage if a client has been waiting for a long time while another client holds most of the budget. Otherwise returns
-    /// null.
+    /// Describes the shortage if a client has been waiting for a long time while another client holds most of the
+    /// budget. Otherwise returns null.
     /// </summary>
     public string? GetStarvationWarning(long minWaitMs)
     {
@@ -78,9 +81,13 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
     public ClientReceiveBudget CreateClientBudget() => new(this);
 
     /// <summary>
-    /// Returns a client's share, which all of its connections use. The number of shares is bounded by the number of certificates.
+    /// Returns a client's share, which all of its connections use. The number of shares is bounded by the number of
+    /// certificates.
     /// </summary>
-    /// <remarks>A revoked key has a separate share, so that a stolen key cannot exhaust the share of the name's legitimate owner.</remarks>
+    /// <remarks>
+    /// A revoked key has a separate share, so that a stolen key cannot exhaust the share of the name's legitimate
+    /// owner.
+    /// </remarks>
     public ClientReceiveBudget GetClientBudget(Credential client)
     {
         lock (_lock)
@@ -111,9 +118,15 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
     }
 
     /// <summary>
-    /// Reserves budget for one request, waiting until it is available. Among the requests that fit, the oldest is admitted first.
+    /// Reserves budget for one request, waiting until it is available. Among the requests that fit, the oldest is
+    /// admitted first.
     /// </summary>
-    internal ValueTask AcquireAsync(ClientReceiveBudget share, int bytes, int pendingBytes, CancellationToken cancellationToken)
+    internal ValueTask AcquireAsync(
+        ClientReceiveBudget share,
+        int bytes,
+        int pendingBytes,
+        CancellationToken cancellationToken
+    )
     {
         lock (_lock)
         {
@@ -150,7 +163,9 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
 
     private async ValueTask WaitAsync(LinkedListNode<Waiter> waiter, CancellationToken cancellationToken)
     {
-        await using (cancellationToken.UnsafeRegister((_, token) => CancelWait(waiter, token), null).ConfigureAwait(false))
+        await using (
+            cancellationToken.UnsafeRegister((_, token) => CancelWait(waiter, token), null).ConfigureAwait(false)
+        )
         {
             await waiter.Value.Admitted.Task.ConfigureAwait(false);
         }
@@ -169,7 +184,7 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
 
     private void AdmitWaiters()
     {
-        for (LinkedListNode<Waiter>? at = _waiting.First; at is not null && !IsFull;)
+        for (LinkedListNode<Waiter>? at = _waiting.First; at is not null && !IsFull; )
         {
             (LinkedListNode<Waiter> waiter, at) = (at, at.Next);
             if (CanAdmit(waiter.Value.Share, waiter.Value.Bytes))
@@ -183,14 +198,17 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
 
     private bool IsFull => _count > 0 && (_count >= maxCount || _chargedBytes >= maxBytes);
 
-    // A request larger than the remaining budget is admitted if its client has no other request. Otherwise it might wait forever.
+    // A request larger than the remaining budget is admitted if its client has no other request. Otherwise it might
+    // wait forever.
     private bool CanAdmit(ClientReceiveBudget share, int bytes)
     {
         long used = _chargedBytes + share.PendingBytes;
         return !IsFull
-            && (share.Count == 0
+            && (
+                share.Count == 0
                 || (_count <= maxCount / 2 && used <= maxBytes / 2)
-                || (share.Count < 2 * (maxCount - _count) && share.Bytes + bytes <= 2 * (maxBytes - used)));
+                || (share.Count < 2 * (maxCount - _count) && share.Bytes + bytes <= 2 * (maxBytes - used))
+            );
     }
 
     private void Reserve(ClientReceiveBudget share, int bytes, int pendingBytes)
@@ -209,8 +227,10 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
         _chargedBytes += GetChargedBytes(share) - before;
     }
 
-    // A client may always have one request, however large it or its answer is. Even so, a third of the budget is left to others.
-    private long GetChargedBytes(ClientReceiveBudget share) => Math.Min(share.Bytes - share.PendingBytes, maxBytes / 3 * 2);
+    // A client may always have one request, however large it or its answer is. Even so, a third of the budget is left
+    // to others.
+    private long GetChargedBytes(ClientReceiveBudget share) =>
+        Math.Min(share.Bytes - share.PendingBytes, maxBytes / 3 * 2);
 
     private sealed record Waiter(ClientReceiveBudget Share, int Bytes, int PendingBytes, long SinceMs)
     {
@@ -222,11 +242,14 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
 public sealed class ClientReceiveBudget
 {
     /// <summary>
-    /// How much a client's receive buffers may grow in total to improve throughput. This allows full-size buffers for 64 connections.
+    /// How much a client's receive buffers may grow in total to improve throughput. This allows full-size buffers for
+    /// 64 connections.
     /// </summary>
     private const long MaxFastBuffers = 16 << 20;
 
-    /// <summary>The limit that applies when a header would not fit otherwise. The largest header needs a 32 MiB buffer.</summary>
+    /// <summary>
+    /// The limit that applies when a header would not fit otherwise. The largest header needs a 32 MiB buffer.
+    /// </summary>
     private const long MaxBuffers = MaxFastBuffers + (40 << 20);
 
     private readonly ReceiveBudget _budget;
@@ -245,8 +268,8 @@ public sealed class ClientReceiveBudget
     internal bool HasWaiters => _budget.HasWaiters;
 
     /// <summary>
-    /// Accounts for the growth or shrinkage of a receive buffer on one of the client's connections. A header is buffered before its request
-    /// is known, so this is separate from the request budget.
+    /// Accounts for the growth or shrinkage of a receive buffer on one of the client's connections. A header is
+    /// buffered before its request is known, so this is separate from the request budget.
     /// </summary>
     /// <param name="isNeeded">Whether a frame would not fit otherwise.</param>
     /// <returns>False if the buffer may not grow.</returns>

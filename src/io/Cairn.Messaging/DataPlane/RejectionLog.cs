@@ -18,7 +18,9 @@ public sealed class RejectionLog(TimeProvider time)
         {
             lock (_gate)
             {
-                IEnumerable<string> recent = _lastAt.Where(r => time.GetElapsedTime(r.Value) < Retention).Select(static r => r.Key);
+                IEnumerable<string> recent = _lastAt
+                    .Where(r => time.GetElapsedTime(r.Value) < Retention)
+                    .Select(static r => r.Key);
                 return [.. recent.Order(StringComparer.Ordinal)];
             }
         }

@@ -6,11 +6,12 @@ using Cairn.Objects.Operations;
 namespace Cairn.Messaging.Tracing;
 
 /// <summary>
-/// Propagates a trace between processes by converting between .NET activities, <see cref="TraceParent"/> and the wire format.
+/// Propagates a trace between processes by converting between .NET activities, <see cref="TraceParent"/> and the wire
+/// format.
 /// </summary>
 /// <remarks>
-/// An operation starts on one thread and ends on another, interleaved with thousands of others, so its span never becomes the
-/// <see cref="Activity.Current"/> of either thread.
+/// An operation starts on one thread and ends on another, interleaved with thousands of others, so its span never
+/// becomes the <see cref="Activity.Current"/> of either thread.
 /// </remarks>
 public static class TracePropagation
 {
@@ -21,9 +22,16 @@ public static class TracePropagation
     private const int WireBytes = TraceIdBytes + 8;
 
     /// <summary>Starts a span.</summary>
-    /// <param name="parent">The parent span. If null, the thread's current activity is used, or a new trace is started.</param>
+    /// <param name="parent">
+    /// The parent span. If null, the thread's current activity is used, or a new trace is started.
+    /// </param>
     /// <returns>The span, or null if there are no listeners.</returns>
-    public static Activity? StartSpan(this ActivitySource source, string name, ActivityKind kind, TraceParent? parent = null)
+    public static Activity? StartSpan(
+        this ActivitySource source,
+        string name,
+        ActivityKind kind,
+        TraceParent? parent = null
+    )
     {
         Activity? current = Activity.Current;
         Activity? span = source.StartActivity(name, kind, parent is null ? default : ToActivityContext(parent));
@@ -46,8 +54,8 @@ public static class TracePropagation
     }
 
     /// <summary>
-    /// Returns the span's context for propagation, or null if the span is not recorded, in which case other processes need not record
-    /// theirs.
+    /// Returns the span's context for propagation, or null if the span is not recorded, in which case other processes
+    /// need not record theirs.
     /// </summary>
     public static TraceParent? ToTraceParent(this Activity span)
     {
@@ -63,17 +71,23 @@ public static class TracePropagation
     }
 
     /// <returns>
-    /// The context, or null if it is malformed. As W3C Trace Context requires, the operation then proceeds without a trace.
+    /// The context, or null if it is malformed. As W3C Trace Context requires, the operation then proceeds without a
+    /// trace.
     /// </returns>
-    internal static TraceParent? Read(ReadOnlySpan<byte> bytes) => bytes.Length != WireBytes
-        ? null
-        : new TraceParent(BinaryPrimitives.ReadUInt128BigEndian(bytes), BinaryPrimitives.ReadUInt64BigEndian(bytes[TraceIdBytes..]));
+    internal static TraceParent? Read(ReadOnlySpan<byte> bytes) =>
+        bytes.Length != WireBytes
+            ? null
+            : new TraceParent(
+                BinaryPrimitives.ReadUInt128BigEndian(bytes),
+                BinaryPrimitives.ReadUInt64BigEndian(bytes[TraceIdBytes..])
+            );
 
     internal static void Write(ProtoWriter writer, TraceParent parent) =>
         writer.WriteBytes(Field, ToBytes(parent, stackalloc byte[WireBytes]));
 
     // .NET does not allow a stopped activity to become current, and would leave ours in its place.
-    private static void RestoreCurrentActivity(Activity? current) => Activity.Current = current is { IsStopped: true } ? null : current;
+    private static void RestoreCurrentActivity(Activity? current) =>
+        Activity.Current = current is { IsStopped: true } ? null : current;
 
     private static ActivityContext ToActivityContext(TraceParent parent)
     {
@@ -82,7 +96,8 @@ public static class TracePropagation
             ActivityTraceId.CreateFromBytes(bytes[..TraceIdBytes]),
             ActivitySpanId.CreateFromBytes(bytes[TraceIdBytes..]),
             ActivityTraceFlags.Recorded,
-            isRemote: true);
+            isRemote: true
+        );
     }
 
     private static Span<byte> ToBytes(TraceParent parent, Span<byte> bytes)

@@ -8,14 +8,25 @@ namespace Cairn.Store.Catalog;
 /// <param name="DefragmentationCredit">See <see cref="StoreCatalog.DefragmentationCredit"/>.</param>
 /// <param name="StagedChunks">The chunks that refer to data which is only in the WAL.</param>
 internal sealed record CatalogSummary(
-    ulong NextId, long ObjectCount, long DataBytes, long DefragmentationCredit, List<ChunkId> StagedChunks)
+    ulong NextId,
+    long ObjectCount,
+    long DataBytes,
+    long DefragmentationCredit,
+    List<ChunkId> StagedChunks
+)
 {
     public static ReadOnlySpan<byte> Key => [(byte)RecordKind.Summary];
 
     public static CatalogSummary Decode(ReadOnlySpan<byte> value)
     {
         var reader = new ByteReader(value);
-        CatalogSummary summary = new(reader.ReadVarUInt(), reader.ReadVarInt(), reader.ReadVarInt(), reader.ReadVarInt(), []);
+        CatalogSummary summary = new(
+            reader.ReadVarUInt(),
+            reader.ReadVarInt(),
+            reader.ReadVarInt(),
+            reader.ReadVarInt(),
+            []
+        );
         ChunkIdCodec.Decode(reader, summary.StagedChunks);
         return summary;
     }

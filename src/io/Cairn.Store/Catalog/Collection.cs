@@ -4,7 +4,9 @@ using Cairn.Store.Index;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>The in-memory state of one PG: where its objects are, its metadata keys and its log blocks. Values are in the index.</summary>
+/// <summary>
+/// The in-memory state of one PG: where its objects are, its metadata keys and its log blocks. Values are in the index.
+/// </summary>
 internal sealed class Collection(ulong id, PgId pg)
 {
     public ulong Id { get; } = id;
@@ -25,8 +27,8 @@ internal sealed class Collection(ulong id, PgId pg)
     public List<LogTableBlock> Log { get; } = [];
 
     /// <summary>
-    /// The last log block, which receives most new entries. Writes alternate between collections and miss the CPU caches, so each extra
-    /// pointer dereference would cost as much as the rest of the append.
+    /// The last log block, which receives most new entries. Writes alternate between collections and miss the CPU
+    /// caches, so each extra pointer dereference would cost as much as the rest of the append.
     /// </summary>
     public LogTableBlock? LastLogBlock { get; set; }
 

@@ -35,7 +35,8 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
     }
 
     public byte[]? GetMeta(Collection collection, string key) =>
-        collection.MetaKeys.TryGet(key, out _) && index.TryGet(GetMetaKey(collection, key), out ReadOnlySpan<byte> value, isExpected: true)
+        collection.MetaKeys.TryGet(key, out _)
+        && index.TryGet(GetMetaKey(collection, key), out ReadOnlySpan<byte> value, isExpected: true)
             ? RecordWriter.Unwrap(value)
             : null;
 
@@ -56,7 +57,9 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
         }
     }
 
-    /// <summary>Removes the keys from <paramref name="from"/> (inclusive) to <paramref name="to"/> (exclusive).</summary>
+    /// <summary>
+    /// Removes the keys from <paramref name="from"/> (inclusive) to <paramref name="to"/> (exclusive).
+    /// </summary>
     public void RemoveMetaRange(Collection collection, string from, string to) =>
         ListMetaKeys(collection, from, to).ToList().ForEach(key => RemoveMeta(collection, key));
 
@@ -92,10 +95,14 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
     }
 
     private static IEnumerable<string> ListMetaKeys(Collection collection, string from, string to) =>
-        collection.MetaKeys.EnumerateFrom(from).Select(static e => e.Key).TakeWhile(key => Utf8Order.Instance.Compare(key, to) < 0);
+        collection
+            .MetaKeys.EnumerateFrom(from)
+            .Select(static e => e.Key)
+            .TakeWhile(key => Utf8Order.Instance.Compare(key, to) < 0);
 
     private Collection Get(ulong id) =>
-        _byId.GetValueOrDefault(id) ?? throw new MalformedDataException($"it refers to collection {id}, which does not exist");
+        _byId.GetValueOrDefault(id)
+        ?? throw new MalformedDataException($"it refers to collection {id}, which does not exist");
 
     private Collection Add(Collection collection)
     {
@@ -106,5 +113,6 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
 
     private RecordKey GetKey(Collection collection) => _records.Key.Begin(RecordKind.Collection).Number(collection.Id);
 
-    private RecordKey GetMetaKey(Collection collection, string key) => _records.Key.Begin(RecordKind.Meta).Number(collection.Id).Text(key);
+    private RecordKey GetMetaKey(Collection collection, string key) =>
+        _records.Key.Begin(RecordKind.Meta).Number(collection.Id).Text(key);
 }

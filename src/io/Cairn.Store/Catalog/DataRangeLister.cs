@@ -3,7 +3,9 @@ using Cairn.Store.Extents;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>Lists the ranges in which an object has data, from its extents. The caller holds the store's lock.</summary>
+/// <summary>
+/// Lists the ranges in which an object has data, from its extents. The caller holds the store's lock.
+/// </summary>
 internal static class DataRangeLister
 {
     public static IReadOnlyList<StoredRange> List(StoreCatalog catalog, Onode onode, ulong offset, ulong length)
@@ -17,9 +19,10 @@ internal static class DataRangeLister
 
         uint first = (uint)(offset / ExtentLayout.ChunkBytes);
         uint last = (uint)((end - 1) / ExtentLayout.ChunkBytes);
-        IEnumerable<uint> numbers = onode.NewerSnapshot == 0
-            ? onode.EnumerateChunks(first, last)
-            : Enumerable.Range((int)first, (int)(last - first + 1)).Select(static n => (uint)n);
+        IEnumerable<uint> numbers =
+            onode.NewerSnapshot == 0
+                ? onode.EnumerateChunks(first, last)
+                : Enumerable.Range((int)first, (int)(last - first + 1)).Select(static n => (uint)n);
         foreach (uint number in numbers)
         {
             ulong from = Math.Max(offset, (ulong)number * ExtentLayout.ChunkBytes);
@@ -30,7 +33,8 @@ internal static class DataRangeLister
     }
 
     /// <summary>
-    /// Lists the ranges that a clone owns. These are the only ranges in which it can differ from the next newer clone or the head.
+    /// Lists the ranges that a clone owns. These are the only ranges in which it can differ from the next newer clone
+    /// or the head.
     /// </summary>
     public static IReadOnlyList<StoredRange> ListCloneOwnedRanges(StoreCatalog catalog, Onode clone)
     {
@@ -51,7 +55,9 @@ internal static class DataRangeLister
         }
 
         ulong start = (ulong)chunk.Id.Number * ExtentLayout.ChunkBytes;
-        foreach (ref readonly Extent extent in chunk.Extents[chunk.SeekExtent((int)(Math.Max(offset, start) - start))..])
+        foreach (
+            ref readonly Extent extent in chunk.Extents[chunk.SeekExtent((int)(Math.Max(offset, start) - start))..]
+        )
         {
             ulong from = Math.Max(offset, start + (ulong)extent.Offset);
             if (from >= end)

@@ -2,7 +2,9 @@ using Cairn.Common;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>The cached records that differ from the index. The list is intrusive, so adding and removing do not allocate.</summary>
+/// <summary>
+/// The cached records that differ from the index. The list is intrusive, so adding and removing do not allocate.
+/// </summary>
 internal sealed class DirtyRecordList
 {
     public CachedRecord? First { get; private set; }

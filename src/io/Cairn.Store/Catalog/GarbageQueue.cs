@@ -25,8 +25,12 @@ internal sealed record Garbage(GarbageKind Kind, ulong Id, ulong Serial, long Po
         var fields = new RecordKeyReader(key);
         var reader = new ByteReader(value);
         return new Garbage(
-            (GarbageKind)fields.ReadNumber(), fields.ReadNumber(), reader.ReadVarUInt(), reader.ReadVarInt(),
-            new KeyspaceRange(reader.ReadVarUInt32(), reader.ReadVarUInt32(), reader.ReadVarUInt()));
+            (GarbageKind)fields.ReadNumber(),
+            fields.ReadNumber(),
+            reader.ReadVarUInt(),
+            reader.ReadVarInt(),
+            new KeyspaceRange(reader.ReadVarUInt32(), reader.ReadVarUInt32(), reader.ReadVarUInt())
+        );
     }
 
     /// <summary>Returns a collection through which the objects can be found.</summary>
@@ -39,8 +43,8 @@ internal sealed record Garbage(GarbageKind Kind, ulong Id, ulong Serial, long Po
 }
 
 /// <summary>
-/// Records what transactions have removed but is too large to delete under the lock. <see cref="Maintenance.GarbageCollector"/> deletes it
-/// in small steps. Guarded by the store's lock.
+/// Records what transactions have removed but is too large to delete under the lock.
+/// <see cref="Maintenance.GarbageCollector"/> deletes it in small steps. Guarded by the store's lock.
 /// </summary>
 internal sealed class GarbageQueue(IndexStore index, CatalogIdAllocator ids)
 {
@@ -64,10 +68,12 @@ internal sealed class GarbageQueue(IndexStore index, CatalogIdAllocator ids)
     }
 
     /// <summary>Whether the entry is still as it was read.</summary>
-    public bool IsCurrent(Garbage garbage) => index.TryGet(GetKey(garbage.Kind, garbage.Id), out ReadOnlySpan<byte> value, isExpected: true)
+    public bool IsCurrent(Garbage garbage) =>
+        index.TryGet(GetKey(garbage.Kind, garbage.Id), out ReadOnlySpan<byte> value, isExpected: true)
         && new ByteReader(value).ReadVarUInt() == garbage.Serial;
 
     public void Remove(Garbage garbage) => index.Delete(GetKey(garbage.Kind, garbage.Id));
 
-    private RecordKey GetKey(GarbageKind kind, ulong id) => _records.Key.Begin(RecordKind.Garbage).Number((ulong)kind).Number(id);
+    private RecordKey GetKey(GarbageKind kind, ulong id) =>
+        _records.Key.Begin(RecordKind.Garbage).Number((ulong)kind).Number(id);
 }

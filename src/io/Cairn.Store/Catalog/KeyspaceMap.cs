@@ -2,12 +2,14 @@ using Cairn.Objects.Binary;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>A range of sort hashes, including both bounds, and the keyspace that has its objects, or 0 if it has none.</summary>
+/// <summary>
+/// A range of sort hashes, including both bounds, and the keyspace that has its objects, or 0 if it has none.
+/// </summary>
 internal readonly record struct KeyspaceRange(uint First, uint Last, ulong Keyspace);
 
 /// <summary>
-/// Maps the hashes of a collection to the keyspaces in which its objects are stored. The keys of objects name a keyspace instead of the
-/// collection, so splitting or removing a PG changes only this map.
+/// Maps the hashes of a collection to the keyspaces in which its objects are stored. The keys of objects name a
+/// keyspace instead of the collection, so splitting or removing a PG changes only this map.
 /// </summary>
 internal sealed class KeyspaceMap
 {
@@ -40,7 +42,9 @@ internal sealed class KeyspaceMap
     public void Assign(KeyspaceRange range)
     {
         List<KeyspaceRange> joined = [];
-        foreach (KeyspaceRange next in Clip(0, range.First - 1L).Append(range).Concat(Clip(range.Last + 1L, uint.MaxValue)))
+        foreach (
+            KeyspaceRange next in Clip(0, range.First - 1L).Append(range).Concat(Clip(range.Last + 1L, uint.MaxValue))
+        )
         {
             if (joined.Count > 0 && joined[^1].Keyspace == next.Keyspace)
             {
@@ -74,6 +78,8 @@ internal sealed class KeyspaceMap
         }
     }
 
-    private IEnumerable<KeyspaceRange> Clip(long first, long last) => _ranges.Where(r => Math.Max(r.First, first) <= Math.Min(r.Last, last))
-        .Select(r => r with { First = (uint)Math.Max(r.First, first), Last = (uint)Math.Min(r.Last, last) });
+    private IEnumerable<KeyspaceRange> Clip(long first, long last) =>
+        _ranges
+            .Where(r => Math.Max(r.First, first) <= Math.Min(r.Last, last))
+            .Select(r => r with { First = (uint)Math.Max(r.First, first), Last = (uint)Math.Min(r.Last, last) });
 }

@@ -6,19 +6,19 @@ using Cairn.Store.Index;
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// Stores the PG logs, which every write appends to and which are trimmed from the front. An append only copies the entry into the
-/// collection's last block. A block is written to the index when it is full or a checkpoint needs it, and its buffer is then reused.
-/// Guarded by the store's lock.
+/// Stores the PG logs, which every write appends to and which are trimmed from the front. An append only copies the
+/// entry into the collection's last block. A block is written to the index when it is full or a checkpoint needs it,
+/// and its buffer is then reused. Guarded by the store's lock.
 /// </summary>
 /// <remarks>
-/// A checkpoint is consistent as of one transaction. Blocks that are dirty at that point are frozen, and are written before they change
-/// again.
+/// A checkpoint is consistent as of one transaction. Blocks that are dirty at that point are frozen, and are written
+/// before they change again.
 /// </remarks>
 internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
 {
     /// <summary>
-    /// A block holds about 50 entries. One index record per entry would cost fifty times as much, and larger blocks would take more memory
-    /// per PG.
+    /// A block holds about 50 entries. One index record per entry would cost fifty times as much, and larger blocks
+    /// would take more memory per PG.
     /// </summary>
     public const int BlockBytes = 4096;
 
@@ -121,9 +121,10 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     /// <summary>Looks up the block that setting, removing or trimming to a version changes.</summary>
     public void Prefetch(Collection collection, Eversion version)
     {
-        LogTableBlock? block = collection.LastLogBlock is { } last && last.First > version
-            ? collection.Log[Math.Max(FindBlock(collection.Log, version), 0)]
-            : collection.LastLogBlock;
+        LogTableBlock? block =
+            collection.LastLogBlock is { } last && last.First > version
+                ? collection.Log[Math.Max(FindBlock(collection.Log, version), 0)]
+                : collection.LastLogBlock;
         _ = block is { IsLoaded: false } ? ReadRecord(block) : default;
     }
 
@@ -263,7 +264,12 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
 
     private void Write(LogTableBlock block)
     {
-        index.Put(GetKey(block), block.Record, isNew: !block.IsInIndex, isFrozen: ReferenceEquals(block.DirtyList, _frozen));
+        index.Put(
+            GetKey(block),
+            block.Record,
+            isNew: !block.IsInIndex,
+            isFrozen: ReferenceEquals(block.DirtyList, _frozen)
+        );
         block.IsInIndex = true;
         block.DirtyList = null;
     }
@@ -272,12 +278,15 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     {
         Invariant.Require(
             index.TryGet(GetKey(block), out ReadOnlySpan<byte> record, isExpected: true) || index.HasMissed,
-            $"log block {block.Id} is listed by a collection but missing from the index");
+            $"log block {block.Id} is listed by a collection but missing from the index"
+        );
         return record;
     }
 
     private byte[] RentBuffer(int bytes) =>
-        bytes > BlockBytes ? new byte[bytes] : _spares.TryPop(out byte[]? spare) ? spare : new byte[BlockBytes];
+        bytes > BlockBytes ? new byte[bytes]
+        : _spares.TryPop(out byte[]? spare) ? spare
+        : new byte[BlockBytes];
 
     private RecordKey GetKey(LogTableBlock block) => _key.Begin(RecordKind.Log).Number(block.Id);
 }

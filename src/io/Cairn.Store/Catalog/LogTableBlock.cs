@@ -8,10 +8,12 @@ using Cairn.Objects.Binary;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>A block of a PG's log, stored as one index record. Its bytes are in memory only while they differ from that record.</summary>
+/// <summary>
+/// A block of a PG's log, stored as one index record. Its bytes are in memory only while they differ from that record.
+/// </summary>
 /// <remarks>
-/// Record format: the collection ID, followed by the entries in order. Each entry consists of its version (epoch, number), length and
-/// bytes.
+/// Record format: the collection ID, followed by the entries in order. Each entry consists of its version (epoch,
+/// number), length and bytes.
 /// </remarks>
 internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<byte>
 {
@@ -21,7 +23,8 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     private byte[]? _bytes;
 
     /// <summary>
-    /// A copy of the array's length. The array header is in a different CPU cache line, which an append does not otherwise touch.
+    /// A copy of the array's length. The array header is in a different CPU cache line, which an append does not
+    /// otherwise touch.
     /// </summary>
     private int _capacity;
 
@@ -56,12 +59,17 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     /// <summary>Copies the block's record into the given buffer so that it can be modified.</summary>
     public void Load(ReadOnlySpan<byte> record, byte[] memory)
     {
-        Invariant.Require(record.Length == Length, "the length of a log block's record has changed since it was written");
+        Invariant.Require(
+            record.Length == Length,
+            "the length of a log block's record has changed since it was written"
+        );
         SetBuffer(memory);
         record.CopyTo(memory);
     }
 
-    /// <summary>Reads the count and version range from the block's record, without keeping the record in memory.</summary>
+    /// <summary>
+    /// Reads the count and version range from the block's record, without keeping the record in memory.
+    /// </summary>
     /// <exception cref="MalformedDataException">The record is invalid, or its entries are out of order.</exception>
     public void LoadSummary(ReadOnlySpan<byte> record)
     {
@@ -112,7 +120,9 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
         RemoveBytes(Length - reader.Remaining, to);
     }
 
-    /// <summary>Moves the second half of the entries to the end of another block. There must be at least two entries.</summary>
+    /// <summary>
+    /// Moves the second half of the entries to the end of another block. There must be at least two entries.
+    /// </summary>
     public void SplitInto(LogTableBlock other)
     {
         var reader = new ByteReader(Record);
@@ -157,7 +167,10 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     {
         int needed = Length + Math.Max(sizeHint, 1);
         return _bytes is { } bytes && needed <= _capacity
-            ? MemoryMarshal.CreateSpan(ref Unsafe.Add(ref MemoryMarshal.GetArrayDataReference(bytes), Length), _capacity - Length)
+            ? MemoryMarshal.CreateSpan(
+                ref Unsafe.Add(ref MemoryMarshal.GetArrayDataReference(bytes), Length),
+                _capacity - Length
+            )
             : Grow(needed);
     }
 

@@ -4,15 +4,21 @@ namespace Cairn.Store.Catalog;
 
 /// <summary>The users of an omap that clones share.</summary>
 /// <param name="HasHead">Whether the head still uses it. It gets a new omap when its omap is cleared.</param>
-/// <param name="LastGeneration">The generation of the newest clone that there has been, even if it has been removed.</param>
+/// <param name="LastGeneration">
+/// The generation of the newest clone that there has been, even if it has been removed.
+/// </param>
 /// <param name="Generations">The generations of the clones, in ascending order.</param>
 internal sealed record OmapSharing(bool HasHead, ulong LastGeneration, List<ulong> Generations)
 {
     public static OmapSharing Decode(ReadOnlySpan<byte> value)
     {
         var reader = new ByteReader(value);
-        OmapSharing sharing = new(LastGeneration: reader.ReadVarUInt(), HasHead: reader.ReadByte() != 0, Generations: []);
-        for (ulong generation = 0; reader.Remaining > 0;)
+        OmapSharing sharing = new(
+            LastGeneration: reader.ReadVarUInt(),
+            HasHead: reader.ReadByte() != 0,
+            Generations: []
+        );
+        for (ulong generation = 0; reader.Remaining > 0; )
         {
             sharing.Generations.Add(generation += reader.ReadVarUInt());
         }
@@ -32,8 +38,12 @@ internal sealed record OmapSharing(bool HasHead, ulong LastGeneration, List<ulon
         }
     }
 
-    /// <summary>Whether any clone has a generation above <paramref name="after"/>, up to and including <paramref name="last"/>.</summary>
+    /// <summary>
+    /// Whether any clone has a generation above <paramref name="after"/>, up to and including <paramref name="last"/>.
+    /// </summary>
     public bool HasCloneIn(ulong after, ulong last) =>
-        Generations.BinarySearch(after + 1) is var at && (at < 0 ? ~at : at) is var next && next < Generations.Count
+        Generations.BinarySearch(after + 1) is var at
+        && (at < 0 ? ~at : at) is var next
+        && next < Generations.Count
         && Generations[next] <= last;
 }

@@ -3,9 +3,10 @@ using Cairn.Store.Index;
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// Stores the omaps, each as a range of the index. A clone shares its head's omap and gets a generation number. Before a key first changes
-/// after that, its old value is copied to the omap's history under the newest generation. A clone sees the first such value at or after its
-/// own generation, or else the current one. So a snapshot costs only what changes. Guarded by the store's lock.
+/// Stores the omaps, each as a range of the index. A clone shares its head's omap and gets a generation number. Before
+/// a key first changes after that, its old value is copied to the omap's history under the newest generation. A clone
+/// sees the first such value at or after its own generation, or else the current one. So a snapshot costs only what
+/// changes. Guarded by the store's lock.
 /// </summary>
 internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, RecordCache cache, GarbageQueue garbage)
 {
@@ -19,7 +20,9 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
 
     /// <summary>Returns a value of an object that does not share its omap with a newer one.</summary>
     public byte[]? GetCurrent(Onode onode, string key) =>
-        onode.OmapId != 0 && index.TryGet(GetKey(onode.OmapId, key), out ReadOnlySpan<byte> value) ? RecordWriter.Unwrap(value) : null;
+        onode.OmapId != 0 && index.TryGet(GetKey(onode.OmapId, key), out ReadOnlySpan<byte> value)
+            ? RecordWriter.Unwrap(value)
+            : null;
 
     public OmapSharing? FindSharing(ulong omap) =>
         index.TryGet(GetSharingKey(omap), out ReadOnlySpan<byte> value) ? OmapSharing.Decode(value) : null;
@@ -67,7 +70,9 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
         }
     }
 
-    /// <summary>Leaves an object without an omap. Whatever no other object needs is deleted in the background.</summary>
+    /// <summary>
+    /// Leaves an object without an omap. Whatever no other object needs is deleted in the background.
+    /// </summary>
     public void Release(Onode onode)
     {
         if (onode.OmapId is not (> 0 and var omap))
@@ -105,15 +110,19 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
     {
         if (FindUnpreserved(head, key) is { } generation)
         {
-            byte[] old = index.TryGet(GetKey(head.OmapId, key), out ReadOnlySpan<byte> value) ? value.ToArray() : Absent.ToArray();
+            byte[] old = index.TryGet(GetKey(head.OmapId, key), out ReadOnlySpan<byte> value)
+                ? value.ToArray()
+                : Absent.ToArray();
             index.Put(GetHistoryKey(head.OmapId, key, generation), old, isNew: true);
         }
     }
 
     /// <returns>The generation under which the key's value must be preserved, or null if there is no need.</returns>
     private ulong? FindUnpreserved(Onode head, string key) =>
-        head is { OlderSnapshot: > 0, OmapId: > 0 } && index.TryGet(GetSharingKey(head.OmapId), out ReadOnlySpan<byte> sharing)
-        && OmapSharing.DecodeLastGeneration(sharing) is var generation && GetHistoryKey(head.OmapId, key, generation) is var old
+        head is { OlderSnapshot: > 0, OmapId: > 0 }
+        && index.TryGet(GetSharingKey(head.OmapId), out ReadOnlySpan<byte> sharing)
+        && OmapSharing.DecodeLastGeneration(sharing) is var generation
+        && GetHistoryKey(head.OmapId, key, generation) is var old
         && !(_newest == (generation, index.Freezes) ? index.HasChanged(old) : index.TryGet(old, out _))
             ? generation
             : null;

@@ -18,7 +18,9 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     private ObjectId? _olderId;
     private Onode? _nextInChain;
 
-    /// <summary>The ID under which the object's chunks are stored. It does not change while the object exists.</summary>
+    /// <summary>
+    /// The ID under which the object's chunks are stored. It does not change while the object exists.
+    /// </summary>
     public ulong Uid { get; } = uid;
 
     public ulong Keyspace { get; } = keyspace;
@@ -46,13 +48,14 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     public ulong OlderSnapshot { get; set; }
 
     /// <summary>
-    /// For a clone, the snapshot ID of the next newer clone or the head, which supplies the data that this one does not own. If 0, such
-    /// ranges are holes.
+    /// For a clone, the snapshot ID of the next newer clone or the head, which supplies the data that this one does not
+    /// own. If 0, such ranges are holes.
     /// </summary>
     public ulong NewerSnapshot { get; set; }
 
     /// <summary>The object ID of the clone that <see cref="OlderSnapshot"/> refers to.</summary>
-    public ObjectId OlderId => _olderId is { } known && known.Snapshot == OlderSnapshot ? known : _olderId = Id.AtSnapshot(OlderSnapshot);
+    public ObjectId OlderId =>
+        _olderId is { } known && known.Snapshot == OlderSnapshot ? known : _olderId = Id.AtSnapshot(OlderSnapshot);
 
     /// <summary>For a clone, the size of the data that it owns.</summary>
     public long OwnedBytes { get; set; }
@@ -60,13 +63,17 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     /// <summary>The ID of its omap, or 0 if it has none.</summary>
     public ulong OmapId { get; set; }
 
-    /// <summary>For a clone that shares an omap, which version it sees; otherwise 0. See <see cref="OmapTable"/>.</summary>
+    /// <summary>
+    /// For a clone that shares an omap, which version it sees; otherwise 0. See <see cref="OmapTable"/>.
+    /// </summary>
     public ulong OmapGeneration { get; set; }
 
     /// <summary>Whether it is a head with an additional record of <see cref="RecordKind.Namespace"/>.</summary>
     public bool HasNamespaceRecord => !IsClone && Id.Namespace.Length > 0;
 
-    /// <summary>The numbers of the chunks after the first that have a record. The caller must not modify the set.</summary>
+    /// <summary>
+    /// The numbers of the chunks after the first that have a record. The caller must not modify the set.
+    /// </summary>
     public ChunkNumberSet ExtraChunks => _extraChunks ?? ChunkNumberSet.Empty;
 
     /// <summary>The xattrs, sorted by name in <see cref="Utf8Order"/>.</summary>
@@ -78,7 +85,9 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     /// <summary>The next onode in the same hash chain of the cache.</summary>
     public ref Onode? NextInChain => ref _nextInChain;
 
-    /// <summary>Chunk 0 as last looked up, which saves a small object a second hash lookup. It is valid only while it is cached.</summary>
+    /// <summary>
+    /// Chunk 0 as last looked up, which saves a small object a second hash lookup. It is valid only while it is cached.
+    /// </summary>
     public Chunk? FirstChunk { get; set; }
 
     public override int ExtraWeight => (int)(XattrBytes / XattrBytesPerWeight);
@@ -90,11 +99,18 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     public ReadaheadState? Readahead { get; set; }
 
     /// <summary>
-    /// Whether the last read found the data in the kernel's page cache, or left it there. This is a hint, set without the lock.
+    /// Whether the last read found the data in the kernel's page cache, or left it there. This is a hint, set without
+    /// the lock.
     /// </summary>
     public bool IsInPageCache { get; set; }
 
-    public ObjectStat Stat => new(Size, Version, ModifiedUnixMs) { Since = Since, OlderClone = OlderSnapshot, IsWhiteout = IsWhiteout };
+    public ObjectStat Stat =>
+        new(Size, Version, ModifiedUnixMs)
+        {
+            Since = Since,
+            OlderClone = OlderSnapshot,
+            IsWhiteout = IsWhiteout,
+        };
 
     public override string ToString() => $"{Id} in pg {Collection.Pg}";
 
@@ -105,18 +121,32 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     /// <summary>Takes over the content of the same object in another collection.</summary>
     public void CopyFrom(Onode other)
     {
-        (Size, Version, ModifiedUnixMs, Since, IsWhiteout) =
-            (other.Size, other.Version, other.ModifiedUnixMs, other.Since, other.IsWhiteout);
+        (Size, Version, ModifiedUnixMs, Since, IsWhiteout) = (
+            other.Size,
+            other.Version,
+            other.ModifiedUnixMs,
+            other.Since,
+            other.IsWhiteout
+        );
         (OlderSnapshot, NewerSnapshot, OwnedBytes) = (other.OlderSnapshot, other.NewerSnapshot, other.OwnedBytes);
-        (OmapId, OmapGeneration, _xattrs, XattrBytes) = (other.OmapId, other.OmapGeneration, other._xattrs, other.XattrBytes);
+        (OmapId, OmapGeneration, _xattrs, XattrBytes) = (
+            other.OmapId,
+            other.OmapGeneration,
+            other._xattrs,
+            other.XattrBytes
+        );
         (_hasFirstChunk, _extraChunks) = (other._hasFirstChunk, other._extraChunks);
     }
 
     public bool HasChunk(uint number) => number == 0 ? _hasFirstChunk : ExtraChunks.Contains(number);
 
-    /// <summary>Enumerates the numbers of its chunks within the inclusive bounds. They must not change during the enumeration.</summary>
+    /// <summary>
+    /// Enumerates the numbers of its chunks within the inclusive bounds. They must not change during the enumeration.
+    /// </summary>
     public IEnumerable<uint> EnumerateChunks(uint first = 0, uint last = uint.MaxValue) =>
-        first == 0 && _hasFirstChunk ? ExtraChunks.EnumerateRange(1, last).Prepend(0u) : ExtraChunks.EnumerateRange(first, last);
+        first == 0 && _hasFirstChunk
+            ? ExtraChunks.EnumerateRange(1, last).Prepend(0u)
+            : ExtraChunks.EnumerateRange(first, last);
 
     public void AddChunk(uint number)
     {

@@ -7,8 +7,8 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// Encodes an onode as an index record: flags, size, version, modification time, the fields that the flags announce, the onode's ID, the
-/// xattrs, and the ranges of its chunks after the first. The object's name is in the key.
+/// Encodes an onode as an index record: flags, size, version, modification time, the fields that the flags announce,
+/// the onode's ID, the xattrs, and the ranges of its chunks after the first. The object's name is in the key.
 /// </summary>
 internal static class OnodeCodec
 {
@@ -23,15 +23,24 @@ internal static class OnodeCodec
     private const int MaxLengthBytes = 4;
 
     /// <summary>
-    /// Returns the maximum number of bytes that an xattr adds to the record: its name and value, each with a length prefix.
+    /// Returns the maximum number of bytes that an xattr adds to the record: its name and value, each with a length
+    /// prefix.
     /// </summary>
-    public static long GetXattrSize(string name, int valueBytes) => Encoding.UTF8.GetByteCount(name) + valueBytes + (2 * MaxLengthBytes);
+    public static long GetXattrSize(string name, int valueBytes) =>
+        Encoding.UTF8.GetByteCount(name) + valueBytes + (2 * MaxLengthBytes);
 
     public static void Encode(Onode onode, ByteWriter writer)
     {
-        bool hasSnapshotFields = (onode.Since | onode.OlderSnapshot | onode.NewerSnapshot | (ulong)onode.OwnedBytes) != 0;
-        writer.WriteByte((byte)((onode.IsWhiteout ? Whiteout : 0) | (hasSnapshotFields ? HasSnapshotFields : 0)
-            | (onode.OmapId != 0 ? HasOmap : 0) | (onode.HasChunk(0) ? HasFirstChunk : 0)));
+        bool hasSnapshotFields =
+            (onode.Since | onode.OlderSnapshot | onode.NewerSnapshot | (ulong)onode.OwnedBytes) != 0;
+        writer.WriteByte(
+            (byte)(
+                (onode.IsWhiteout ? Whiteout : 0)
+                | (hasSnapshotFields ? HasSnapshotFields : 0)
+                | (onode.OmapId != 0 ? HasOmap : 0)
+                | (onode.HasChunk(0) ? HasFirstChunk : 0)
+            )
+        );
         writer.WriteVarUInt(onode.Size);
         writer.WriteVarUInt(onode.Version.Epoch.Value);
         writer.WriteVarUInt(onode.Version.Version);
@@ -77,12 +86,21 @@ internal static class OnodeCodec
         var reader = new ByteReader(value);
         ObjectStat stat = DecodeStat(ref reader, out long ownedBytes);
         ulong newer = (value[0] & HasSnapshotFields) != 0 ? unchecked(reader.ReadVarUInt() - 1) : 0;
-        (ulong omap, ulong generation) = (value[0] & HasOmap) != 0 ? (reader.ReadVarUInt(), reader.ReadVarUInt()) : default;
+        (ulong omap, ulong generation) =
+            (value[0] & HasOmap) != 0 ? (reader.ReadVarUInt(), reader.ReadVarUInt()) : default;
         var onode = new Onode(reader.ReadVarUInt(), keyspace, collection, id)
         {
-            Size = stat.Size, Version = stat.Version, ModifiedUnixMs = stat.ModifiedUnixMs, Since = stat.Since,
-            OlderSnapshot = stat.OlderClone, IsWhiteout = stat.IsWhiteout, NewerSnapshot = newer, OwnedBytes = ownedBytes, OmapId = omap,
-            OmapGeneration = generation, IsInIndex = true,
+            Size = stat.Size,
+            Version = stat.Version,
+            ModifiedUnixMs = stat.ModifiedUnixMs,
+            Since = stat.Since,
+            OlderSnapshot = stat.OlderClone,
+            IsWhiteout = stat.IsWhiteout,
+            NewerSnapshot = newer,
+            OwnedBytes = ownedBytes,
+            OmapId = omap,
+            OmapGeneration = generation,
+            IsInIndex = true,
         };
         if ((value[0] & HasFirstChunk) != 0)
         {
@@ -118,10 +136,15 @@ internal static class OnodeCodec
     private static ObjectStat DecodeStat(ref ByteReader reader, out long ownedBytes)
     {
         byte flags = reader.ReadByte();
-        ObjectStat stat =
-            new(reader.ReadVarUInt(), new Eversion(new Epoch(reader.ReadVarUInt32()), reader.ReadVarUInt()), reader.ReadVarInt());
+        ObjectStat stat = new(
+            reader.ReadVarUInt(),
+            new Eversion(new Epoch(reader.ReadVarUInt32()), reader.ReadVarUInt()),
+            reader.ReadVarInt()
+        );
         (ulong since, ulong older, ownedBytes) =
-            (flags & HasSnapshotFields) != 0 ? (reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarInt()) : default;
+            (flags & HasSnapshotFields) != 0
+                ? (reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarInt())
+                : default;
         return stat with { Since = since, OlderClone = older, IsWhiteout = (flags & Whiteout) != 0 };
     }
 }

@@ -9,12 +9,13 @@ using Cairn.Store.Index;
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// A bounded write-back cache of decoded onodes and chunks, with CLOCK eviction. A dirty record is written to the index only when it is
-/// evicted or a checkpoint needs it, so an object that is overwritten a thousand times is encoded once. Guarded by the store's lock.
+/// A bounded write-back cache of decoded onodes and chunks, with CLOCK eviction. A dirty record is written to the index
+/// only when it is evicted or a checkpoint needs it, so an object that is overwritten a thousand times is encoded once.
+/// Guarded by the store's lock.
 /// </summary>
 /// <remarks>
-/// A checkpoint is consistent as of one transaction. Records that are dirty at that point are frozen, and are written before they change
-/// again.
+/// A checkpoint is consistent as of one transaction. Records that are dirty at that point are frozen, and are written
+/// before they change again.
 /// </remarks>
 /// <param name="maxWeight">The capacity, in small records.</param>
 internal sealed class RecordCache(IndexStore index, int maxWeight)
@@ -25,7 +26,9 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
     private readonly Dictionary<ChunkId, Chunk> _chunks = [];
 
     /// <summary>The hash chains of onodes. The length is a power of two.</summary>
-    private readonly Onode?[] _chains = new Onode?[BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(maxWeight / 2, 1, MaxChains))];
+    private readonly Onode?[] _chains = new Onode?[
+        BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(maxWeight / 2, 1, MaxChains))
+    ];
 
     private readonly RecordKey _key = new();
     private readonly ArrayBufferWriter<byte> _encoded = new(4096);
@@ -33,7 +36,9 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
     private DirtyRecordList _frozen = new();
     private int _extraWeight;
 
-    /// <summary>The number of records that have changed since the last checkpoint began, and have not been written.</summary>
+    /// <summary>
+    /// The number of records that have changed since the last checkpoint began, and have not been written.
+    /// </summary>
     public int DirtyCount => _dirty.Count;
 
     /// <returns>Null if the onode is not cached. It may still be in the index.</returns>
@@ -71,7 +76,8 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
     /// <summary>Updates the weight of a record after it has grown or shrunk.</summary>
     public void UpdateWeight(CachedRecord record)
     {
-        // Cap the weight, so that a large record does not evict itself. It would be written to the index and read back on every use.
+        // Cap the weight, so that a large record does not evict itself. It would be written to the index and read back
+        // on every use.
         int weight = record.IsCached ? Math.Min(record.ExtraWeight, maxWeight / 32) : 0;
         _extraWeight += weight - record.CountedWeight;
         record.CountedWeight = weight;
@@ -102,7 +108,9 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
         }
     }
 
-    /// <summary>Evicts records until the cache is within its limit. Must not be called while a transaction is being applied.</summary>
+    /// <summary>
+    /// Evicts records until the cache is within its limit. Must not be called while a transaction is being applied.
+    /// </summary>
     public void Trim()
     {
         // Removed records stay in the queue until the clock hand reaches them, so they count toward the bound too.
@@ -146,7 +154,12 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
         {
             _encoded.ResetWrittenCount();
             record.Encode(new ByteWriter(_encoded));
-            index.Put(record.GetKey(_key), _encoded.WrittenSpan, isNew: !record.IsInIndex, isFrozen: ReferenceEquals(list, _frozen));
+            index.Put(
+                record.GetKey(_key),
+                _encoded.WrittenSpan,
+                isNew: !record.IsInIndex,
+                isFrozen: ReferenceEquals(list, _frozen)
+            );
             record.IsInIndex = true;
             list.Remove(record);
         }
@@ -171,7 +184,10 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
         (link, onode.NextInChain) = (onode.NextInChain, null);
     }
 
-    // A PG's objects share the low bits of their hashes, so all bits are mixed in. Each clone of an object hashes separately.
+    // A PG's objects share the low bits of their hashes, so all bits are mixed in. Each clone of an object hashes
+    // separately.
     private ref Onode? GetChain(ObjectId id) =>
-        ref _chains[((id.Hash ^ unchecked((uint)id.Snapshot * 0x85EBCA6B)) * 0x9E3779B9u) >> 8 & (uint)(_chains.Length - 1)];
+        ref _chains[
+            ((id.Hash ^ unchecked((uint)id.Snapshot * 0x85EBCA6B)) * 0x9E3779B9u) >> 8 & (uint)(_chains.Length - 1)
+        ];
 }

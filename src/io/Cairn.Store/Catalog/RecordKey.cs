@@ -7,7 +7,9 @@ using Cairn.Store.Index;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>Builds keys whose bytes sort like their fields. The buffer is reused, so each key replaces the previous one.</summary>
+/// <summary>
+/// Builds keys whose bytes sort like their fields. The buffer is reused, so each key replaces the previous one.
+/// </summary>
 internal sealed class RecordKey
 {
     public const byte Escaped = 0xfe;
@@ -27,13 +29,19 @@ internal sealed class RecordKey
 
     public RecordKey Chunk(ChunkId id) => Begin(RecordKind.Chunk).Number(id.Uid).Number(id.Number);
 
-    public RecordKey Onode(ulong keyspace, ObjectId id) => id.Snapshot == ObjectId.Head ? Head(keyspace, id) : InNamespace(keyspace, id);
+    public RecordKey Onode(ulong keyspace, ObjectId id) =>
+        id.Snapshot == ObjectId.Head ? Head(keyspace, id) : InNamespace(keyspace, id);
 
     public RecordKey Head(ulong keyspace, ObjectId id) =>
         Begin(RecordKind.Head).Number(keyspace).Hash(id.SortHash).Text(id.Namespace).Text(id.Name);
 
     public RecordKey InNamespace(ulong keyspace, ObjectId id) =>
-        Begin(RecordKind.Namespace).Number(keyspace).Text(id.Namespace).Number(id.Snapshot).Hash(id.SortHash).Text(id.Name);
+        Begin(RecordKind.Namespace)
+            .Number(keyspace)
+            .Text(id.Namespace)
+            .Number(id.Snapshot)
+            .Hash(id.SortHash)
+            .Text(id.Name);
 
     /// <summary>Appends the count of significant bytes, and those bytes in big-endian order.</summary>
     public RecordKey Number(ulong value)
@@ -54,14 +62,16 @@ internal sealed class RecordKey
     }
 
     /// <summary>
-    /// Appends the bytes of a name or an omap key with one added to each, so that a zero can end the text. The two highest bytes, which
-    /// UTF-8 never has, become 0xff followed by 1 or 2.
+    /// Appends the bytes of a name or an omap key with one added to each, so that a zero can end the text. The two
+    /// highest bytes, which UTF-8 never has, become 0xff followed by 1 or 2.
     /// </summary>
     public RecordKey Text(string text)
     {
         Span<byte> target = Reserve((3 * text.Length) + 1);
         int count = OmapKeyEncoding.GetBytes(text, target);
-        int length = count + (count == text.Length && Ascii.IsValid(text) ? 0 : target[..count].CountAny(Escaped, byte.MaxValue));
+        int length =
+            count
+            + (count == text.Length && Ascii.IsValid(text) ? 0 : target[..count].CountAny(Escaped, byte.MaxValue));
         for (int from = count - 1, to = length - 1; from >= 0; from--)
         {
             byte b = target[from];
@@ -101,7 +111,9 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
 {
     private ReadOnlySpan<byte> _rest = key[1..];
 
-    /// <summary>Reads the key of a <see cref="RecordKind.Head"/> or <see cref="RecordKind.Namespace"/> record.</summary>
+    /// <summary>
+    /// Reads the key of a <see cref="RecordKind.Head"/> or <see cref="RecordKind.Namespace"/> record.
+    /// </summary>
     public static ObjectId ReadObjectId(ReadOnlySpan<byte> key, long pool)
     {
         var reader = new RecordKeyReader(key);
@@ -116,7 +128,8 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
             (nspace, snapshot, sortHash) = (reader.ReadText(), reader.ReadNumber(), reader.ReadHash());
         }
 
-        return new ObjectId(pool, nspace, reader.ReadText(), snapshot, ObjectId.GetSortHash(sortHash)); // Reversing twice gives the hash.
+        // Reversing twice gives the hash.
+        return new ObjectId(pool, nspace, reader.ReadText(), snapshot, ObjectId.GetSortHash(sortHash));
     }
 
     public ulong ReadNumber()

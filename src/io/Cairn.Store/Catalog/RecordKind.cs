@@ -1,8 +1,8 @@
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// The first byte of a record's key. The comments list the rest of the key. Startup reads the kinds before <see cref="Garbage"/>, whose
-/// size depends on the number of PGs and segments, but not on the number of objects.
+/// The first byte of a record's key. The comments list the rest of the key. Startup reads the kinds before
+/// <see cref="Garbage"/>, whose size depends on the number of PGs and segments, but not on the number of objects.
 /// </summary>
 internal enum RecordKind : byte
 {
@@ -28,8 +28,8 @@ internal enum RecordKind : byte
     Head,
 
     /// <summary>
-    /// Keyspace, namespace, snapshot, hash, name: the onodes of clones, and an empty record for each head outside the default namespace.
-    /// Removing a snapshot or a namespace therefore visits only what it holds.
+    /// Keyspace, namespace, snapshot, hash, name: the onodes of clones, and an empty record for each head outside the
+    /// default namespace. Removing a snapshot or a namespace therefore visits only what it holds.
     /// </summary>
     Namespace,
 

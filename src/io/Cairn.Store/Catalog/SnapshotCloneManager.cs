@@ -4,10 +4,11 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// Manages the snapshot clones of objects. Each stored byte has one owner: the newest clone or head that contains it. A new clone is
-/// therefore a single small record without data, and it reads the ranges that it does not own from its newer neighbor. Before the newer
-/// neighbor loses data, ownership passes to the older one. Live bytes are still counted by extent, so code that moves extents need not be
-/// aware of clones. A clone owns exactly the data that has changed since it was created.
+/// Manages the snapshot clones of objects. Each stored byte has one owner: the newest clone or head that contains it. A
+/// new clone is therefore a single small record without data, and it reads the ranges that it does not own from its
+/// newer neighbor. Before the newer neighbor loses data, ownership passes to the older one. Live bytes are still
+/// counted by extent, so code that moves extents need not be aware of clones. A clone owns exactly the data that has
+/// changed since it was created.
 /// </summary>
 /// <remarks>The trade-off is that reading an old clone must search all newer clones.</remarks>
 internal sealed class SnapshotCloneManager(StoreCatalog catalog)
@@ -70,7 +71,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     }
 
     /// <summary>
-    /// Transfers the data that the newest clone still shares with the head to that clone. Must be called before a range of a chunk changes.
+    /// Transfers the data that the newest clone still shares with the head to that clone. Must be called before a range
+    /// of a chunk changes.
     /// </summary>
     /// <param name="isWritten">
     /// Whether the range will hold data. If not, it becomes a hole, and existing holes need not be recorded.
@@ -80,10 +82,15 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         Onode older = GetAdjacentClone(head, head.OlderSnapshot);
         int at = from;
         Chunk? chunk = catalog.FindChunk(head, number);
-        for (int i = chunk?.SeekExtent(from) ?? 0; chunk is not null && i < chunk.Extents.Length
-            && chunk.Extents[i].Offset < to; i++)
+        for (
+            int i = chunk?.SeekExtent(from) ?? 0;
+            chunk is not null && i < chunk.Extents.Length && chunk.Extents[i].Offset < to;
+            i++
+        )
         {
-            Extent extent = chunk.Extents[i].Slice(Math.Max(chunk.Extents[i].Offset, from), Math.Min(chunk.Extents[i].End, to));
+            Extent extent = chunk
+                .Extents[i]
+                .Slice(Math.Max(chunk.Extents[i].Offset, from), Math.Min(chunk.Extents[i].End, to));
             if (isWritten && extent.Offset > at)
             {
                 InheritExtent(older, number, Extent.CreateHole(at, extent.Offset - at));
@@ -131,7 +138,9 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         return resolved;
     }
 
-    /// <summary>Fills the gaps from this chunk as far as possible, and leaves the rest for the next newer clone.</summary>
+    /// <summary>
+    /// Fills the gaps from this chunk as far as possible, and leaves the rest for the next newer clone.
+    /// </summary>
     private void FillGaps(Chunk? chunk, int end)
     {
         _remainingGaps.Clear();
@@ -142,7 +151,9 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
             int i = chunk?.SeekExtent(from) ?? 0;
             for (; chunk is not null && i < chunk.Extents.Length && chunk.Extents[i].Offset < to; i++)
             {
-                Extent extent = chunk.Extents[i].Slice(Math.Max(chunk.Extents[i].Offset, from), Math.Min(chunk.Extents[i].End, to));
+                Extent extent = chunk
+                    .Extents[i]
+                    .Slice(Math.Max(chunk.Extents[i].Offset, from), Math.Min(chunk.Extents[i].End, to));
                 if (extent.Offset > at)
                 {
                     _remainingGaps.Add((at, extent.Offset));
@@ -165,7 +176,9 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         (_gaps, _remainingGaps) = (_remainingGaps, _gaps);
     }
 
-    /// <summary>Removes a clone from the chain. The next older clone takes ownership of the data that they shared.</summary>
+    /// <summary>
+    /// Removes a clone from the chain. The next older clone takes ownership of the data that they shared.
+    /// </summary>
     private void UnlinkClone(Onode clone)
     {
         Onode newer = GetAdjacentClone(clone, clone.NewerSnapshot);
@@ -182,10 +195,14 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
             TransferExtents(older, clone, number);
         }
 
-        for (ulong at = clone.Size; at < older.Size;)
+        for (ulong at = clone.Size; at < older.Size; )
         {
             int inChunk = (int)(at % ExtentLayout.ChunkBytes);
-            InheritExtent(older, (uint)(at / ExtentLayout.ChunkBytes), Extent.CreateHole(inChunk, ExtentLayout.ChunkBytes - inChunk));
+            InheritExtent(
+                older,
+                (uint)(at / ExtentLayout.ChunkBytes),
+                Extent.CreateHole(inChunk, ExtentLayout.ChunkBytes - inChunk)
+            );
             at += (ulong)(ExtentLayout.ChunkBytes - inChunk);
         }
 
@@ -201,15 +218,21 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         }
     }
 
-    /// <summary>Adds to a clone the parts of an extent that are within its size and not covered by its own extents.</summary>
+    /// <summary>
+    /// Adds to a clone the parts of an extent that are within its size and not covered by its own extents.
+    /// </summary>
     private void InheritExtent(Onode clone, uint number, in Extent extent)
     {
         ulong start = (ulong)number * ExtentLayout.ChunkBytes;
         int end = (int)Math.Min((ulong)extent.End, clone.Size - Math.Min(clone.Size, start));
-        for (int at = extent.Offset; at < end;)
+        for (int at = extent.Offset; at < end; )
         {
             (int from, int to) = (end, end); // The range of the clone's next extent.
-            if (catalog.FindChunk(clone, number) is { } chunk && chunk.SeekExtent(at) is var next && next < chunk.Extents.Length)
+            if (
+                catalog.FindChunk(clone, number) is { } chunk
+                && chunk.SeekExtent(at) is var next
+                && next < chunk.Extents.Length
+            )
             {
                 (from, to) = (Math.Min(end, chunk.Extents[next].Offset), chunk.Extents[next].End);
             }

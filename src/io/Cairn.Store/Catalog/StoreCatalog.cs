@@ -11,8 +11,9 @@ using Cairn.Store.Staging;
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// All of the store's metadata, on top of the index: collections, onodes, extent maps, omap and PG metadata. The caller holds the store's
-/// lock. While the index is probed, a lookup that would read the disk finds nothing; see <see cref="IndexReader"/>.
+/// All of the store's metadata, on top of the index: collections, onodes, extent maps, omap and PG metadata. The caller
+/// holds the store's lock. While the index is probed, a lookup that would read the disk finds nothing; see
+/// <see cref="IndexReader"/>.
 /// </summary>
 internal sealed class StoreCatalog
 {
@@ -28,7 +29,13 @@ internal sealed class StoreCatalog
 
     private (ulong, long, long, long, int) _savedSummary = (1, 0, 0, 0, 0);
 
-    public StoreCatalog(IndexStore index, SegmentTable segments, StagingTable staging, DataBlockCache cache, int onodesCached)
+    public StoreCatalog(
+        IndexStore index,
+        SegmentTable segments,
+        StagingTable staging,
+        DataBlockCache cache,
+        int onodesCached
+    )
     {
         (_index, _staging, _records) = (index, staging, new RecordWriter(index));
         _cache = new RecordCache(index, 2 * onodesCached); // A small object also has a chunk.
@@ -53,12 +60,16 @@ internal sealed class StoreCatalog
 
     public SegmentRecords SegmentRecords { get; }
 
-    /// <summary>The number of heads and clones, including those of removed collections that have not been deleted yet.</summary>
+    /// <summary>
+    /// The number of heads and clones, including those of removed collections that have not been deleted yet.
+    /// </summary>
     public long ObjectCount { get; private set; }
 
     public long DataBytes => _accounting.DataBytes;
 
-    /// <summary>The number of bytes that defragmentation may still read and write. Small overwrites add to it.</summary>
+    /// <summary>
+    /// The number of bytes that defragmentation may still read and write. Small overwrites add to it.
+    /// </summary>
     public long DefragmentationCredit { get; set; }
 
     /// <inheritdoc cref="RecordCache.DirtyCount"/>
@@ -70,7 +81,10 @@ internal sealed class StoreCatalog
     {
         ulong keyspace = collection.Keyspaces.Find(id.SortHash).Keyspace;
         bool isRepeated = _last.Keyspace == keyspace && id.Equals(_last.Id) && _last.Onode?.IsCached != false;
-        Onode? onode = isRepeated ? _last.Onode : keyspace == 0 ? null : _cache.Find(keyspace, id) ?? Load(keyspace, collection, id);
+        Onode? onode =
+            isRepeated ? _last.Onode
+            : keyspace == 0 ? null
+            : _cache.Find(keyspace, id) ?? Load(keyspace, collection, id);
         if (onode is not null)
         {
             (onode.IsReferenced, onode.Collection) = (true, collection); // A split may have moved it.
@@ -146,9 +160,14 @@ internal sealed class StoreCatalog
             return first;
         }
 
-        Chunk? chunk = !onode.HasChunk(number) ? null : FindChunk(new ChunkId(onode.Uid, number)) ?? (_index.HasMissed
+        Chunk? chunk = !onode.HasChunk(number)
             ? null
-            : throw new StoreFailedException($"chunk {number} of {onode} is missing from the index"));
+            : FindChunk(new ChunkId(onode.Uid, number))
+                ?? (
+                    _index.HasMissed
+                        ? null
+                        : throw new StoreFailedException($"chunk {number} of {onode} is missing from the index")
+                );
         onode.FirstChunk = number == 0 ? chunk : onode.FirstChunk;
         return chunk;
     }
@@ -167,21 +186,31 @@ internal sealed class StoreCatalog
     }
 
     /// <summary>
-    /// Returns the object's view of the chunk that contains the offset <paramref name="from"/>. For a clone, this includes the data shared
-    /// with newer clones and the head, but only between the two offsets. The result must not be modified.
+    /// Returns the object's view of the chunk that contains the offset <paramref name="from"/>. For a clone, this
+    /// includes the data shared with newer clones and the head, but only between the two offsets. The result must not
+    /// be modified.
     /// </summary>
     public Chunk? ResolveChunk(Onode onode, ulong from, ulong to)
     {
         (ulong number, ulong first) = Math.DivRem(from, ExtentLayout.ChunkBytes);
-        return onode.NewerSnapshot == 0 ? FindChunk(onode, (uint)number)
-            : Clones.ResolveChunk(onode, (uint)number, ((int)first, (int)Math.Min(ExtentLayout.ChunkBytes, first + (to - from))));
+        return onode.NewerSnapshot == 0
+            ? FindChunk(onode, (uint)number)
+            : Clones.ResolveChunk(
+                onode,
+                (uint)number,
+                ((int)first, (int)Math.Min(ExtentLayout.ChunkBytes, first + (to - from)))
+            );
     }
 
     /// <summary>Returns a clone or the head that an onode refers to.</summary>
     /// <returns>Null only if the index has missed.</returns>
     public Onode? FindAdjacent(Onode onode, ulong snapshot) =>
         Find(onode.Collection, snapshot == onode.OlderSnapshot ? onode.OlderId : onode.Id.AtSnapshot(snapshot))
-        ?? (_index.HasMissed ? null : throw new StoreFailedException($"{onode} refers to clone {snapshot:x}, which does not exist"));
+        ?? (
+            _index.HasMissed
+                ? null
+                : throw new StoreFailedException($"{onode} refers to clone {snapshot:x}, which does not exist")
+        );
 
     /// <summary>Marks the onode dirty. Must be called before it changes.</summary>
     public void MarkDirty(Onode onode) => _cache.MarkDirty(onode);
@@ -259,23 +288,28 @@ internal sealed class StoreCatalog
 
     public void TrimCache() => _cache.Trim();
 
-    /// <summary>Loads the part of the checkpoint that is kept in memory. The staged writes must have been loaded.</summary>
+    /// <summary>
+    /// Loads the part of the checkpoint that is kept in memory. The staged writes must have been loaded.
+    /// </summary>
     /// <exception cref="StoreFailedException">A record is invalid, or refers to one that does not exist.</exception>
     public void Load()
     {
         List<ChunkId> staged = [];
         _index.ScanBlocking(new IndexScan([(byte)RecordKind.Summary], [(byte)RecordKind.Garbage], (key, value) =>
-        {
-            try
             {
-                Load(key, value, staged);
-                return true;
-            }
-            catch (MalformedDataException e)
-            {
-                throw new StoreFailedException($"index record {Convert.ToHexStringLower(key)} is corrupt: {e.Message}", e);
-            }
-        }));
+                try
+                {
+                    Load(key, value, staged);
+                    return true;
+                }
+                catch (MalformedDataException e)
+                {
+                    throw new StoreFailedException(
+                        $"index record {Convert.ToHexStringLower(key)} is corrupt: {e.Message}",
+                        e
+                    );
+                }
+            }));
         foreach (Collection collection in Collections.All)
         {
             LogTable.EndLoad(collection);
@@ -286,8 +320,11 @@ internal sealed class StoreCatalog
             foreach (Extent extent in (FindChunk(id)?.Extents.ToArray() ?? []).Where(static e => e.IsStaged))
             {
                 _staging.AddReference(
-                    _staging.Contains(extent.Write) ? extent.Write : throw new StoreFailedException($"{extent.Write} is not in the WAL"),
-                    id);
+                    _staging.Contains(extent.Write)
+                        ? extent.Write
+                        : throw new StoreFailedException($"{extent.Write} is not in the WAL"),
+                    id
+                );
             }
         }
     }
@@ -297,7 +334,8 @@ internal sealed class StoreCatalog
         switch ((RecordKind)key[0])
         {
             case RecordKind.Summary:
-                (_ids.Next, ObjectCount, _accounting.DataBytes, DefragmentationCredit, List<ChunkId> chunks) = CatalogSummary.Decode(value);
+                (_ids.Next, ObjectCount, _accounting.DataBytes, DefragmentationCredit, List<ChunkId> chunks) =
+                    CatalogSummary.Decode(value);
                 _savedSummary = (_ids.Next, ObjectCount, DataBytes, DefragmentationCredit, chunks.Count);
                 staged.AddRange(chunks);
                 break;

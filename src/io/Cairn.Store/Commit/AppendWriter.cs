@@ -6,7 +6,8 @@ using Cairn.Store.Segments;
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// Writes appends to segments. Appends to the same segment are contiguous, even across transactions, so they are coalesced into one write.
+/// Writes appends to segments. Appends to the same segment are contiguous, even across transactions, so they are
+/// coalesced into one write.
 /// </summary>
 internal sealed class AppendWriter
 {
@@ -18,7 +19,9 @@ internal sealed class AppendWriter
     private int _from;
     private int _to;
 
-    /// <summary>Adds appends to a write group. Their memory must not change until <see cref="Complete"/> is called.</summary>
+    /// <summary>
+    /// Adds appends to a write group. Their memory must not change until <see cref="Complete"/> is called.
+    /// </summary>
     public void Write(IEnumerable<PendingAppend> appends, WriteGroup group)
     {
         foreach (PendingAppend append in appends)
@@ -38,7 +41,9 @@ internal sealed class AppendWriter
     }
 
     /// <summary>Releases the memory of the appends. Must be called after the group has completed.</summary>
-    /// <param name="sync">Whether to sync the files, so that all appends are on stable storage when this method returns.</param>
+    /// <param name="sync">
+    /// Whether to sync the files, so that all appends are on stable storage when this method returns.
+    /// </param>
     public void Complete(bool sync)
     {
         _pinned.ForEach(static p => p.Dispose());

@@ -6,8 +6,8 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// The large writes of a transaction, held until they are durable. The data is written directly from the submitter's memory if that is
-/// suitably aligned, and otherwise from an aligned copy.
+/// The large writes of a transaction, held until they are durable. The data is written directly from the submitter's
+/// memory if that is suitably aligned, and otherwise from an aligned copy.
 /// </summary>
 internal readonly struct BulkData
 {
@@ -28,7 +28,8 @@ internal readonly struct BulkData
 
     /// <summary>Whether the bytes can be written with <c>O_DIRECT</c> from their current address.</summary>
     public static unsafe bool IsAligned(ReadOnlySpan<byte> bytes) =>
-        ((nuint)Unsafe.AsPointer(ref MemoryMarshal.GetReference(bytes)) | (uint)bytes.Length) % IBlockFile.BlockSize == 0;
+        ((nuint)Unsafe.AsPointer(ref MemoryMarshal.GetReference(bytes)) | (uint)bytes.Length) % IBlockFile.BlockSize
+        == 0;
 
     public ReadOnlySpan<byte> Slice(int offset, int length) =>
         _copy is null ? _borrowed.Span.Slice(offset, length) : _copy.Span.Slice(offset, length);

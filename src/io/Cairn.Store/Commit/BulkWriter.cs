@@ -3,16 +3,18 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// Writes the bulk data of transactions to segments before the WAL refers to it. Large amounts are written by a dedicated thread. Data that
-/// is queued while that thread is writing shares the next write and sync.
+/// Writes the bulk data of transactions to segments before the WAL refers to it. Large amounts are written by a
+/// dedicated thread. Data that is queued while that thread is writing shares the next write and sync.
 /// </summary>
 /// <remarks>
-/// In a single-file store, the WAL sync also covers this data, so no separate sync is issued. In that case the WAL writer writes small
-/// amounts inline, which takes fewer writes and avoids waking a thread.
+/// In a single-file store, the WAL sync also covers this data, so no separate sync is issued. In that case the WAL
+/// writer writes small amounts inline, which takes fewer writes and avoids waking a thread.
 /// </remarks>
 internal sealed class BulkWriter : IAsyncDisposable
 {
-    /// <summary>Once a batch reaches this size (four 4 MiB writes), further transactions wait for the next sync.</summary>
+    /// <summary>
+    /// Once a batch reaches this size (four 4 MiB writes), further transactions wait for the next sync.
+    /// </summary>
     private const int MaxBytesPerSync = 16 << 20;
 
     private readonly Action<List<PendingTransaction>> _written;
@@ -29,11 +31,19 @@ internal sealed class BulkWriter : IAsyncDisposable
 
     /// <param name="syncs">Whether the data must be on stable storage before the WAL may refer to it.</param>
     /// <param name="threadThresholdBytes">
-    /// The queue size at which the dedicated thread writes the data instead of leaving it to <see cref="BeginInlineWrite"/>.
+    /// The queue size at which the dedicated thread writes the data instead of leaving it to
+    /// <see cref="BeginInlineWrite"/>.
     /// </param>
-    /// <param name="written">Called with the transactions whose bulk data has been written and, if required, synced.</param>
+    /// <param name="written">
+    /// Called with the transactions whose bulk data has been written and, if required, synced.
+    /// </param>
     /// <param name="failed">Called with the error that stopped the writer.</param>
-    public BulkWriter(bool syncs, int threadThresholdBytes, Action<List<PendingTransaction>> written, Action<Exception> failed)
+    public BulkWriter(
+        bool syncs,
+        int threadThresholdBytes,
+        Action<List<PendingTransaction>> written,
+        Action<Exception> failed
+    )
     {
         _syncs = syncs;
         _threadThresholdBytes = threadThresholdBytes;
@@ -42,7 +52,9 @@ internal sealed class BulkWriter : IAsyncDisposable
         new Thread(Run) { IsBackground = true, Name = "store-bulk" }.Start();
     }
 
-    /// <summary>Whether enough data is queued for the dedicated thread to write it. The caller holds the lock.</summary>
+    /// <summary>
+    /// Whether enough data is queued for the dedicated thread to write it. The caller holds the lock.
+    /// </summary>
     private bool IsOverThreshold => _queue.Count > 0 && _queuedBytes >= _threadThresholdBytes;
 
     public void Enqueue(PendingTransaction transaction)
@@ -59,7 +71,8 @@ internal sealed class BulkWriter : IAsyncDisposable
     }
 
     /// <summary>
-    /// Adds the queued data to a write group, unless the dedicated thread will write it. Only the WAL writer may call this.
+    /// Adds the queued data to a write group, unless the dedicated thread will write it. Only the WAL writer may call
+    /// this.
     /// </summary>
     public void BeginInlineWrite(WriteGroup group)
     {
@@ -146,8 +159,11 @@ internal sealed class BulkWriter : IAsyncDisposable
 
     private void DequeueBatch(List<PendingTransaction> batch)
     {
-        for (int bytes = 0; bytes < MaxBytesPerSync
-            && _queue.TryDequeue(out PendingTransaction? transaction); bytes += transaction.BulkBytes)
+        for (
+            int bytes = 0;
+            bytes < MaxBytesPerSync && _queue.TryDequeue(out PendingTransaction? transaction);
+            bytes += transaction.BulkBytes
+        )
         {
             batch.Add(transaction);
             _queuedBytes -= transaction.BulkBytes;

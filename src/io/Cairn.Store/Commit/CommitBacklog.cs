@@ -8,8 +8,8 @@ namespace Cairn.Store.Commit;
 internal sealed class CommitBacklog(int maxBatchBytes, int maxUnwrittenBulkBytes) : IDisposable
 {
     /// <summary>
-    /// Transactions that cannot join the next batch, because it is full or their bulk data has not been written yet. Later transactions
-    /// queue after them.
+    /// Transactions that cannot join the next batch, because it is full or their bulk data has not been written yet.
+    /// Later transactions queue after them.
     /// </summary>
     private readonly Queue<PendingTransaction> _overflow = [];
 
@@ -55,7 +55,8 @@ internal sealed class CommitBacklog(int maxBatchBytes, int maxUnwrittenBulkBytes
     private bool TryAdd(PendingTransaction transaction)
     {
         WalBatchBuffer buffer = Next.Buffer;
-        bool isReady = transaction.IsBulkWritten || Next.UnwrittenBulkBytes + transaction.BulkBytes <= maxUnwrittenBulkBytes;
+        bool isReady =
+            transaction.IsBulkWritten || Next.UnwrittenBulkBytes + transaction.BulkBytes <= maxUnwrittenBulkBytes;
         bool fits = Next.Count == 0 || buffer.Length + transaction.RecordBytes + transaction.BlockBytes < maxBatchBytes;
         if (isReady && fits)
         {

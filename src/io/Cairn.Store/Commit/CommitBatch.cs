@@ -17,7 +17,9 @@ internal sealed class CommitBatch : IDisposable
     /// <summary>Whether any transaction has bulk data, which is written to a segment.</summary>
     public bool HasBulk { get; private set; }
 
-    /// <summary>The number of submitters that await their transaction. The others have a sink that is called synchronously.</summary>
+    /// <summary>
+    /// The number of submitters that await their transaction. The others have a sink that is called synchronously.
+    /// </summary>
     public int WaiterCount { get; private set; }
 
     public void Add(PendingTransaction transaction)

@@ -7,29 +7,32 @@ using Cairn.Store.Wal;
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// Implements group commit: makes transactions durable in the order in which they were applied. One <see cref="WriterKind"/> at a time
-/// writes a batch to the WAL and notifies the submitters, while other threads fill the next batch. This class decides which thread writes,
-/// and when.
+/// Implements group commit: makes transactions durable in the order in which they were applied. One
+/// <see cref="WriterKind"/> at a time writes a batch to the WAL and notifies the submitters, while other threads fill
+/// the next batch. This class decides which thread writes, and when.
 /// </summary>
 /// <remarks>
-/// Waking the commit thread can take half as long as the disk write, so two other writers are used where possible. An event loop writes its
-/// own submissions through its <see cref="DiskRing"/>, and a thread that has just notified awaiting submitters writes what they submit
-/// next. See <c>docs/threads.md</c> for an overview.
+/// Waking the commit thread can take half as long as the disk write, so two other writers are used where possible. An
+/// event loop writes its own submissions through its <see cref="DiskRing"/>, and a thread that has just notified
+/// awaiting submitters writes what they submit next. See <c>docs/threads.md</c> for an overview.
 /// </remarks>
 internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
 {
     /// <summary>
-    /// The maximum amount of bulk data that is written together with its batch. More would delay the other transactions too long.
+    /// The maximum amount of bulk data that is written together with its batch. More would delay the other transactions
+    /// too long.
     /// </summary>
     private const int MaxUnwrittenBulkBytes = 1 << 20;
 
     /// <summary>
-    /// How many times the commit thread defers a batch for a submitter that has announced more transactions. It cannot wait indefinitely,
-    /// because there may always be an active submitter.
+    /// How many times the commit thread defers a batch for a submitter that has announced more transactions. It cannot
+    /// wait indefinitely, because there may always be an active submitter.
     /// </summary>
     private const int MaxDeferrals = 2;
 
-    /// <summary>The interval at which the commit thread polls a ring, in case the ring's own thread is blocked.</summary>
+    /// <summary>
+    /// The interval at which the commit thread polls a ring, in case the ring's own thread is blocked.
+    /// </summary>
     private static readonly TimeSpan RingPollInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly EngineContext _engine;
@@ -42,7 +45,8 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     private readonly TaskCompletionSource _exited = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>
-    /// Guards all state of the queue. It must be held only briefly, since submitters acquire it while holding the store's lock.
+    /// Guards all state of the queue. It must be held only briefly, since submitters acquire it while holding the
+    /// store's lock.
     /// </summary>
     private readonly object _lock = new();
 
@@ -53,7 +57,9 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     /// <summary>The ring that is writing the current batch, and the location of the write.</summary>
     private (DiskRing Ring, FileLocation Location) _ringWrite;
 
-    /// <summary>Whether the last submitter has announced more transactions. Waiting for them saves a disk write.</summary>
+    /// <summary>
+    /// Whether the last submitter has announced more transactions. Waiting for them saves a disk write.
+    /// </summary>
     private bool _moreExpected;
 
     /// <param name="engine">The state shared by the store's components.</param>
@@ -84,7 +90,9 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         /// <summary>The ring of an event loop. The loop reaps the completion.</summary>
         Ring,
 
-        /// <summary>A ring whose loop may be blocked on the store. The commit thread must reap the completion.</summary>
+        /// <summary>
+        /// A ring whose loop may be blocked on the store. The commit thread must reap the completion.
+        /// </summary>
         UnattendedRing,
     }
 
@@ -129,7 +137,8 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     public bool IsWalFileHalfFull => _commit.Wal.IsHalfFull;
 
     /// <summary>
-    /// The number of bytes submitted but not yet durable. This and <see cref="InFlight"/> increase only while the store's lock is held.
+    /// The number of bytes submitted but not yet durable. This and <see cref="InFlight"/> increase only while the
+    /// store's lock is held.
     /// </summary>
     public long InFlightBytes => _commit.InFlightBytes;
 
@@ -140,19 +149,23 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     /// <summary>The number of bytes written to the WAL since the last checkpoint began.</summary>
     public long WalBytes => _commit.WalBytes;
 
-    /// <summary>The number of bytes that commits have written to the WAL and segments since the store was opened.</summary>
+    /// <summary>
+    /// The number of bytes that commits have written to the WAL and segments since the store was opened.
+    /// </summary>
     public long BytesWritten => _commit.BytesWritten;
 
     private bool IsOnRing => _writerKind is WriterKind.Ring or WriterKind.UnattendedRing;
 
     /// <summary>Whether the next batch will not be written until it is explicitly dispatched.</summary>
-    private bool IsIdle => _writerKind == WriterKind.None && _sleepState is SleepState.TimedWait or SleepState.IndefiniteWait;
+    private bool IsIdle =>
+        _writerKind == WriterKind.None && _sleepState is SleepState.TimedWait or SleepState.IndefiniteWait;
 
     /// <summary>Resets the WAL byte count at the start of a checkpoint.</summary>
     public void ResetWalBytes() => _commit.ResetWalBytes();
 
     /// <summary>
-    /// Submits a transaction. The caller holds the store's lock, so transactions are queued in the order in which they were applied.
+    /// Submits a transaction. The caller holds the store's lock, so transactions are queued in the order in which they
+    /// were applied.
     /// </summary>
     /// <param name="transaction">The transaction.</param>
     /// <param name="more">
@@ -165,7 +178,9 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         {
             if (_lifecycleState == LifecycleState.Stopped)
             {
-                throw _engine.Failed.IsCompleted ? _engine.Failed.Result : new StoreFailedException("the store is closed");
+                throw _engine.Failed.IsCompleted
+                    ? _engine.Failed.Result
+                    : new StoreFailedException("the store is closed");
             }
 
             transaction.IsBulkWritten = transaction.Bulk.IsEmpty;
@@ -208,7 +223,9 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         }
     }
 
-    /// <summary>Like <see cref="Kick"/>, for a caller that is about to block on the store and therefore cannot poll a ring.</summary>
+    /// <summary>
+    /// Like <see cref="Kick"/>, for a caller that is about to block on the store and therefore cannot poll a ring.
+    /// </summary>
     public void KickBeforeBlocking()
     {
         lock (_lock)
@@ -251,7 +268,8 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     }
 
     /// <summary>
-    /// Dispatches the next batch to the caller's ring if possible, or else to the commit thread. The caller holds the lock.
+    /// Dispatches the next batch to the caller's ring if possible, or else to the commit thread. The caller holds the
+    /// lock.
     /// </summary>
     /// <returns>True if the caller must call <see cref="BeginRingWrite"/> after releasing the lock.</returns>
     private bool DispatchNextBatch()
@@ -261,8 +279,12 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
             return false;
         }
 
-        if (DiskRing.Current is not { } ring || _lifecycleState != LifecycleState.Open || _engine.HasFailed
-            || _commit.FindRingWriteLocation(_waiting.Next) is not { } location)
+        if (
+            DiskRing.Current is not { } ring
+            || _lifecycleState != LifecycleState.Open
+            || _engine.HasFailed
+            || _commit.FindRingWriteLocation(_waiting.Next) is not { } location
+        )
         {
             WakeCommitThread();
             return false;
@@ -365,7 +387,11 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     {
         try
         {
-            for (CommitThreadAction commitThreadAction; (commitThreadAction = WaitForAction()) != CommitThreadAction.Exit;)
+            for (
+                CommitThreadAction commitThreadAction;
+                (commitThreadAction = WaitForAction()) != CommitThreadAction.Exit;
+
+            )
             {
                 switch (commitThreadAction)
                 {
@@ -404,9 +430,10 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
             while ((commitThreadAction = GetNextAction(waitsForMore: deferrals < MaxDeferrals)) is null)
             {
                 TimeSpan time = IsOnRing ? RingPollInterval : GetTimeUntilSeal();
-                _sleepState = time != Timeout.InfiniteTimeSpan && time <= RingPollInterval
-                    ? SleepState.TimedWait
-                    : SleepState.IndefiniteWait;
+                _sleepState =
+                    time != Timeout.InfiniteTimeSpan && time <= RingPollInterval
+                        ? SleepState.TimedWait
+                        : SleepState.IndefiniteWait;
                 bool isPulsed = Monitor.Wait(_lock, time);
                 deferrals += _sleepState == SleepState.Awake ? 1 : 0;
                 _sleepState = SleepState.Awake;
@@ -426,7 +453,9 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         if (IsOnRing)
         {
             // This applies even if the disk has failed, because the kernel may still be reading the batch's memory.
-            return _writerKind == WriterKind.UnattendedRing || _lifecycleState != LifecycleState.Open ? CommitThreadAction.PollRing : null;
+            return _writerKind == WriterKind.UnattendedRing || _lifecycleState != LifecycleState.Open
+                ? CommitThreadAction.PollRing
+                : null;
         }
 
         if (_engine.HasFailed)
@@ -451,7 +480,10 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
             return null;
         }
 
-        if (_commit.UnsealedSince is not null && (_lifecycleState != LifecycleState.Open || GetTimeUntilSeal() == TimeSpan.Zero))
+        if (
+            _commit.UnsealedSince is not null
+            && (_lifecycleState != LifecycleState.Open || GetTimeUntilSeal() == TimeSpan.Zero)
+        )
         {
             _writerKind = WriterKind.CommitThread;
             return CommitThreadAction.Seal;
@@ -468,7 +500,8 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
             return Timeout.InfiniteTimeSpan;
         }
 
-        // Waiting transactions will follow the last batch, which makes a seal unnecessary. Monitor.Wait has millisecond resolution.
+        // Waiting transactions will follow the last batch, which makes a seal unnecessary. Monitor.Wait has millisecond
+        // resolution.
         TimeSpan left = _waiting.Count > 0 ? after : after - Stopwatch.GetElapsedTime(since);
         return TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(left.TotalMilliseconds)));
     }
@@ -488,8 +521,11 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
             }
 
             Monitor.Wait(_lock, NotificationRound.MaxDuration);
-            if (_writerKind != WriterKind.Notifier && _round.Number == round
-                && Stopwatch.GetElapsedTime(since) >= NotificationRound.MaxDuration)
+            if (
+                _writerKind != WriterKind.Notifier
+                && _round.Number == round
+                && Stopwatch.GetElapsedTime(since) >= NotificationRound.MaxDuration
+            )
             {
                 _round.StartNextRound();
             }
@@ -499,7 +535,8 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     }
 
     /// <summary>
-    /// Writes the next batch, unless another thread is doing so. Called by the thread that has just notified the waiters of a batch.
+    /// Writes the next batch, unless another thread is doing so. Called by the thread that has just notified the
+    /// waiters of a batch.
     /// </summary>
     /// <returns>The waiters of the written batch, to be notified next, or null if there are none.</returns>
     private WaiterBatch? OnWaitersNotified(WaiterBatch notified)
@@ -572,7 +609,12 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
             _lifecycleState = LifecycleState.Stopped;
         }
 
-        foreach (CommitWaiter waiter in _commit.Batch.Transactions.Concat(_waiting.All).Select(static t => t.Sink).OfType<CommitWaiter>())
+        foreach (
+            CommitWaiter waiter in _commit
+                .Batch.Transactions.Concat(_waiting.All)
+                .Select(static t => t.Sink)
+                .OfType<CommitWaiter>()
+        )
         {
             ThreadPool.UnsafeQueueUserWorkItem(_ => waiter.Fail(_engine.Failed.Result), null);
         }

@@ -4,7 +4,9 @@ using Cairn.Maps;
 
 namespace Cairn.Store.Commit;
 
-/// <summary>The awaitable that completes when a transaction is durable. It may be awaited once, and is then reused.</summary>
+/// <summary>
+/// The awaitable that completes when a transaction is durable. It may be awaited once, and is then reused.
+/// </summary>
 internal sealed class CommitWaiter : ICommitSink, IValueTaskSource
 {
     private const int MaxPooled = 256;
@@ -16,7 +18,8 @@ internal sealed class CommitWaiter : ICommitSink, IValueTaskSource
     public static CommitWaiter Rent() => Free.TryDequeue(out CommitWaiter? waiter) ? waiter : new CommitWaiter();
 
     /// <summary>
-    /// Returns the waiter to the pool. Call this directly only if the transaction was rejected, so that the waiter is never awaited.
+    /// Returns the waiter to the pool. Call this directly only if the transaction was rejected, so that the waiter is
+    /// never awaited.
     /// </summary>
     public void Return()
     {
@@ -46,6 +49,10 @@ internal sealed class CommitWaiter : ICommitSink, IValueTaskSource
 
     ValueTaskSourceStatus IValueTaskSource.GetStatus(short token) => _core.GetStatus(token);
 
-    void IValueTaskSource.OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
-        _core.OnCompleted(continuation, state, token, flags);
+    void IValueTaskSource.OnCompleted(
+        Action<object?> continuation,
+        object? state,
+        short token,
+        ValueTaskSourceOnCompletedFlags flags
+    ) => _core.OnCompleted(continuation, state, token, flags);
 }

@@ -10,8 +10,8 @@ using Cairn.Store.Wal;
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// A transaction that has been submitted but is not yet durable. Instances are reused with their lists and buffers, so a small write
-/// allocates only what remains in memory afterwards.
+/// A transaction that has been submitted but is not yet durable. Instances are reused with their lists and buffers, so
+/// a small write allocates only what remains in memory afterwards.
 /// </summary>
 internal sealed class PendingTransaction
 {
@@ -45,8 +45,8 @@ internal sealed class PendingTransaction
     public List<PendingAppend> Appends { get; } = [];
 
     /// <summary>
-    /// Whether the bulk data has been written, and synced unless the WAL sync covers it. True if there is none. Guarded by the commit
-    /// queue's lock.
+    /// Whether the bulk data has been written, and synced unless the WAL sync covers it. True if there is none. Guarded
+    /// by the commit queue's lock.
     /// </summary>
     public bool IsBulkWritten { get; set; } = true;
 
@@ -107,7 +107,8 @@ internal sealed class PendingTransaction
     }
 
     /// <summary>
-    /// Records the on-disk location of each blob that is stored in data blocks. Must be called once the blocks are durable.
+    /// Records the on-disk location of each blob that is stored in data blocks. Must be called once the blocks are
+    /// durable.
     /// </summary>
     /// <param name="slot">The segment that serves as the WAL file, or null if the WAL file is not a segment.</param>
     /// <param name="position">The position of the first block in that file.</param>

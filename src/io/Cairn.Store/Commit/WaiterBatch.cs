@@ -3,8 +3,8 @@ using System.Collections.Concurrent;
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// Notifies the waiters of a commit sequentially on one thread pool thread. A work item per waiter would cost more than the transactions
-/// themselves.
+/// Notifies the waiters of a commit sequentially on one thread pool thread. A work item per waiter would cost more than
+/// the transactions themselves.
 /// </summary>
 internal sealed class WaiterBatch : IThreadPoolWorkItem
 {

@@ -8,8 +8,8 @@ using Cairn.Store.Wal;
 namespace Cairn.Store.Commit;
 
 /// <summary>
-/// Makes one batch at a time durable and maintains the commit counters. Only the current writer of the <see cref="CommitQueue"/> may call
-/// its methods, but any thread may read the counters.
+/// Makes one batch at a time durable and maintains the commit counters. Only the current writer of the
+/// <see cref="CommitQueue"/> may call its methods, but any thread may read the counters.
 /// </summary>
 internal sealed class WalCommitter : IDisposable
 {
@@ -41,7 +41,9 @@ internal sealed class WalCommitter : IDisposable
     /// <summary>The batch that is being written.</summary>
     public CommitBatch Batch { get; set; } = new();
 
-    /// <summary>The time at which the last batch became durable, if no batch has followed it. See <see cref="WriteSealBatch"/>.</summary>
+    /// <summary>
+    /// The time at which the last batch became durable, if no batch has followed it. See <see cref="WriteSealBatch"/>.
+    /// </summary>
     public long? UnsealedSince { get; private set; }
 
     public LatencyMeter Latency { get; } = new();
@@ -88,10 +90,11 @@ internal sealed class WalCommitter : IDisposable
     }
 
     /// <summary>
-    /// Returns the location at which a ring can write the batch, or null if one write is not enough because the batch has bulk data or
-    /// needs a new WAL file.
+    /// Returns the location at which a ring can write the batch, or null if one write is not enough because the batch
+    /// has bulk data or needs a new WAL file.
     /// </summary>
-    public FileLocation? FindRingWriteLocation(CommitBatch batch) => batch.HasBulk ? null : Wal.FindNextLocation(batch.Buffer);
+    public FileLocation? FindRingWriteLocation(CommitBatch batch) =>
+        batch.HasBulk ? null : Wal.FindNextLocation(batch.Buffer);
 
     /// <summary>Starts writing the batch. The waiter must call <see cref="EndRingWrite"/>.</summary>
     public void BeginRingWrite(DiskRing ring, FileLocation location, IRingWaiter waiter)
@@ -122,9 +125,9 @@ internal sealed class WalCommitter : IDisposable
     }
 
     /// <summary>
-    /// Writes an empty batch after the last one, as proof that the last one was written completely. If that batch is later corrupted,
-    /// replay reports the corruption instead of treating it as a torn write. A busy WAL needs no seals, since each batch serves as proof
-    /// for the previous one.
+    /// Writes an empty batch after the last one, as proof that the last one was written completely. If that batch is
+    /// later corrupted, replay reports the corruption instead of treating it as a torn write. A busy WAL needs no
+    /// seals, since each batch serves as proof for the previous one.
     /// </summary>
     public void WriteSealBatch()
     {
@@ -176,7 +179,9 @@ internal sealed class WalCommitter : IDisposable
         Interlocked.Add(ref _bytesWritten, _written);
     }
 
-    /// <summary>Removes the pending appends, so that reads get the bulk data from disk instead of from memory.</summary>
+    /// <summary>
+    /// Removes the pending appends, so that reads get the bulk data from disk instead of from memory.
+    /// </summary>
     private void RemovePendingAppends()
     {
         foreach (PendingTransaction transaction in Batch.Transactions)

@@ -12,7 +12,9 @@ internal sealed unsafe class AlignedBuffer(int capacity) : IDisposable
 
     public Span<byte> Span => new(_pointer, Capacity);
 
-    /// <summary>The entire buffer, for callers that cannot use a span. It is valid only until the buffer is disposed.</summary>
+    /// <summary>
+    /// The entire buffer, for callers that cannot use a span. It is valid only until the buffer is disposed.
+    /// </summary>
     public Memory<byte> Memory => new BufferMemoryManager(this).Memory;
 
     public IoBuffer AsIoBuffer(int length, int offset = 0) => new(_pointer + offset, length);
@@ -39,12 +41,8 @@ internal sealed unsafe class AlignedBuffer(int capacity) : IDisposable
 
         public override MemoryHandle Pin(int elementIndex = 0) => buffer.Pin(elementIndex);
 
-        public override void Unpin()
-        {
-        }
+        public override void Unpin() { }
 
-        protected override void Dispose(bool disposing)
-        {
-        }
+        protected override void Dispose(bool disposing) { }
     }
 }

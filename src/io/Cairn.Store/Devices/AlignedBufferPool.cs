@@ -3,10 +3,15 @@ using Cairn.Common;
 
 namespace Cairn.Store.Devices;
 
-/// <summary>Pools aligned buffers in power-of-two sizes, because faulting in fresh memory costs more than copying into it.</summary>
+/// <summary>
+/// Pools aligned buffers in power-of-two sizes, because faulting in fresh memory costs more than copying into it.
+/// </summary>
 internal sealed class AlignedBufferPool(long maxBytes) : IDisposable
 {
-    private readonly Stack<AlignedBuffer>[] _free = [.. Enumerable.Range(0, 32).Select(_ => new Stack<AlignedBuffer>())];
+    private readonly Stack<AlignedBuffer>[] _free =
+    [
+        .. Enumerable.Range(0, 32).Select(_ => new Stack<AlignedBuffer>()),
+    ];
     private long _pooledBytes;
 
     public AlignedBuffer Rent(int length)

@@ -1,8 +1,8 @@
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// Helpers for large background writes that compete with commits. They are issued sequentially in pieces that take a fraction of a
-/// millisecond each, so a commit waits for at most one piece.
+/// Helpers for large background writes that compete with commits. They are issued sequentially in pieces that take a
+/// fraction of a millisecond each, so a commit waits for at most one piece.
 /// </summary>
 internal static class BackgroundWriteExtensions
 {
@@ -18,7 +18,9 @@ internal static class BackgroundWriteExtensions
         file.Write(offset, data);
     }
 
-    /// <summary>Writes zeroes from the start of the file, so that later writes need not change the file system's metadata.</summary>
+    /// <summary>
+    /// Writes zeroes from the start of the file, so that later writes need not change the file system's metadata.
+    /// </summary>
     public static void WriteZeroes(this IBlockFile file, long length)
     {
         using var zeroes = new AlignedBuffer((int)Math.Min(length, PieceBytes));

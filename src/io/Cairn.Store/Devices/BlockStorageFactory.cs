@@ -3,8 +3,9 @@ using Cairn.Store.Layout;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// Locates the store of a data directory. The store is on <c>block</c>, which is a file or a symlink to a block device, or in separate
-/// files if there is no <c>block</c>. If there is also a <c>block.db</c> symlink, the WAL and index are on that device.
+/// Locates the store of a data directory. The store is on <c>block</c>, which is a file or a symlink to a block device,
+/// or in separate files if there is no <c>block</c>. If there is also a <c>block.db</c> symlink, the WAL and index are
+/// on that device.
 /// </summary>
 internal static class BlockStorageFactory
 {
@@ -22,7 +23,17 @@ internal static class BlockStorageFactory
     /// <summary>All file names that a store may use in its data directory.</summary>
     public static IReadOnlyList<string> Names { get; } =
     [
-        BlockName, FastName, UnfinishedName, Superblock.Name, "superblock.new", "manifest", "manifest.new", "lock", "wal", "data", "index",
+        BlockName,
+        FastName,
+        UnfinishedName,
+        Superblock.Name,
+        "superblock.new",
+        "manifest",
+        "manifest.new",
+        "lock",
+        "wal",
+        "data",
+        "index",
     ];
 
     /// <summary>Creates empty storage for a store.</summary>
@@ -32,7 +43,10 @@ internal static class BlockStorageFactory
         Directory.CreateDirectory(directory);
         if (File.Exists(Path.Combine(directory, Superblock.Name)) || PathExists(Path.Combine(directory, BlockName)))
         {
-            throw new StoreFormatException(ErrorCode.StoreExists, $"{directory} already contains a store; mkfs will not overwrite it");
+            throw new StoreFormatException(
+                ErrorCode.StoreExists,
+                $"{directory} already contains a store; mkfs will not overwrite it"
+            );
         }
 
         if (new FileInfo(Path.Combine(directory, FastName)) is { LinkTarget: not null } leftover)
@@ -49,7 +63,8 @@ internal static class BlockStorageFactory
     }
 
     /// <summary>
-    /// Marks the storage from <see cref="Create"/> as a finished store. A mkfs that is interrupted before this can be run again.
+    /// Marks the storage from <see cref="Create"/> as a finished store. A mkfs that is interrupted before this can be
+    /// run again.
     /// </summary>
     public static void CompleteCreation(string directory)
     {
@@ -84,7 +99,8 @@ internal static class BlockStorageFactory
             ? new DirectoryStorage(directory)
             : throw new StoreFormatException(
                 ErrorCode.StoreNotFound,
-                $"no store found in {directory}; check that its disk is mounted, or run 'cairn-osd mkfs' if this is a new OSD");
+                $"no store found in {directory}; check that its disk is mounted, or run 'cairn-osd mkfs' if this is a new OSD"
+            );
     }
 
     /// <summary>Checks whether a path exists, including as a dangling symlink.</summary>
@@ -123,9 +139,10 @@ internal static class BlockStorageFactory
             throw new StoreFormatException(
                 ErrorCode.FastDeviceMissing,
                 $"cannot open the DB device {new FileInfo(link).LinkTarget ?? $"for {link}"}, which holds the WAL and index of "
-                + $"osd.{osd}: it is missing or is a different disk ({e.Message}). If the device is lost, the OSD cannot be recovered; "
-                + $"run 'cairn osd replace {osd}'",
-                e);
+                    + $"osd.{osd}: it is missing or is a different disk ({e.Message}). If the device is lost, the OSD cannot be recovered; "
+                    + $"run 'cairn osd replace {osd}'",
+                e
+            );
         }
 
         try
@@ -139,16 +156,25 @@ internal static class BlockStorageFactory
         }
     }
 
-    private static DeviceStorage CreateBlockStorage(string directory, StoreOptions options) => options.BlockDevice is { } device
-        ? CreateOnDevice(device, Path.Combine(directory, BlockName))
-        : CreateInFile(Path.Combine(directory, UnfinishedName), options.CapacityBytes);
+    private static DeviceStorage CreateBlockStorage(string directory, StoreOptions options) =>
+        options.BlockDevice is { } device
+            ? CreateOnDevice(device, Path.Combine(directory, BlockName))
+            : CreateInFile(Path.Combine(directory, UnfinishedName), options.CapacityBytes);
 
     /// <summary>Creates a store on two devices. Neither is written until both are known to be empty.</summary>
-    private static SplitStorage CreateSplitStorage(string directory, string fastDevice, StoreIdentity identity, StoreOptions options)
+    private static SplitStorage CreateSplitStorage(
+        string directory,
+        string fastDevice,
+        StoreIdentity identity,
+        StoreOptions options
+    )
     {
         if (options is { BlockDevice: null, SeparateFiles: true })
         {
-            throw new StoreFormatException(ErrorCode.InvalidArgument, "the multi-file store layout does not support a DB device");
+            throw new StoreFormatException(
+                ErrorCode.InvalidArgument,
+                "the multi-file store layout does not support a DB device"
+            );
         }
 
         var raw = new RawDevice(fastDevice);
@@ -158,7 +184,9 @@ internal static class BlockStorageFactory
             if (raw.Length < MinFastBytes)
             {
                 throw new StoreFormatException(
-                    ErrorCode.InvalidArgument, $"{fastDevice} is too small ({raw.Length} bytes): the WAL and index need at least 1 GiB");
+                    ErrorCode.InvalidArgument,
+                    $"{fastDevice} is too small ({raw.Length} bytes): the WAL and index need at least 1 GiB"
+                );
             }
 
             ThrowIfNotEmpty(raw);
@@ -195,13 +223,20 @@ internal static class BlockStorageFactory
     }
 
     /// <summary>
-    /// Creates a store in a sparse file. The headroom beyond the capacity is for spare WAL files and index runs being merged.
+    /// Creates a store in a sparse file. The headroom beyond the capacity is for spare WAL files and index runs being
+    /// merged.
     /// </summary>
     private static DeviceStorage CreateInFile(string file, long capacity)
     {
-        File.Delete(file); // An interrupted mkfs leaves the file. The owner of the directory could have left a symlink instead.
+        // An interrupted mkfs leaves the file. The owner of the directory could have left a symlink instead.
+        File.Delete(file);
         const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        FileStreamOptions creation = new() { Mode = FileMode.CreateNew, Access = FileAccess.Write, UnixCreateMode = OwnerOnly };
+        FileStreamOptions creation = new()
+        {
+            Mode = FileMode.CreateNew,
+            Access = FileAccess.Write,
+            UnixCreateMode = OwnerOnly,
+        };
         using (FileStream stream = new(file, creation))
         {
             stream.SetLength(AlignedBuffer.RoundUp(capacity + (capacity / 8) + MinHeadroomBytes));
@@ -220,7 +255,9 @@ internal static class BlockStorageFactory
         }
     }
 
-    /// <summary>Checks that the start of the device is zeroed. Every file system and partition table stores data there.</summary>
+    /// <summary>
+    /// Checks that the start of the device is zeroed. Every file system and partition table stores data there.
+    /// </summary>
     private static void ThrowIfNotEmpty(RawDevice device)
     {
         using var firstBytes = new AlignedBuffer((int)Math.Min(device.Length, 1 << 20) & -IBlockFile.BlockSize);
@@ -230,7 +267,8 @@ internal static class BlockStorageFactory
             throw new StoreFormatException(
                 ErrorCode.NotEmpty,
                 $"{device.Name} is not empty: it may contain a store, a file system or a partition table; to start an OSD that it "
-                + "contains, run 'cairn-bootstrap-osd --activate', or to wipe it, run 'cairn-zap-disk'");
+                    + "contains, run 'cairn-bootstrap-osd --activate', or to wipe it, run 'cairn-zap-disk'"
+            );
         }
     }
 }

@@ -6,9 +6,9 @@ using Cairn.Objects.Binary;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// The file table of a raw device, which maps names to allocation units. It is rewritten in full, alternating between two slots, so that
-/// the previous version survives any crash. Slot format: CRC-32C u32 of the remainder, length u32, generation u64, file count, and then the
-/// name, length and runs of each file.
+/// The file table of a raw device, which maps names to allocation units. It is rewritten in full, alternating between
+/// two slots, so that the previous version survives any crash. Slot format: CRC-32C u32 of the remainder, length u32,
+/// generation u64, file count, and then the name, length and runs of each file.
 /// </summary>
 internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
 {
@@ -44,17 +44,20 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
             }
         }
 
-        return newest ?? throw new StoreFailedException($"{device.Name}: both copies of the store's file table are corrupt");
+        return newest
+            ?? throw new StoreFailedException($"{device.Name}: both copies of the store's file table are corrupt");
     }
 
     /// <summary>
-    /// Reserves the space of both slots in a sparse file. A write that ran out of space would destroy the copy in its slot.
+    /// Reserves the space of both slots in a sparse file. A write that ran out of space would destroy the copy in its
+    /// slot.
     /// </summary>
     /// <exception cref="DiskFullException">There is not enough space.</exception>
     public void PreallocateSlots() => device.Allocate(layout.GetSlotOffset(0), 2L * layout.SlotBytes);
 
     /// <summary>
-    /// Writes the directory durably. After a failure, the next write uses the same slot, because the other one holds the only intact copy.
+    /// Writes the directory durably. After a failure, the next write uses the same slot, because the other one holds
+    /// the only intact copy.
     /// </summary>
     /// <exception cref="DiskFullException">There are too many files.</exception>
     public void Write(IReadOnlyDictionary<string, DeviceInode> files)
@@ -79,7 +82,8 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         if (length > layout.SlotBytes)
         {
             throw new DiskFullException(
-                $"{device.Name}: the store's file table ({files.Count} files) does not fit in {layout.SlotBytes} bytes");
+                $"{device.Name}: the store's file table ({files.Count} files) does not fit in {layout.SlotBytes} bytes"
+            );
         }
 
         ulong generation = _generation + 1;
@@ -94,7 +98,9 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         _generation = generation;
     }
 
-    /// <summary>Reads only the length of a slot. Slots are sized for the maximum number of files, so most of a slot is unused.</summary>
+    /// <summary>
+    /// Reads only the length of a slot. Slots are sized for the maximum number of files, so most of a slot is unused.
+    /// </summary>
     private int ReadSlotLength(int slot)
     {
         using var firstBlock = new AlignedBuffer(IBlockFile.BlockSize);

@@ -11,7 +11,8 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
 
     public bool HasFirstWritePenalty => storage.Device.HasFirstWritePenalty;
 
-    public void Allocate(long offset, long length) => storage.ExtendFile(inode, offset + length, name, isPreallocation: true);
+    public void Allocate(long offset, long length) =>
+        storage.ExtendFile(inode, offset + length, name, isPreallocation: true);
 
     public void Read(long offset, Span<byte> buffer) => Read(offset, buffer, isCached: false);
 
@@ -121,9 +122,7 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
         }
     }
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 
     /// <summary>Returns the device offset for the write, or null if it spans more than one run of units.</summary>
     private long? TryMapContiguous(long offset, ReadOnlySpan<IoBuffer> pieces)

@@ -29,7 +29,8 @@ internal sealed class DeviceInode
     }
 
     public void Append(AllocationUnitRange run) =>
-        _runs = _runs is [.. var others, var last] && last.End == run.Start
-            ? [.. others, last with { Count = last.Count + run.Count }]
-            : [.. _runs, run];
+        _runs =
+            _runs is [.. var others, var last] && last.End == run.Start
+                ? [.. others, last with { Count = last.Count + run.Count }]
+                : [.. _runs, run];
 }

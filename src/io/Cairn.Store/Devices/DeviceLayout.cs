@@ -4,8 +4,9 @@ using Cairn.Common;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// The layout of a raw device: a label (magic u64, version u32, CRC-32C u32 of the remainder, unit bytes u32, units u32, slot bytes u32),
-/// two directory slots of which the newer intact one is current, and then the allocation units of the files.
+/// The layout of a raw device: a label (magic u64, version u32, CRC-32C u32 of the remainder, unit bytes u32, units
+/// u32, slot bytes u32), two directory slots of which the newer intact one is current, and then the allocation units of
+/// the files.
 /// </summary>
 internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
 {
@@ -56,16 +57,20 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
         {
             throw new StoreFormatException(
                 ErrorCode.UpgradeRequired,
-                $"{device.Name} has label version {version}, but this release supports only version {FormatVersion}");
+                $"{device.Name} has label version {version}, but this release supports only version {FormatVersion}"
+            );
         }
 
         var layout = new DeviceLayout(
             BinaryPrimitives.ReadInt32LittleEndian(label[16..]),
             BinaryPrimitives.ReadInt32LittleEndian(label[20..]),
-            BinaryPrimitives.ReadInt32LittleEndian(label[24..]));
+            BinaryPrimitives.ReadInt32LittleEndian(label[24..])
+        );
         return layout.GetUnitOffset(layout.Units) <= device.Length
             ? layout
-            : throw new StoreFailedException($"{device.Name} has shrunk to {device.Length} bytes since the store was created");
+            : throw new StoreFailedException(
+                $"{device.Name} has shrunk to {device.Length} bytes since the store was created"
+            );
     }
 
     public void Write(IBlockFile device)

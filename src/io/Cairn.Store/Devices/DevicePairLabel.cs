@@ -5,13 +5,16 @@ using Cairn.Store.Layout;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// The label on each of the two devices of a <see cref="SplitStorage"/>. It identifies the store and the device's role in it.
+/// The label on each of the two devices of a <see cref="SplitStorage"/>. It identifies the store and the device's role
+/// in it.
 /// </summary>
 /// <param name="IsFast">Whether this is the device for the WAL and the index.</param>
 /// <param name="Token">
 /// A token shared by both devices. It changes at every startup, so that a stale copy of either device is detected.
 /// </param>
-/// <param name="NextToken">The token that the data device may already have. It differs from the current token only during rotation.</param>
+/// <param name="NextToken">
+/// The token that the data device may already have. It differs from the current token only during rotation.
+/// </param>
 internal sealed record DevicePairLabel(StoreIdentity Identity, bool IsFast, Guid Token, Guid NextToken)
 {
     private const string Name = "pair";
@@ -29,8 +32,17 @@ internal sealed record DevicePairLabel(StoreIdentity Identity, bool IsFast, Guid
         var reader = new ByteReader(MirroredFile.Read(device, Name, Magic, FormatVersion));
         try
         {
-            var identity = new StoreIdentity(new Guid(reader.ReadBytes()), new Guid(reader.ReadBytes()), (int)reader.ReadVarInt());
-            return new DevicePairLabel(identity, reader.ReadVarInt() != 0, new Guid(reader.ReadBytes()), new Guid(reader.ReadBytes()));
+            var identity = new StoreIdentity(
+                new Guid(reader.ReadBytes()),
+                new Guid(reader.ReadBytes()),
+                (int)reader.ReadVarInt()
+            );
+            return new DevicePairLabel(
+                identity,
+                reader.ReadVarInt() != 0,
+                new Guid(reader.ReadBytes()),
+                new Guid(reader.ReadBytes())
+            );
         }
         catch (Exception e) when (e is MalformedDataException or ArgumentException)
         {

@@ -3,8 +3,9 @@ using System.Collections.Immutable;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// Stores files on a raw device without a file system, using a directory of names and 256 KiB allocation units. The units of a deleted file
-/// are not reused until a directory without that file is durable, because a crash before then would restore the file.
+/// Stores files on a raw device without a file system, using a directory of names and 256 KiB allocation units. The
+/// units of a deleted file are not reused until a directory without that file is durable, because a crash before then
+/// would restore the file.
 /// </summary>
 internal sealed class DeviceStorage : IBlockStorage
 {
@@ -17,12 +18,16 @@ internal sealed class DeviceStorage : IBlockStorage
     private readonly UnitAllocator _free;
     private readonly List<AllocationUnitRange> _released = [];
 
-    /// <summary>Units reserved for writes that must succeed, in case data or other users of the file system take the rest.</summary>
+    /// <summary>
+    /// Units reserved for writes that must succeed, in case data or other users of the file system take the rest.
+    /// </summary>
     private readonly UnitAllocator _reserve = new(0);
     private readonly int _reserveUnits;
     private readonly Lock _lock = new();
 
-    /// <summary>Orders the writes of the directory. They do not hold the other lock, which client I/O needs to open a segment.</summary>
+    /// <summary>
+    /// Orders the writes of the directory. They do not hold the other lock, which client I/O needs to open a segment.
+    /// </summary>
     private readonly Lock _writeLock = new();
 
     /// <summary>The number of changes to the directory, and how many of them are durable.</summary>
@@ -30,25 +35,35 @@ internal sealed class DeviceStorage : IBlockStorage
     private long _durableChanges;
 
     /// <param name="device">The device. This object takes ownership of it.</param>
-    /// <exception cref="StoreFormatException">The device contains no store, or one with an unsupported version.</exception>
+    /// <exception cref="StoreFormatException">
+    /// The device contains no store, or one with an unsupported version.
+    /// </exception>
     /// <exception cref="StoreFailedException">The device's metadata is corrupt.</exception>
     public DeviceStorage(IBlockFile device)
     {
         Device = device;
-        _layout = DeviceLayout.Read(device) ?? throw new StoreFormatException(
-            ErrorCode.StoreNotFound,
-            $"no store found on {device.Name}; check that this is the right device, or run 'cairn-osd mkfs' if this is a new OSD");
+        _layout = DeviceLayout.Read(device)
+            ?? throw new StoreFormatException(
+                ErrorCode.StoreNotFound,
+                $"no store found on {device.Name}; check that this is the right device, or run 'cairn-osd mkfs' if this is a new OSD"
+            );
         _directory = new DeviceDirectory(device, _layout);
         _files = _directory.Read().ToImmutableSortedDictionary(StringComparer.Ordinal).ToBuilder();
-        device.Sync(); // A killed process may have left the directory unsynced, and the next write replaces the older copy.
+
+        // A killed process may have left the directory unsynced, and the next write replaces the older copy.
+        device.Sync();
         AllocateDirectory();
         _free = new UnitAllocator(_layout.Units);
         foreach ((string name, DeviceInode inode) in _files)
         {
-            if (!Array.TrueForAll(inode.Runs, _free.TryMarkUsed) || inode.Length > (long)inode.Units * _layout.UnitBytes)
+            if (
+                !Array.TrueForAll(inode.Runs, _free.TryMarkUsed)
+                || inode.Length > (long)inode.Units * _layout.UnitBytes
+            )
             {
                 throw new StoreFailedException(
-                    $"{device.Name}: the allocation units of {name} overlap another file or do not cover its length");
+                    $"{device.Name}: the allocation units of {name} overlap another file or do not cover its length"
+                );
             }
         }
 
@@ -141,8 +156,13 @@ internal sealed class DeviceStorage : IBlockStorage
         string prefix = directory.Length == 0 ? "" : directory + "/";
         lock (_lock)
         {
-            return [.. _files.Keys.Where(n => n.StartsWith(prefix, StringComparison.Ordinal)).Select(n => n[prefix.Length..])
-                .Where(static n => !n.Contains('/', StringComparison.Ordinal))];
+            return
+            [
+                .. _files
+                    .Keys.Where(n => n.StartsWith(prefix, StringComparison.Ordinal))
+                    .Select(n => n[prefix.Length..])
+                    .Where(static n => !n.Contains('/', StringComparison.Ordinal)),
+            ];
         }
     }
 
@@ -183,7 +203,8 @@ internal sealed class DeviceStorage : IBlockStorage
     {
         if (length > inode.Length && !TryExtend(inode, length, mayUseReserve: false))
         {
-            SyncDirectory(""); // This frees the units of deleted files, which have their space even if the file system is full.
+            // This frees the units of deleted files, which have their space even if the file system is full.
+            SyncDirectory("");
             if (!TryExtend(inode, length, mayUseReserve: !isPreallocation))
             {
                 throw new DiskFullException($"{DeviceName}:{name}: no space left on device");
@@ -229,7 +250,10 @@ internal sealed class DeviceStorage : IBlockStorage
         lock (_lock)
         {
             int missing = (int)((length + _layout.UnitBytes - 1) / _layout.UnitBytes) - inode.Units;
-            if ((missing <= 0 ? [] : TryAllocate(missing) ?? (mayUseReserve ? _reserve.Allocate(missing) : null)) is not { } runs)
+            if (
+                (missing <= 0 ? [] : TryAllocate(missing) ?? (mayUseReserve ? _reserve.Allocate(missing) : null))
+                is not { } runs
+            )
             {
                 return false;
             }
@@ -254,13 +278,17 @@ internal sealed class DeviceStorage : IBlockStorage
         }
     }
 
-    /// <returns>Null if there are not enough free units, or the file system under a sparse file has no space for them.</returns>
+    /// <returns>
+    /// Null if there are not enough free units, or the file system under a sparse file has no space for them.
+    /// </returns>
     private List<AllocationUnitRange>? TryAllocate(int units)
     {
         List<AllocationUnitRange>? runs = _free.Allocate(units);
         try
         {
-            runs?.ForEach(run => Device.Allocate(_layout.GetUnitOffset(run.Start), (long)run.Count * _layout.UnitBytes));
+            runs?.ForEach(run =>
+                Device.Allocate(_layout.GetUnitOffset(run.Start), (long)run.Count * _layout.UnitBytes)
+            );
             return runs;
         }
         catch (DiskFullException)

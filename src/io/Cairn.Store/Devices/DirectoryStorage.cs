@@ -3,8 +3,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// Stores files in a directory, using direct I/O and <c>fdatasync</c>. Falls back to buffered I/O if the file system does not support
-/// <c>O_DIRECT</c> (tmpfs).
+/// Stores files in a directory, using direct I/O and <c>fdatasync</c>. Falls back to buffered I/O if the file system
+/// does not support <c>O_DIRECT</c> (tmpfs).
 /// </summary>
 internal sealed class DirectoryStorage : IBlockStorage
 {
@@ -19,7 +19,8 @@ internal sealed class DirectoryStorage : IBlockStorage
     {
         _root = root;
         string path = Path.Combine(root, LockName);
-        _lock = Posix.TryOpen(path, Posix.ReadWrite | Posix.Create, out int error) ?? throw Posix.CreateException("open", path, error);
+        _lock = Posix.TryOpen(path, Posix.ReadWrite | Posix.Create, out int error)
+            ?? throw Posix.CreateException("open", path, error);
         if (!Posix.TryLock(_lock, path))
         {
             _lock.Dispose();

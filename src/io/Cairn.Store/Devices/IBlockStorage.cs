@@ -1,23 +1,24 @@
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// The files of one store. This is the only abstraction below the engine: tests replace the real storage with a simulated disk that loses
-/// power, fails and returns bad data.
+/// The files of one store. This is the only abstraction below the engine: tests replace the real storage with a
+/// simulated disk that loses power, fails and returns bad data.
 /// </summary>
 /// <remarks>
-/// Names are relative and use '/' as the separator. A power loss may discard anything not covered by <see cref="IBlockFile.Sync"/> and
-/// <see cref="SyncDirectory"/>.
+/// Names are relative and use '/' as the separator. A power loss may discard anything not covered by
+/// <see cref="IBlockFile.Sync"/> and <see cref="SyncDirectory"/>.
 /// </remarks>
 internal interface IBlockStorage : IDisposable
 {
     /// <summary>
-    /// Whether all files are on one device, so that <see cref="IBlockFile.Sync"/> on any file makes the writes to all files durable,
-    /// provided that a <see cref="SyncDirectory"/> covers their length and location.
+    /// Whether all files are on one device, so that <see cref="IBlockFile.Sync"/> on any file makes the writes to all
+    /// files durable, provided that a <see cref="SyncDirectory"/> covers their length and location.
     /// </summary>
     bool HasSharedSync => false;
 
     /// <summary>
-    /// The free space of the underlying file system, which is shared with other processes. Unlimited if there is no file system.
+    /// The free space of the underlying file system, which is shared with other processes. Unlimited if there is no
+    /// file system.
     /// </summary>
     long FreeBytes => long.MaxValue;
 
@@ -30,7 +31,9 @@ internal interface IBlockStorage : IDisposable
     bool Exists(string name);
 
     /// <summary>Opens a file for reading and writing.</summary>
-    /// <exception cref="FileNotFoundException">The file does not exist and <paramref name="create"/> is false.</exception>
+    /// <exception cref="FileNotFoundException">
+    /// The file does not exist and <paramref name="create"/> is false.
+    /// </exception>
     IBlockFile Open(string name, bool create);
 
     void Delete(string name);

@@ -3,7 +3,8 @@ using System.Runtime.InteropServices;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// A range of pinned memory, aligned as <see cref="IBlockFile"/> requires. It has the layout of the kernel's <c>struct iovec</c>.
+/// A range of pinned memory, aligned as <see cref="IBlockFile"/> requires. It has the layout of the kernel's
+/// <c>struct iovec</c>.
 /// </summary>
 [StructLayout(LayoutKind.Sequential)]
 internal readonly unsafe struct IoBuffer(byte* start, int length)

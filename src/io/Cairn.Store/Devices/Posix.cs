@@ -5,7 +5,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// The few system calls that .NET does not expose: direct I/O, fdatasync, fsync of a directory, flock, and page allocation.
+/// The few system calls that .NET does not expose: direct I/O, fdatasync, fsync of a directory, flock, and page
+/// allocation.
 /// </summary>
 internal static class Posix
 {
@@ -13,7 +14,9 @@ internal static class Posix
     public const int Create = 0x40;
     public const int CloseOnExec = 0x80000;
 
-    /// <summary>Without <see cref="Create"/>, this makes opening a block device fail while it is mounted or opened exclusively.</summary>
+    /// <summary>
+    /// Without <see cref="Create"/>, this makes opening a block device fail while it is mounted or opened exclusively.
+    /// </summary>
     public const int Exclusive = 0x80;
 
     public const int Interrupted = 4;
@@ -26,7 +29,9 @@ internal static class Posix
     /// <summary><c>O_DIRECT</c> and <c>O_DIRECTORY</c> are among the flags that differ by architecture.</summary>
     public static readonly int Direct = RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? 0x10000 : 0x4000;
 
-    /// <summary>The maximum number of pieces in one vectored write. The kernel allows 1024 (<c>UIO_MAXIOV</c>).</summary>
+    /// <summary>
+    /// The maximum number of pieces in one vectored write. The kernel allows 1024 (<c>UIO_MAXIOV</c>).
+    /// </summary>
     public const int MaxPieces = 256;
 
     public const int HugePageBytes = 2 << 20;
@@ -43,7 +48,11 @@ internal static class Posix
 
     public static SafeFileHandle? TryOpen(string path, int flags, out int error)
     {
-        int descriptor = Libc.open(path, flags | CloseOnExec, 0x1A4 /* rw-r--r-- */);
+        int descriptor = Libc.open(
+            path,
+            flags | CloseOnExec,
+            0x1A4 /* rw-r--r-- */
+        );
         error = descriptor < 0 ? Marshal.GetLastPInvokeError() : 0;
         return descriptor < 0 ? null : new SafeFileHandle(descriptor, ownsHandle: true);
     }
@@ -55,7 +64,8 @@ internal static class Posix
         file.DangerousAddRef(ref addedRef); // Otherwise the descriptor could be reused for another file.
         try
         {
-            return TryOpen($"/proc/self/fd/{file.DangerousGetHandle()}", 0, out int error) ?? throw CreateException("open", name, error);
+            return TryOpen($"/proc/self/fd/{file.DangerousGetHandle()}", 0, out int error)
+                ?? throw CreateException("open", name, error);
         }
         finally
         {
@@ -69,8 +79,7 @@ internal static class Posix
         fixed (IoBuffer* start = pieces)
         {
             nint written = Libc.pwritev(file, (IoVector*)start, pieces.Length, offset);
-            return written >= 0
-                || Marshal.GetLastPInvokeError() == Interrupted
+            return written >= 0 || Marshal.GetLastPInvokeError() == Interrupted
                 ? written == IoBuffer.GetTotalLength(pieces)
                 : throw CreateException("write", name);
         }
@@ -83,13 +92,15 @@ internal static class Posix
         fixed (byte* start = buffer)
         {
             var piece = new IoBuffer(start, buffer.Length);
-            return (int)Math.Max(0, Libc.preadv2(file, (IoVector*)&piece, 1, offset, NoWait)); // A blocking read will report any error.
+
+            // A blocking read will report any error.
+            return (int)Math.Max(0, Libc.preadv2(file, (IoVector*)&piece, 1, offset, NoWait));
         }
     }
 
     /// <summary>
-    /// Drops a range from the page cache, except for pages that are in use. The kernel manages the cache in folios of up to one huge page
-    /// and drops only entire folios.
+    /// Drops a range from the page cache, except for pages that are in use. The kernel manages the cache in folios of
+    /// up to one huge page and drops only entire folios.
     /// </summary>
     public static void DropPageCache(SafeFileHandle file, long offset, long length)
     {
@@ -122,8 +133,7 @@ internal static class Posix
         do
         {
             error = Libc.posix_fallocate(file, offset, length);
-        }
-        while (error == Interrupted); // A completion on this thread's ring can interrupt it.
+        } while (error == Interrupted); // A completion on this thread's ring can interrupt it.
 
         if (error != 0)
         {
@@ -144,8 +154,8 @@ internal static class Posix
     }
 
     /// <summary>
-    /// Releases the lock of a file that is about to be closed. Closing alone is not enough: a child process that another thread is starting
-    /// shares the descriptor, and thus the lock, until it executes its program.
+    /// Releases the lock of a file that is about to be closed. Closing alone is not enough: a child process that
+    /// another thread is starting shares the descriptor, and thus the lock, until it executes its program.
     /// </summary>
     public static void Unlock(SafeFileHandle file)
     {
@@ -177,13 +187,17 @@ internal static class Posix
     }
 
     /// <returns>The block size required for direct I/O, or null if the file is not a block device.</returns>
-    public static int? GetLogicalBlockSize(SafeFileHandle file) => Libc.ioctl(file, LogicalBlockSizeIoctl, out int size) == 0 ? size : null;
+    public static int? GetLogicalBlockSize(SafeFileHandle file) =>
+        Libc.ioctl(file, LogicalBlockSizeIoctl, out int size) == 0 ? size : null;
 
     /// <summary>
-    /// Maps zeroed anonymous memory. Unmapping returns it to the kernel immediately, which the allocator does not guarantee.
+    /// Maps zeroed anonymous memory. Unmapping returns it to the kernel immediately, which the allocator does not
+    /// guarantee.
     /// </summary>
     /// <exception cref="OutOfMemoryException">The kernel has no memory left.</exception>
-    /// <param name="length">A multiple of <see cref="HugePageBytes"/>, so that the kernel can use huge pages if it has any.</param>
+    /// <param name="length">
+    /// A multiple of <see cref="HugePageBytes"/>, so that the kernel can use huge pages if it has any.
+    /// </param>
     public static unsafe byte* MapAnonymous(int length)
     {
         // The kernel only aligns to small pages, so map extra and unmap the excess at both ends.

@@ -5,7 +5,10 @@ namespace Cairn.Store.Devices;
 
 internal sealed class PosixBlockFile(string path, SafeFileHandle handle) : IBlockFile
 {
-    private readonly Lazy<SafeFileHandle> _cached = new(() => Posix.ReopenBuffered(handle, path), LazyThreadSafetyMode.PublicationOnly);
+    private readonly Lazy<SafeFileHandle> _cached = new(
+        () => Posix.ReopenBuffered(handle, path),
+        LazyThreadSafetyMode.PublicationOnly
+    );
 
     public string Name => path;
 
@@ -20,8 +23,8 @@ internal sealed class PosixBlockFile(string path, SafeFileHandle handle) : IBloc
 
     public void Read(long offset, Span<byte> buffer) => Read(handle, offset, buffer);
 
-    // The kernel invalidates a range in the page cache before and after a direct write. Only data that it reads ahead on a block device
-    // during the write can be stale.
+    // The kernel invalidates a range in the page cache before and after a direct write. Only data that it reads ahead
+    // on a block device during the write can be stale.
     public void ReadBuffered(long offset, Span<byte> buffer) => Read(_cached.Value, offset, buffer);
 
     public int ReadIfCached(long offset, Span<byte> buffer) =>
@@ -31,7 +34,12 @@ internal sealed class PosixBlockFile(string path, SafeFileHandle handle) : IBloc
 
     public bool TryGetPhysicalRanges(long offset, int length, List<FileRange> ranges)
     {
-        if (ranges.Count > 0 && ranges[^1] is var last && last.File == _cached.Value && last.Offset + last.Length == offset)
+        if (
+            ranges.Count > 0
+            && ranges[^1] is var last
+            && last.File == _cached.Value
+            && last.Offset + last.Length == offset
+        )
         {
             ranges[^1] = last with { Length = last.Length + length };
         }

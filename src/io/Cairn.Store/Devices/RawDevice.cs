@@ -4,8 +4,9 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// A block device, or a regular file used as one, opened exclusively for direct I/O. Blocks of <see cref="IBlockFile.BlockSize"/> work on
-/// any device whose logical block size is not larger. A file may be sparse, in which case it consumes space as it is allocated.
+/// A block device, or a regular file used as one, opened exclusively for direct I/O. Blocks of
+/// <see cref="IBlockFile.BlockSize"/> work on any device whose logical block size is not larger. A file may be sparse,
+/// in which case it consumes space as it is allocated.
 /// </summary>
 internal sealed class RawDevice : IBlockFile
 {
@@ -21,8 +22,8 @@ internal sealed class RawDevice : IBlockFile
         _file = new PosixBlockFile(path, _handle);
         try
         {
-            // A block device that is opened exclusively needs no lock. Taking one would also conflict with udev, which locks a device when
-            // it probes it.
+            // A block device that is opened exclusively needs no lock. Taking one would also conflict with udev, which
+            // locks a device when it probes it.
             if (Posix.GetLogicalBlockSize(_handle) is { } block)
             {
                 ValidateBlockSize(path, block);
@@ -51,7 +52,8 @@ internal sealed class RawDevice : IBlockFile
 
     public bool HasFirstWritePenalty => _isPlainFile;
 
-    public long MaxSpace => _isPlainFile ? Posix.GetAllocatedBytes(_handle, Name) + new DriveInfo(Name).AvailableFreeSpace : long.MaxValue;
+    public long MaxSpace =>
+        _isPlainFile ? Posix.GetAllocatedBytes(_handle, Name) + new DriveInfo(Name).AvailableFreeSpace : long.MaxValue;
 
     public void Allocate(long offset, long length)
     {
@@ -70,7 +72,8 @@ internal sealed class RawDevice : IBlockFile
 
     public void InvalidateCache(long offset, int length) => _file.InvalidateCache(offset, length);
 
-    public bool TryGetPhysicalRanges(long offset, int length, List<FileRange> ranges) => _file.TryGetPhysicalRanges(offset, length, ranges);
+    public bool TryGetPhysicalRanges(long offset, int length, List<FileRange> ranges) =>
+        _file.TryGetPhysicalRanges(offset, length, ranges);
 
     public FileLocation? FindPhysicalLocation(long offset, int length, bool isToWrite) =>
         offset + length <= Length ? new(_file, offset) : null;
@@ -116,7 +119,8 @@ internal sealed class RawDevice : IBlockFile
             throw new StoreFormatException(
                 ErrorCode.InvalidArgument,
                 $"{path} has a logical block size of {logicalBlock} bytes, which is incompatible with the store's block size of "
-                + $"{IBlockFile.BlockSize}");
+                    + $"{IBlockFile.BlockSize}"
+            );
         }
     }
 
@@ -129,8 +133,11 @@ internal sealed class RawDevice : IBlockFile
             handle = Posix.TryOpen(path, flags, out error); // A regular file on a file system without direct I/O.
         }
 
-        return handle ?? throw (error == Posix.Busy
-            ? new StoreInUseException($"{path} is mounted or in use by another process")
-            : Posix.CreateException("open", path, error));
+        return handle
+            ?? throw (
+                error == Posix.Busy
+                    ? new StoreInUseException($"{path} is mounted or in use by another process")
+                    : Posix.CreateException("open", path, error)
+            );
     }
 }

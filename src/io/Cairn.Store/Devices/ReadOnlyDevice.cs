@@ -3,8 +3,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// A device opened read-only for inspection. It takes no lock, so it does not block other processes, and its contents may change while it
-/// is open.
+/// A device opened read-only for inspection. It takes no lock, so it does not block other processes, and its contents
+/// may change while it is open.
 /// </summary>
 internal sealed class ReadOnlyDevice : IBlockFile
 {
@@ -14,7 +14,8 @@ internal sealed class ReadOnlyDevice : IBlockFile
 
     public ReadOnlyDevice(string path)
     {
-        SafeFileHandle handle = Posix.TryOpen(path, ReadOnly | Posix.Direct, out _) ?? Posix.TryOpen(path, ReadOnly, out int error)
+        SafeFileHandle handle = Posix.TryOpen(path, ReadOnly | Posix.Direct, out _)
+            ?? Posix.TryOpen(path, ReadOnly, out int error)
             ?? throw Posix.CreateException("open", path, error);
         _file = new PosixBlockFile(path, handle);
     }

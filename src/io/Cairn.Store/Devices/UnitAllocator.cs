@@ -1,8 +1,8 @@
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// Tracks the free allocation units of a device as contiguous runs. It allocates first-fit, so a mostly empty store stays at the start of
-/// the device.
+/// Tracks the free allocation units of a device as contiguous runs. It allocates first-fit, so a mostly empty store
+/// stays at the start of the device.
 /// </summary>
 internal sealed class UnitAllocator
 {
@@ -59,7 +59,10 @@ internal sealed class UnitAllocator
         int before = IndexOfRunAtOrBefore(run.Start);
         if (before >= 0 && _countByStart.GetKeyAtIndex(before) + _countByStart.GetValueAtIndex(before) == run.Start)
         {
-            run = new AllocationUnitRange(_countByStart.GetKeyAtIndex(before), _countByStart.GetValueAtIndex(before) + run.Count);
+            run = new AllocationUnitRange(
+                _countByStart.GetKeyAtIndex(before),
+                _countByStart.GetValueAtIndex(before) + run.Count
+            );
             _countByStart.RemoveAt(before);
         }
 

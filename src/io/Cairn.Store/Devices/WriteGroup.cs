@@ -4,19 +4,23 @@ using Cairn.Store.Rings;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// A set of writes that are submitted to the disk together. If they were issued one by one, the disk would idle between them until the
-/// writer was woken and scheduled. A single write is issued synchronously. Not thread-safe.
+/// A set of writes that are submitted to the disk together. If they were issued one by one, the disk would idle between
+/// them until the writer was woken and scheduled. A single write is issued synchronously. Not thread-safe.
 /// </summary>
 internal sealed class WriteGroup
 {
     /// <summary>The maximum number of writes in a group. Further writes are issued immediately.</summary>
     private const int MaxWrites = 16;
 
-    private readonly (PosixBlockFile File, long Offset, int Pieces)[] _writes = new (PosixBlockFile, long, int)[MaxWrites];
+    private readonly (PosixBlockFile File, long Offset, int Pieces)[] _writes = new (PosixBlockFile, long, int)[
+        MaxWrites
+    ];
     private readonly List<IoBuffer> _pieces = [];
     private int _count;
 
-    /// <summary>Adds a write. Its memory must not change, and the file must stay open, until <see cref="SubmitAndWait"/>.</summary>
+    /// <summary>
+    /// Adds a write. Its memory must not change, and the file must stay open, until <see cref="SubmitAndWait"/>.
+    /// </summary>
     public void Add(PosixBlockFile file, long offset, ReadOnlySpan<IoBuffer> pieces)
     {
         if (_count == MaxWrites || pieces.Length > Posix.MaxPieces)
@@ -29,7 +33,9 @@ internal sealed class WriteGroup
         _pieces.AddRange(pieces);
     }
 
-    /// <summary>Issues the writes and waits for them to complete. No write is in flight after this method returns or throws.</summary>
+    /// <summary>
+    /// Issues the writes and waits for them to complete. No write is in flight after this method returns or throws.
+    /// </summary>
     /// <exception cref="IOException">A write failed.</exception>
     public void SubmitAndWait()
     {
@@ -43,7 +49,8 @@ internal sealed class WriteGroup
                 (PosixBlockFile file, long offset, int count) = _writes[i];
                 if (!isSubmitted || !IsFullyWritten(file, written[i], remaining[..count]))
                 {
-                    file.Write(offset, remaining[..count]); // After a short write, rewrite the same bytes to the same location.
+                    // After a short write, rewrite the same bytes to the same location.
+                    file.Write(offset, remaining[..count]);
                 }
 
                 remaining = remaining[count..];
@@ -69,11 +76,17 @@ internal sealed class WriteGroup
         {
             for (int i = 0, first = 0; i < _count; first += _writes[i++].Pieces)
             {
-                ring.Prepare(new IoUring.SubmissionEntry
-                {
-                    Operation = IoUring.VectoredWrite, File = (int)_writes[i].File.Handle.DangerousGetHandle(), Offset = _writes[i].Offset,
-                    Address = pieces + first, Length = _writes[i].Pieces, Tag = i,
-                });
+                ring.Prepare(
+                    new IoUring.SubmissionEntry
+                    {
+                        Operation = IoUring.VectoredWrite,
+                        File = (int)_writes[i].File.Handle.DangerousGetHandle(),
+                        Offset = _writes[i].Offset,
+                        Address = pieces + first,
+                        Length = _writes[i].Pieces,
+                        Tag = i,
+                    }
+                );
             }
 
             ring.SubmitAndWait(_count);

@@ -12,15 +12,16 @@ using Cairn.Store.Wal;
 namespace Cairn.Store.Engine;
 
 /// <summary>
-/// The state shared by the components of an open store. <see cref="StoreLock"/> is the store's lock. It guards the catalog, index,
-/// segments, staging table and cache, and is held only for microseconds. No data I/O is done under it.
+/// The state shared by the components of an open store. <see cref="StoreLock"/> is the store's lock. It guards the
+/// catalog, index, segments, staging table and cache, and is held only for microseconds. No data I/O is done under it.
 /// </summary>
 internal sealed class EngineContext : IDisposable
 {
     private const int StagedBytesFloor = 1 << 20;
 
     /// <summary>
-    /// The number of WAL files beyond those needed between two checkpoints, since the WAL keeps growing during a checkpoint.
+    /// The number of WAL files beyond those needed between two checkpoints, since the WAL keeps growing during a
+    /// checkpoint.
     /// </summary>
     private const int SpareWalFiles = 3;
 
@@ -31,7 +32,9 @@ internal sealed class EngineContext : IDisposable
     private const int DirtyRecordBytes = 128;
 
     private readonly Lock _manifestLock = new();
-    private readonly TaskCompletionSource<StoreFailedException> _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<StoreFailedException> _failed = new(
+        TaskCreationOptions.RunContinuationsAsynchronously
+    );
 
     private int _waiters;
 
@@ -44,15 +47,29 @@ internal sealed class EngineContext : IDisposable
         MaxStagedBytes = Math.Min(options.MaxStagedBytes, Math.Max(StagedBytesFloor, superblock.CapacityBytes / 32));
         long walBudget = Math.Min(superblock.CapacityBytes / 8, (storage.FastBytes / 16) ?? long.MaxValue);
         MaxWalBytes = Math.Min(options.MaxWalBytes, Math.Max(walBudget, 4L * superblock.WalFileBytes));
-        long metadataBytes = storage.FastBytes is null ? MaxWalBytes + (superblock.CapacityBytes / StoreSpace.IndexShareDivisor) : 0;
-        (Space, CleanerPacer, MergePacer) = (new StoreSpace(this), new WritePacer(StoreLock), new WritePacer(StoreLock));
-        TableBytes = options.IndexTableBytes > 0 ? options.IndexTableBytes : Math.Min(superblock.SegmentBytes, MaxTableBytes);
+        long metadataBytes = storage.FastBytes is null
+            ? MaxWalBytes + (superblock.CapacityBytes / StoreSpace.IndexShareDivisor)
+            : 0;
+        (Space, CleanerPacer, MergePacer) = (
+            new StoreSpace(this),
+            new WritePacer(StoreLock),
+            new WritePacer(StoreLock)
+        );
+        TableBytes =
+            options.IndexTableBytes > 0 ? options.IndexTableBytes : Math.Min(superblock.SegmentBytes, MaxTableBytes);
         MaxChangeBytes = options.IndexMemoryBytes / 4;
         Buffers = new AlignedBufferPool(options.MaxInFlightBytes / 4);
-        Segments = new SegmentTable(storage, superblock.SegmentBytes, (int)Math.Max(
-            8, (superblock.CapacityBytes - metadataBytes) / superblock.SegmentBytes), metadataBytes);
+        Segments = new SegmentTable(
+            storage,
+            superblock.SegmentBytes,
+            (int)Math.Max(8, (superblock.CapacityBytes - metadataBytes) / superblock.SegmentBytes),
+            metadataBytes
+        );
         TableFiles = new TableFiles(storage, manifest.NextTable);
-        Index = new IndexStore(TableFiles, Buffers, options.IndexMemoryBytes, options.IndexPool) { Runs = manifest.Runs };
+        Index = new IndexStore(TableFiles, Buffers, options.IndexMemoryBytes, options.IndexPool)
+        {
+            Runs = manifest.Runs,
+        };
         IndexReader = new IndexReader(this);
         Cache = new DataBlockCache(options.MaxCacheBytes);
         Catalog = new StoreCatalog(Index, Segments, Staging, Cache, options.OnodeCacheSize);
@@ -62,7 +79,8 @@ internal sealed class EngineContext : IDisposable
             superblock.WalFileBytes,
             (int)(MaxWalBytes / superblock.WalFileBytes) + SpareWalFiles,
             storage.HasSharedSync && superblock.SegmentBytes >= superblock.WalFileBytes ? Segments : null,
-            StoreLock);
+            StoreLock
+        );
         StagedBlobPool = new StagedBlobPool(MaxStagedBytes);
         ReadBufferPool = options.ReadBufferPool ?? new ReadBufferPool(options.MaxReadBytes);
     }
@@ -76,13 +94,14 @@ internal sealed class EngineContext : IDisposable
     public StoreOptions Options { get; }
 
     /// <summary>
-    /// The limit for staged small writes: the configured value, but at most 1/32 of the capacity. Destaging all of it must not consume the
-    /// segments that the cleaner needs.
+    /// The limit for staged small writes: the configured value, but at most 1/32 of the capacity. Destaging all of it
+    /// must not consume the segments that the cleaner needs.
     /// </summary>
     public long MaxStagedBytes { get; }
 
     /// <summary>
-    /// Whether so much data is staged that writers will soon stall. Destaging then runs at full speed, even though it loads the disk.
+    /// Whether so much data is staged that writers will soon stall. Destaging then runs at full speed, even though it
+    /// loads the disk.
     /// </summary>
     public bool IsStagingNearlyFull => Staging.MemoryBytes > MaxStagedBytes / 4 * 3;
 
@@ -142,8 +161,8 @@ internal sealed class EngineContext : IDisposable
     public ulong Sequence { get; set; }
 
     /// <summary>
-    /// The number of reads that are using the store's memory and files: readahead, and reads on rings or the thread pool. Closing the store
-    /// waits for them.
+    /// The number of reads that are using the store's memory and files: readahead, and reads on rings or the thread
+    /// pool. Closing the store waits for them.
     /// </summary>
     public int ReadsInFlight { get; set; }
 
@@ -170,7 +189,9 @@ internal sealed class EngineContext : IDisposable
 
     public IndexRunWriter CreateRunWriter() => new(TableFiles, TableBytes, () => FreeSpaceForIndex(isUrgent: true));
 
-    /// <summary>Completes a checkpoint of the index alone, whose changes must have been frozen. The store must not be running.</summary>
+    /// <summary>
+    /// Completes a checkpoint of the index alone, whose changes must have been frozen. The store must not be running.
+    /// </summary>
     public void WriteFrozenRun()
     {
         using MemTable changes = Index.Unfreeze();
@@ -180,8 +201,12 @@ internal sealed class EngineContext : IDisposable
         UpdateManifest(old => old with { Runs = [.. old.Runs, .. written] });
     }
 
-    /// <summary>Deletes the file of a free segment, because data may have taken all of the device before the index grew.</summary>
-    /// <param name="isUrgent">Whether the store would fail otherwise. If so, even the slots for cleaning are given up.</param>
+    /// <summary>
+    /// Deletes the file of a free segment, because data may have taken all of the device before the index grew.
+    /// </summary>
+    /// <param name="isUrgent">
+    /// Whether the store would fail otherwise. If so, even the slots for cleaning are given up.
+    /// </param>
     /// <returns>False if there is no such segment.</returns>
     public bool FreeSpaceForIndex(bool isUrgent)
     {
@@ -213,11 +238,14 @@ internal sealed class EngineContext : IDisposable
         }
     }
 
-    /// <summary>Marks the store as failed after a disk error. All further operations fail with the first recorded reason.</summary>
+    /// <summary>
+    /// Marks the store as failed after a disk error. All further operations fail with the first recorded reason.
+    /// </summary>
     public StoreFailedException Fail(Exception reason)
     {
-        StoreFailedException failure = reason as StoreFailedException ?? new StoreFailedException(
-            $"unrecoverable error: {reason.Message}", reason);
+        StoreFailedException failure =
+            reason as StoreFailedException
+            ?? new StoreFailedException($"unrecoverable error: {reason.Message}", reason);
         _failed.TrySetResult(failure);
         lock (StoreLock)
         {
@@ -228,8 +256,8 @@ internal sealed class EngineContext : IDisposable
     }
 
     /// <summary>
-    /// Registers the caller as a waiter. The caller holds the lock and must recheck its condition before waiting, because changes made
-    /// without the lock signal only registered waiters.
+    /// Registers the caller as a waiter. The caller holds the lock and must recheck its condition before waiting,
+    /// because changes made without the lock signal only registered waiters.
     /// </summary>
     public WaitScope RegisterWaiter() => new(this);
 

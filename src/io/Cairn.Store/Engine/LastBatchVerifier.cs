@@ -5,9 +5,9 @@ using Cairn.Store.Wal;
 namespace Cairn.Store.Engine;
 
 /// <summary>
-/// Verifies the last WAL batch at startup. In a single-file store, one sync makes both a batch and its bulk data durable, so after a crash
-/// the batch may be on disk without the data. Such a batch was never acknowledged and is discarded. All earlier batches were synced, as
-/// their successors prove.
+/// Verifies the last WAL batch at startup. In a single-file store, one sync makes both a batch and its bulk data
+/// durable, so after a crash the batch may be on disk without the data. Such a batch was never acknowledged and is
+/// discarded. All earlier batches were synced, as their successors prove.
 /// </summary>
 internal sealed class LastBatchVerifier
 {
@@ -30,7 +30,9 @@ internal sealed class LastBatchVerifier
 
     /// <returns>Whether all bulk data of the last WAL batch is on disk.</returns>
     public bool IsComplete(EngineContext engine, WalBatchLocation last) =>
-        !engine.Storage.HasSharedSync || last.FirstSequence != _firstSequence || _bulk.TrueForAll(extent => IsExtentIntact(engine, extent));
+        !engine.Storage.HasSharedSync
+        || last.FirstSequence != _firstSequence
+        || _bulk.TrueForAll(extent => IsExtentIntact(engine, extent));
 
     /// <summary>Erases the batch, so that a later startup does not treat it as valid.</summary>
     public static void EraseBatch(IBlockStorage storage, WalBatchLocation batch)
@@ -63,6 +65,8 @@ internal sealed class LastBatchVerifier
             }
         }
 
-        return extent.Checksums.SequenceEqual(ExtentLayout.ComputeChecksums(buffer.Span.Slice(before, extent.StoredLength)));
+        return extent.Checksums.SequenceEqual(
+            ExtentLayout.ComputeChecksums(buffer.Span.Slice(before, extent.StoredLength))
+        );
     }
 }

@@ -47,7 +47,9 @@ internal static class StoreLoader
         if (!storage.Exists(Superblock.Name))
         {
             throw new StoreFormatException(
-                ErrorCode.StoreNotFound, "no store found: the superblock is missing; run 'cairn-osd mkfs' to create a store");
+                ErrorCode.StoreNotFound,
+                "no store found: the superblock is missing; run 'cairn-osd mkfs' to create a store"
+            );
         }
 
         return Superblock.Read(storage);
@@ -80,7 +82,8 @@ internal static class StoreLoader
     }
 
     /// <summary>
-    /// Converts the WAL files that the checkpoint does not need into segments if they have a slot, and deletes the others.
+    /// Converts the WAL files that the checkpoint does not need into segments if they have a slot, and deletes the
+    /// others.
     /// </summary>
     private static void ReclaimWalFiles(EngineContext engine)
     {
@@ -103,8 +106,8 @@ internal static class StoreLoader
 
     private static void Replay(EngineContext engine, Superblock superblock, Manifest manifest, bool destage)
     {
-        // The index may refer to data that was staged before the checkpoint. So load that data first, then the index, then later
-        // transactions.
+        // The index may refer to data that was staged before the checkpoint. So load that data first, then the index,
+        // then later transactions.
         var wal = new WalReader(engine.Storage, superblock.Salt);
         var last = new LastBatchVerifier();
         wal.ReadRaw(manifest.WalFile, manifest.WalSequence, entry =>
@@ -127,7 +130,8 @@ internal static class StoreLoader
         {
             throw new StoreFailedException(
                 $"the WAL ends before transaction {wal.NextSequence}, but the checkpoint is at transaction {manifest.Sequence}: "
-                + "WAL files are missing or corrupt");
+                    + "WAL files are missing or corrupt"
+            );
         }
 
         ulong next = last.IsComplete(engine, wal.LastBatch) ? wal.NextSequence : wal.LastBatch.FirstSequence;
@@ -142,7 +146,13 @@ internal static class StoreLoader
         engine.Sequence = manifest.Sequence;
         if (next > manifest.Sequence + 1)
         {
-            ReplayAfterCheckpoint(engine, superblock, wal.Files.Last(f => f.FirstSequence <= manifest.Sequence + 1), next, destage);
+            ReplayAfterCheckpoint(
+                engine,
+                superblock,
+                wal.Files.Last(f => f.FirstSequence <= manifest.Sequence + 1),
+                next,
+                destage
+            );
         }
 
         engine.Segments.RebuildSegmentStates();
@@ -150,12 +160,17 @@ internal static class StoreLoader
     }
 
     /// <summary>
-    /// Replays the transactions after the checkpoint. The WAL is read a second time rather than held in memory, and small writes are
-    /// destaged along the way, so startup needs no more memory than normal operation.
+    /// Replays the transactions after the checkpoint. The WAL is read a second time rather than held in memory, and
+    /// small writes are destaged along the way, so startup needs no more memory than normal operation.
     /// </summary>
     /// <param name="until">The sequence number of the first transaction that is not replayed.</param>
     private static void ReplayAfterCheckpoint(
-        EngineContext engine, Superblock superblock, (WalFile File, ulong FirstSequence) from, ulong until, bool destage)
+        EngineContext engine,
+        Superblock superblock,
+        (WalFile File, ulong FirstSequence) from,
+        ulong until,
+        bool destage
+    )
     {
         using Destager? destager = destage ? new Destager(engine) : null;
         long maxStaged = engine.MaxStagedBytes / 2;
@@ -177,8 +192,9 @@ internal static class StoreLoader
 
         void ApplyWindow()
         {
-            engine.IndexReader.Query(
-                window, all => all.TrueForAll(r => TransactionPrefetcher.Prefetch(engine.Catalog, r.Pg, r.Transaction)));
+            engine.IndexReader.Query(window, all =>
+                all.TrueForAll(r => TransactionPrefetcher.Prefetch(engine.Catalog, r.Pg, r.Transaction))
+            );
             foreach (WalRecord record in window)
             {
                 StageWrites(engine, record);
@@ -196,8 +212,8 @@ internal static class StoreLoader
     }
 
     /// <summary>
-    /// Syncs what a killed process may have left only in the host's caches: the last batch, or the manifest's directory entry. Everything
-    /// that follows depends on it.
+    /// Syncs what a killed process may have left only in the host's caches: the last batch, or the manifest's directory
+    /// entry. Everything that follows depends on it.
     /// </summary>
     private static void SyncRecoveredFiles(IBlockStorage storage, WalReader reader)
     {

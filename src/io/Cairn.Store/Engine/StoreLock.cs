@@ -1,8 +1,8 @@
 namespace Cairn.Store.Engine;
 
 /// <summary>
-/// The store's lock, which gives priority to client I/O. Threads that clients are waiting for acquire it with <see cref="Enter"/>.
-/// Background work uses <c>lock</c>, and yields to waiters between repeated acquisitions.
+/// The store's lock, which gives priority to client I/O. Threads that clients are waiting for acquire it with
+/// <see cref="Enter"/>. Background work uses <c>lock</c>, and yields to waiters between repeated acquisitions.
 /// </summary>
 internal sealed class StoreLock
 {
@@ -29,9 +29,10 @@ internal sealed class StoreLock
     }
 
     /// <summary>
-    /// Lets one waiter acquire the lock first. .NET monitors favor a running thread, that is, the one that has just released the lock:
-    /// without this, writes waited 10 ms for the destager twice a second. Checkpoints use time slices instead, because under constant write
-    /// load this method would prolong them so much that the next startup would have far more WAL to replay.
+    /// Lets one waiter acquire the lock first. .NET monitors favor a running thread, that is, the one that has just
+    /// released the lock: without this, writes waited 10 ms for the destager twice a second. Checkpoints use time
+    /// slices instead, because under constant write load this method would prolong them so much that the next startup
+    /// would have far more WAL to replay.
     /// </summary>
     public void YieldToWaiters()
     {

@@ -49,12 +49,15 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
     public void Reserve(int count) => _extentArray = count > 1 ? new Extent[count] : null;
 
     /// <summary>Inserts the extent, replacing any overlapping data.</summary>
-    public void Put(in Extent extent, ExtentAccounting accounting) => Replace(extent.Offset, extent.End, extent, accounting);
+    public void Put(in Extent extent, ExtentAccounting accounting) =>
+        Replace(extent.Offset, extent.End, extent, accounting);
 
     /// <summary>Punches a hole.</summary>
     public void PunchHole(int from, int to, ExtentAccounting accounting) => Replace(from, to, null, accounting);
 
-    /// <summary>Appends an extent after all others, without updating the extent accounting. Used when decoding.</summary>
+    /// <summary>
+    /// Appends an extent after all others, without updating the extent accounting. Used when decoding.
+    /// </summary>
     public void Append(in Extent extent) => Insert(_count, extent);
 
     /// <summary>Returns the index of the first extent that ends after <paramref name="offset"/>.</summary>
@@ -100,7 +103,8 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
             }
         }
 
-        // Add references before removing any. Otherwise a staged write that is still partly used would briefly appear unused.
+        // Add references before removing any. Otherwise a staged write that is still partly used would briefly appear
+        // unused.
         AddToAccounting(head, accounting);
         AddToAccounting(newExtent, accounting);
         AddToAccounting(tail, accounting);

@@ -3,7 +3,8 @@ using Cairn.Objects.Binary;
 namespace Cairn.Store.Extents;
 
 /// <summary>
-/// Encodes a chunk as an index record: the extent count, then for each extent the gap from the previous one, its length and its location.
+/// Encodes a chunk as an index record: the extent count, then for each extent the gap from the previous one, its length
+/// and its location.
 /// </summary>
 internal static class ChunkCodec
 {
@@ -52,15 +53,20 @@ internal static class ChunkCodec
             int length = reader.ReadCount(ExtentLayout.ChunkBytes - offset);
             end = offset + length;
             byte kind = reader.ReadByte();
-            chunk.Append(kind switch
-            {
-                Staged => Extent.CreateStaged(
-                    offset, length, new StagedWriteId(reader.ReadVarUInt(), reader.ReadCount(int.MaxValue)),
-                    reader.ReadCount(int.MaxValue)),
-                Stored => DecodeLocation(offset, length, ref reader),
-                Hole => Extent.CreateHole(offset, length),
-                _ => throw new MalformedDataException($"unknown extent kind {kind}"),
-            });
+            chunk.Append(
+                kind switch
+                {
+                    Staged => Extent.CreateStaged(
+                        offset,
+                        length,
+                        new StagedWriteId(reader.ReadVarUInt(), reader.ReadCount(int.MaxValue)),
+                        reader.ReadCount(int.MaxValue)
+                    ),
+                    Stored => DecodeLocation(offset, length, ref reader),
+                    Hole => Extent.CreateHole(offset, length),
+                    _ => throw new MalformedDataException($"unknown extent kind {kind}"),
+                }
+            );
         }
 
         reader.EnsureFullyConsumed();

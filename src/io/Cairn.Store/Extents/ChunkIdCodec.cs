@@ -2,7 +2,9 @@ using Cairn.Objects.Binary;
 
 namespace Cairn.Store.Extents;
 
-/// <summary>Encodes a set of chunk IDs in order, each as the difference from the previous object and its number.</summary>
+/// <summary>
+/// Encodes a set of chunk IDs in order, each as the difference from the previous object and its number.
+/// </summary>
 internal static class ChunkIdCodec
 {
     /// <param name="ids">The IDs, which are sorted in place. Duplicates are dropped.</param>
@@ -22,7 +24,7 @@ internal static class ChunkIdCodec
     /// <summary>Decodes the rest of a record.</summary>
     public static void Decode(ByteReader reader, List<ChunkId> ids)
     {
-        for (ulong uid = 0; reader.Remaining > 0;)
+        for (ulong uid = 0; reader.Remaining > 0; )
         {
             ids.Add(new ChunkId(uid += reader.ReadVarUInt(), reader.ReadVarUInt32()));
         }

@@ -1,6 +1,8 @@
 namespace Cairn.Store.Extents;
 
-/// <summary>An ordered set of chunk numbers, stored as ranges. An object without gaps needs one range, regardless of its size.</summary>
+/// <summary>
+/// An ordered set of chunk numbers, stored as ranges. An object without gaps needs one range, regardless of its size.
+/// </summary>
 internal sealed class ChunkNumberSet
 {
     private readonly List<(uint From, uint Count)> _ranges = [];
@@ -64,7 +66,9 @@ internal sealed class ChunkNumberSet
 
     public IEnumerable<uint> EnumerateAll() => EnumerateRange(0, uint.MaxValue);
 
-    /// <summary>Enumerates the numbers within the inclusive bounds. The set must not change during the enumeration.</summary>
+    /// <summary>
+    /// Enumerates the numbers within the inclusive bounds. The set must not change during the enumeration.
+    /// </summary>
     public IEnumerable<uint> EnumerateRange(uint first, uint last)
     {
         for (int at = Math.Max(0, FindRange(first)); at < _ranges.Count && _ranges[at].From <= last; at++)

@@ -4,14 +4,16 @@ using Cairn.Common;
 namespace Cairn.Store.Extents;
 
 /// <summary>
-/// Maps a range of an object's chunk to its data. A staged extent refers to a write that is in memory and in the WAL but not yet in a
-/// segment. A stored extent is in a segment, in checksummed 4 KiB units counted from the start of the original write. A hole occurs only in
-/// clones, and records that the range had no data, regardless of what newer clones have there.
+/// Maps a range of an object's chunk to its data. A staged extent refers to a write that is in memory and in the WAL
+/// but not yet in a segment. A stored extent is in a segment, in checksummed 4 KiB units counted from the start of the
+/// original write. A hole occurs only in clones, and records that the range had no data, regardless of what newer
+/// clones have there.
 /// </summary>
 /// <remarks>
-/// This is a struct, and holds the checksum of a single unit inline. A busy store creates a hundred thousand extents per second. As
-/// objects, they would be referenced from the old generation, which the GC would have to scan at every collection. Slicing an extent keeps
-/// entire units, since a checksum can be verified only over all its bytes; <see cref="Skip"/> locates the data within the first unit.
+/// This is a struct, and holds the checksum of a single unit inline. A busy store creates a hundred thousand extents
+/// per second. As objects, they would be referenced from the old generation, which the GC would have to scan at every
+/// collection. Slicing an extent keeps entire units, since a checksum can be verified only over all its bytes;
+/// <see cref="Skip"/> locates the data within the first unit.
 /// </remarks>
 internal readonly struct Extent
 {
@@ -34,19 +36,31 @@ internal readonly struct Extent
     /// </param>
     /// <param name="checksums">The units' checksums. The array is only kept if there are several.</param>
     public Extent(int offset, int length, int slot, int position, int skip, int storedLength, uint[] checksums)
-        : this(offset, length, (ulong)slot, position, skip, storedLength, checksums.Length == 1 ? checksums[0] : 0,
-            checksums.Length == 1 ? null : checksums)
-    {
-    }
+        : this(
+            offset,
+            length,
+            (ulong)slot,
+            position,
+            skip,
+            storedLength,
+            checksums.Length == 1 ? checksums[0] : 0,
+            checksums.Length == 1 ? null : checksums
+        ) { }
 
     /// <summary>Creates an extent that is stored in a single unit.</summary>
     public Extent(int offset, int length, int slot, int position, int skip, int storedLength, uint checksum)
-        : this(offset, length, (ulong)slot, position, skip, storedLength, checksum, null)
-    {
-    }
+        : this(offset, length, (ulong)slot, position, skip, storedLength, checksum, null) { }
 
-    private Extent(int offset, int length, ulong slotOrSequence, int position, int skipOrWrite, int storedLength, uint checksumOrIndex,
-        uint[]? checksums)
+    private Extent(
+        int offset,
+        int length,
+        ulong slotOrSequence,
+        int position,
+        int skipOrWrite,
+        int storedLength,
+        uint checksumOrIndex,
+        uint[]? checksums
+    )
     {
         Offset = offset;
         Length = length;
@@ -65,7 +79,9 @@ internal readonly struct Extent
 
     public int End => Offset + Length;
 
-    /// <summary>If stored, the offset of the first unit in the segment. If staged, the offset of the range in the write's data.</summary>
+    /// <summary>
+    /// If stored, the offset of the first unit in the segment. If staged, the offset of the range in the write's data.
+    /// </summary>
     public int Position { get; }
 
     /// <summary>The bytes from the first unit to the end of the last; 0 if the extent is staged.</summary>
@@ -88,9 +104,10 @@ internal readonly struct Extent
 
     /// <summary>For a stored extent, the units' checksums.</summary>
     [UnscopedRef]
-    public ReadOnlySpan<uint> Checksums => _checksums is null
-        ? new ReadOnlySpan<uint>(in _checksumOrIndex)
-        : _checksums.AsSpan((int)_checksumOrIndex, ExtentLayout.GetChecksumUnitCount(StoredLength));
+    public ReadOnlySpan<uint> Checksums =>
+        _checksums is null
+            ? new ReadOnlySpan<uint>(in _checksumOrIndex)
+            : _checksums.AsSpan((int)_checksumOrIndex, ExtentLayout.GetChecksumUnitCount(StoredLength));
 
     /// <param name="position">The offset of the range in the write's data.</param>
     public static Extent CreateStaged(int offset, int length, StagedWriteId write, int position) =>
@@ -99,12 +116,14 @@ internal readonly struct Extent
     public static Extent CreateHole(int offset, int length) => new(offset, length, 0, 0, 0, HoleLength, 0, null);
 
     /// <summary>Creates a stored extent that covers all of the data, and computes its checksums.</summary>
-    public static Extent FromData(int offset, ReadOnlySpan<byte> data, int slot, int position) => data.Length <= ExtentLayout.UnitBytes
-        ? new Extent(offset, data.Length, slot, position, 0, data.Length, Crc32C.Compute(data))
-        : new Extent(offset, data.Length, slot, position, 0, data.Length, ExtentLayout.ComputeChecksums(data));
+    public static Extent FromData(int offset, ReadOnlySpan<byte> data, int slot, int position) =>
+        data.Length <= ExtentLayout.UnitBytes
+            ? new Extent(offset, data.Length, slot, position, 0, data.Length, Crc32C.Compute(data))
+            : new Extent(offset, data.Length, slot, position, 0, data.Length, ExtentLayout.ComputeChecksums(data));
 
     /// <summary>
-    /// Returns the part from <paramref name="from"/> to <paramref name="to"/>, which are chunk offsets within this extent.
+    /// Returns the part from <paramref name="from"/> to <paramref name="to"/>, which are chunk offsets within this
+    /// extent.
     /// </summary>
     public Extent Slice(int from, int to)
     {
@@ -130,15 +149,28 @@ internal readonly struct Extent
         int unitBytes = ExtentLayout.GetChecksumUnitCount(skip + to - from) * ExtentLayout.UnitBytes;
         int stored = Math.Min(unitBytes, StoredLength - cut);
         return new Extent(
-            from, to - from, _slotOrSequence, Position + cut, skip, stored,
-            _checksums is null ? _checksumOrIndex : _checksumOrIndex + (uint)units, _checksums);
+            from,
+            to - from,
+            _slotOrSequence,
+            Position + cut,
+            skip,
+            stored,
+            _checksums is null ? _checksumOrIndex : _checksumOrIndex + (uint)units,
+            _checksums
+        );
     }
 
     /// <summary>Whether this extent is a part of the other one, with the same bytes at the same offsets.</summary>
     public bool IsPartOf(in Extent other)
     {
-        if (Offset < other.Offset || End > other.End || IsStaged != other.IsStaged || IsHole || other.IsHole
-            || _slotOrSequence != other._slotOrSequence)
+        if (
+            Offset < other.Offset
+            || End > other.End
+            || IsStaged != other.IsStaged
+            || IsHole
+            || other.IsHole
+            || _slotOrSequence != other._slotOrSequence
+        )
         {
             return false;
         }

@@ -5,10 +5,15 @@ using Cairn.Store.Staging;
 namespace Cairn.Store.Extents;
 
 /// <summary>
-/// Accounts for extents as they are added and removed: data bytes, live bytes per segment, references to staged writes, and cached units.
-/// Guarded by the store's lock.
+/// Accounts for extents as they are added and removed: data bytes, live bytes per segment, references to staged writes,
+/// and cached units. Guarded by the store's lock.
 /// </summary>
-internal sealed class ExtentAccounting(SegmentTable segments, SegmentRecords records, StagingTable staging, DataBlockCache cache)
+internal sealed class ExtentAccounting(
+    SegmentTable segments,
+    SegmentRecords records,
+    StagingTable staging,
+    DataBlockCache cache
+)
 {
     public long DataBytes { get; set; }
 

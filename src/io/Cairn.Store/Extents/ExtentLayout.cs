@@ -10,8 +10,8 @@ internal static class ExtentLayout
     public const int UnitBytes = 4096;
 
     /// <summary>
-    /// The number of bytes covered by one extent map record, so that a small overwrite of a large object rewrites only one record. A 128
-    /// KiB chunk that is overwritten in 4 KiB pieces has 32 extents, about 600 bytes.
+    /// The number of bytes covered by one extent map record, so that a small overwrite of a large object rewrites only
+    /// one record. A 128 KiB chunk that is overwritten in 4 KiB pieces has 32 extents, about 600 bytes.
     /// </summary>
     public const int ChunkBytes = 128 << 10;
 
@@ -19,7 +19,8 @@ internal static class ExtentLayout
     public const int PaddingDivisor = 8;
 
     /// <summary>Whether data of this length can be block-aligned with little padding.</summary>
-    public static bool ShouldBlockAlign(int length) => AlignedBuffer.RoundUp(length) - length <= length / PaddingDivisor;
+    public static bool ShouldBlockAlign(int length) =>
+        AlignedBuffer.RoundUp(length) - length <= length / PaddingDivisor;
 
     public static int GetChecksumUnitCount(int storedLength) => (storedLength + UnitBytes - 1) / UnitBytes;
 

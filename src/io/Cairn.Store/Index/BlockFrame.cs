@@ -5,8 +5,9 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// The frame of every block of a table: the CRC-32C of the rest (u32), the payload's length (u32), the table (u64), the block's first page
-/// (u32), the payload, and zeroes up to the end of a page. The table and the page reveal a block that was read from the wrong place.
+/// The frame of every block of a table: the CRC-32C of the rest (u32), the payload's length (u32), the table (u64), the
+/// block's first page (u32), the payload, and zeroes up to the end of a page. The table and the page reveal a block
+/// that was read from the wrong place.
 /// </summary>
 internal static class BlockFrame
 {
@@ -16,7 +17,8 @@ internal static class BlockFrame
     /// <summary>The payload of a block of one page. Only a block with a large record is longer.</summary>
     public const int PayloadBytes = PageBytes - HeaderBytes;
 
-    public static int GetPageCount(int payloadBytes) => (int)(((long)HeaderBytes + payloadBytes + PageBytes - 1) / PageBytes);
+    public static int GetPageCount(int payloadBytes) =>
+        (int)(((long)HeaderBytes + payloadBytes + PageBytes - 1) / PageBytes);
 
     /// <summary>Completes a block whose payload is in place.</summary>
     /// <returns>The number of its pages.</returns>
@@ -35,8 +37,12 @@ internal static class BlockFrame
     public static int ReadPageCount(ReadOnlySpan<byte> block, IndexTable table, int page)
     {
         int pages = BinaryPrimitives.ReadInt32LittleEndian(block[4..]) is > 0 and var length ? GetPageCount(length) : 0;
-        return BinaryPrimitives.ReadUInt64LittleEndian(block[8..]) == table.Id
-            && BinaryPrimitives.ReadInt32LittleEndian(block[16..]) == page && pages <= table.Pages - page ? pages : 0;
+        return
+            BinaryPrimitives.ReadUInt64LittleEndian(block[8..]) == table.Id
+            && BinaryPrimitives.ReadInt32LittleEndian(block[16..]) == page
+            && pages <= table.Pages - page
+            ? pages
+            : 0;
     }
 
     /// <param name="block">All pages of the block.</param>

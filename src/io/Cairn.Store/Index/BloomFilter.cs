@@ -3,8 +3,8 @@ using Cairn.Common;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// The Bloom filter of a table, with about 1% false positives. All bits of a key are in one CPU cache line of one page, so a lookup needs
-/// only that page.
+/// The Bloom filter of a table, with about 1% false positives. All bits of a key are in one CPU cache line of one page,
+/// so a lookup needs only that page.
 /// </summary>
 /// <remarks>Source: Putze, Sanders and Singler, Cache-, Hash- and Space-Efficient Bloom Filters (2007).</remarks>
 internal static class BloomFilter
@@ -42,7 +42,9 @@ internal static class BloomFilter
         return missing == 0;
     }
 
-    /// <summary>The splitmix64 finalizer. A CRC alone is linear, so the bits of similar keys would be correlated.</summary>
+    /// <summary>
+    /// The splitmix64 finalizer. A CRC alone is linear, so the bits of similar keys would be correlated.
+    /// </summary>
     public static ulong Mix(ulong x)
     {
         x += 0x9e3779b97f4a7c15;

@@ -4,9 +4,9 @@ using Cairn.Objects.Binary;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// The sorted entries of one block of a table: the count (u16), the length (u16) and bytes of the prefix that all keys share, the offset
-/// (u16) of each entry, and the entries. An entry is the rest of its key, with a length, and its value, with its length plus one, or 0 for
-/// a tombstone.
+/// The sorted entries of one block of a table: the count (u16), the length (u16) and bytes of the prefix that all keys
+/// share, the offset (u16) of each entry, and the entries. An entry is the rest of its key, with a length, and its
+/// value, with its length plus one, or 0 for a tombstone.
 /// </summary>
 internal readonly ref struct IndexBlock
 {
@@ -27,7 +27,9 @@ internal readonly ref struct IndexBlock
 
     public ReadOnlySpan<byte> Prefix { get; }
 
-    /// <summary>Returns the index of the first entry at or after the key, which is <see cref="Count"/> if there is none.</summary>
+    /// <summary>
+    /// Returns the index of the first entry at or after the key, which is <see cref="Count"/> if there is none.
+    /// </summary>
     public int Seek(ReadOnlySpan<byte> key, out bool isExact)
     {
         isExact = false;

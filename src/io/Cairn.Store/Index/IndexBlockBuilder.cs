@@ -26,7 +26,7 @@ internal sealed class IndexBlockBuilder
     /// <summary>Whether the block would still fit into one page with this entry.</summary>
     public bool Fits(ReadOnlySpan<byte> key, int valueLength) =>
         IndexBlock.HeaderBytes + _entryBytes + GetEntryBytes(key.Length, valueLength) - (Count * GetPrefixLength(key))
-            <= BlockFrame.PayloadBytes;
+        <= BlockFrame.PayloadBytes;
 
     public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool isTombstone)
     {

@@ -5,9 +5,10 @@ using FASTER.core;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// The part of the index that is in memory: a FasterKV with the current value of recently used records, and the filters and inner nodes of
-/// tables. Every lookup starts here, and every update is written through it. FASTER's hybrid log is the eviction policy: a record that is
-/// read in the immutable region is copied to the tail, and the others drop off the head. Not thread-safe.
+/// The part of the index that is in memory: a FasterKV with the current value of recently used records, and the filters
+/// and inner nodes of tables. Every lookup starts here, and every update is written through it. FASTER's hybrid log is
+/// the eviction policy: a record that is read in the immutable region is copied to the tail, and the others drop off
+/// the head. Not thread-safe.
 /// </summary>
 internal sealed unsafe class IndexCache : IDisposable
 {
@@ -23,11 +24,14 @@ internal sealed unsafe class IndexCache : IDisposable
 
     public IndexCache(long memoryBytes)
     {
-        _memoryBytes = 1L << BitOperations.Log2((ulong)Math.Max(memoryBytes, MinPages * PageBytes)); // FASTER needs a power of two.
+        // FASTER needs a power of two.
+        _memoryBytes = 1L << BitOperations.Log2((ulong)Math.Max(memoryBytes, MinPages * PageBytes));
         Start();
     }
 
-    /// <summary>FASTER's addresses have 47 bits and then wrap around, after which new records cannot be found.</summary>
+    /// <summary>
+    /// FASTER's addresses have 47 bits and then wrap around, after which new records cannot be found.
+    /// </summary>
     public long MaxAddress { get; init; } = 1L << 46;
 
     /// <param name="value">The value, which is valid until the next call.</param>
@@ -40,7 +44,8 @@ internal sealed unsafe class IndexCache : IDisposable
             Status status = _session.Read(ref wrapped, ref input, ref hit);
             if (status.IsPending)
             {
-                _session.CompletePending(wait: true); // The record has just been evicted, and the null device returns nothing.
+                // The record has just been evicted, and the null device returns nothing.
+                _session.CompletePending(wait: true);
             }
 
             value = status.Found ? new ReadOnlySpan<byte>(hit.Start, hit.Length) : default;
@@ -51,15 +56,25 @@ internal sealed unsafe class IndexCache : IDisposable
     public void Put(scoped ReadOnlySpan<byte> key, scoped ReadOnlySpan<byte> value)
     {
         RestartIfExhausted();
-        fixed (byte* keyStart = key, valueStart = value)
+        fixed (
+            byte* keyStart = key,
+                valueStart = value
+        )
         {
-            (SpanByte wrapped, SpanByte bytes) =
-                (SpanByte.FromPointer(keyStart, key.Length), SpanByte.FromPointer(valueStart, value.Length));
-            _ = key.Length + value.Length <= MaxRecordBytes ? _session.Upsert(ref wrapped, ref bytes) : _session.Delete(ref wrapped);
+            (SpanByte wrapped, SpanByte bytes) = (
+                SpanByte.FromPointer(keyStart, key.Length),
+                SpanByte.FromPointer(valueStart, value.Length)
+            );
+            _ =
+                key.Length + value.Length <= MaxRecordBytes
+                    ? _session.Upsert(ref wrapped, ref bytes)
+                    : _session.Delete(ref wrapped);
         }
     }
 
-    /// <summary>FASTER treats the records before the start of its log as deleted, and reuses their hash entries.</summary>
+    /// <summary>
+    /// FASTER treats the records before the start of its log as deleted, and reuses their hash entries.
+    /// </summary>
     public void Clear() => _faster.Log.ShiftBeginAddress(_faster.Log.TailAddress);
 
     public void Dispose()
@@ -79,23 +94,25 @@ internal sealed unsafe class IndexCache : IDisposable
 
     private void Start()
     {
-        _faster = new FasterKV<SpanByte, SpanByte>(new FasterKVSettings<SpanByte, SpanByte>
-        {
-            IndexSize = _memoryBytes / BytesPerBucket * 64,
-            LogDevice = new NullDevice(),
-            PageSize = PageBytes,
-            MemorySize = _memoryBytes,
-            MutableFraction = 0.75,
-            ReadCopyOptions = new ReadCopyOptions(ReadCopyFrom.AllImmutable, ReadCopyTo.MainLog),
-            EqualityComparer = new KeyComparer(),
-            ConcurrencyControlMode = ConcurrencyControlMode.None, // The store's lock is sufficient.
-        });
+        _faster = new FasterKV<SpanByte, SpanByte>(
+            new FasterKVSettings<SpanByte, SpanByte>
+            {
+                IndexSize = _memoryBytes / BytesPerBucket * 64,
+                LogDevice = new NullDevice(),
+                PageSize = PageBytes,
+                MemorySize = _memoryBytes,
+                MutableFraction = 0.75,
+                ReadCopyOptions = new ReadCopyOptions(ReadCopyFrom.AllImmutable, ReadCopyTo.MainLog),
+                EqualityComparer = new KeyComparer(),
+                ConcurrencyControlMode = ConcurrencyControlMode.None, // The store's lock is sufficient.
+            }
+        );
         _session = _faster.For(new Callbacks()).NewSession<Callbacks>();
     }
 
     /// <summary>
-    /// Cleared caches for stores that are opened later with the same options. A new FasterKV zeroes 12 MiB regardless of its size, which
-    /// matters when thousands of small stores are opened, as in the power-loss tests.
+    /// Cleared caches for stores that are opened later with the same options. A new FasterKV zeroes 12 MiB regardless
+    /// of its size, which matters when thousands of small stores are opened, as in the power-loss tests.
     /// </summary>
     internal sealed class Pool : ConcurrentBag<IndexCache>;
 
@@ -110,8 +127,16 @@ internal sealed unsafe class IndexCache : IDisposable
 
     private sealed class Callbacks : SpanByteFunctions<SpanByte, Hit, Empty>
     {
-        /// <summary>Copies the value, because its page may be evicted to make room for the record at the tail.</summary>
-        public override bool SingleReader(ref SpanByte key, ref SpanByte input, ref SpanByte value, ref Hit dst, ref ReadInfo readInfo)
+        /// <summary>
+        /// Copies the value, because its page may be evicted to make room for the record at the tail.
+        /// </summary>
+        public override bool SingleReader(
+            ref SpanByte key,
+            ref SpanByte input,
+            ref SpanByte value,
+            ref Hit dst,
+            ref ReadInfo readInfo
+        )
         {
             value.AsReadOnlySpan().CopyTo(dst.Copy);
             fixed (byte* start = dst.Copy)
@@ -123,7 +148,13 @@ internal sealed unsafe class IndexCache : IDisposable
             return true;
         }
 
-        public override bool ConcurrentReader(ref SpanByte key, ref SpanByte input, ref SpanByte value, ref Hit dst, ref ReadInfo readInfo)
+        public override bool ConcurrentReader(
+            ref SpanByte key,
+            ref SpanByte input,
+            ref SpanByte value,
+            ref Hit dst,
+            ref ReadInfo readInfo
+        )
         {
             dst.Start = value.ToPointer();
             dst.Length = value.Length;

@@ -3,16 +3,20 @@ using Cairn.Store.Engine;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// Keeps disk reads out of the store's lock. A query is first run as a probe, in which the index only notes the pages that it lacks. These
-/// are read without the lock, and the query is repeated. A query must therefore change nothing but caches, and must tolerate records that
-/// seem to be missing while <see cref="IndexStore.HasMissed"/>.
+/// Keeps disk reads out of the store's lock. A query is first run as a probe, in which the index only notes the pages
+/// that it lacks. These are read without the lock, and the query is repeated. A query must therefore change nothing but
+/// caches, and must tolerate records that seem to be missing while <see cref="IndexStore.HasMissed"/>.
 /// </summary>
 internal sealed class IndexReader(EngineContext engine)
 {
-    /// <summary>A query on a long chain of uncached clones finds one more with each attempt. It finally reads them itself.</summary>
+    /// <summary>
+    /// A query on a long chain of uncached clones finds one more with each attempt. It finally reads them itself.
+    /// </summary>
     private const int MaxAttempts = 64;
 
-    /// <summary>If fewer than one probe in this many misses, prefetching costs more than waiting for the disk.</summary>
+    /// <summary>
+    /// If fewer than one probe in this many misses, prefetching costs more than waiting for the disk.
+    /// </summary>
     private const int RecentProbes = 2048;
 
     /// <summary>The page set of the last query that needed no page. Guarded by the store's lock.</summary>
@@ -42,8 +46,12 @@ internal sealed class IndexReader(EngineContext engine)
         }
     }
 
-    /// <summary>Loads what a query needs into the caches, without blocking. The caller does not hold the lock.</summary>
-    /// <returns>Null if everything is cached. The task never fails: the operation that follows reports any error.</returns>
+    /// <summary>
+    /// Loads what a query needs into the caches, without blocking. The caller does not hold the lock.
+    /// </summary>
+    /// <returns>
+    /// Null if everything is cached. The task never fails: the operation that follows reports any error.
+    /// </returns>
     public Task? Prefetch<TState>(TState state, Func<TState, bool> query)
     {
         PageSet? pages = null;
@@ -123,12 +131,21 @@ internal sealed class IndexReader(EngineContext engine)
         }
     }
 
-    /// <param name="pages">The pages read so far, or null. It is null afterwards if none is missing, unless they are kept.</param>
+    /// <param name="pages">
+    /// The pages read so far, or null. It is null afterwards if none is missing, unless they are kept.
+    /// </param>
     private TResult Probe<TState, TResult>(
-        ref PageSet? pages, bool isBlocking, TState state, Func<TState, TResult> query, bool keepsPages = false)
+        ref PageSet? pages,
+        bool isBlocking,
+        TState state,
+        Func<TState, TResult> query,
+        bool keepsPages = false
+    )
     {
         engine.ThrowIfFailed();
-        IndexStore index = engine.Index.IsDisposed ? throw new StoreFailedException("the store is closed") : engine.Index;
+        IndexStore index = engine.Index.IsDisposed
+            ? throw new StoreFailedException("the store is closed")
+            : engine.Index;
         PageSet probe = pages ?? _spare ?? new PageSet(engine.TableFiles, engine.Buffers);
         (long reads, _spare) = (probe.Reads, pages is null ? null : _spare);
         (index.Probe, probe.IsBlocking) = (probe, isBlocking);

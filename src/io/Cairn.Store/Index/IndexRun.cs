@@ -1,6 +1,8 @@
 namespace Cairn.Store.Index;
 
-/// <summary>A sorted run: tables whose key ranges do not overlap, in order. A newer run overrides the older ones.</summary>
+/// <summary>
+/// A sorted run: tables whose key ranges do not overlap, in order. A newer run overrides the older ones.
+/// </summary>
 internal sealed class IndexRun(IReadOnlyList<IndexTable> tables)
 {
     public IReadOnlyList<IndexTable> Tables => tables;

@@ -19,7 +19,7 @@ internal sealed class IndexRunWriter(TableFiles files, long tableBytes, Func<boo
 
     public void Add(MemTable changes)
     {
-        for (RecordCursor records = changes.Seek([]); records.MoveNext();)
+        for (RecordCursor records = changes.Seek([]); records.MoveNext(); )
         {
             if (!records.IsObsolete)
             {

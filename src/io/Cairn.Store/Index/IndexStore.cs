@@ -5,9 +5,9 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// The index: an ordered map of records, stored as a log-structured merge tree. Changes collect in a memtable, which a checkpoint freezes
-/// and writes as a run. Runs are used where they are on the disk, so neither memory nor startup time depends on their size. Guarded by the
-/// store's lock.
+/// The index: an ordered map of records, stored as a log-structured merge tree. Changes collect in a memtable, which a
+/// checkpoint freezes and writes as a run. Runs are used where they are on the disk, so neither memory nor startup time
+/// depends on their size. Guarded by the store's lock.
 /// </summary>
 /// <remarks>
 /// A read that needs the disk blocks, unless an <see cref="IndexReader"/> is probing. It then finds nothing, and sets
@@ -69,13 +69,21 @@ internal sealed class IndexStore : IDisposable
 
     /// <summary>Looks up a record. One with an empty value exists only for scans.</summary>
     /// <param name="value">The value, which is valid until the next call.</param>
-    /// <param name="isExpected">Whether the key probably exists, so that the filter of the oldest run would not save a read.</param>
+    /// <param name="isExpected">
+    /// Whether the key probably exists, so that the filter of the oldest run would not save a read.
+    /// </param>
     /// <exception cref="StoreFailedException">A table is corrupt.</exception>
     public bool TryGet(ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, bool isExpected = false)
     {
         RecordsTouched++;
-        if (!_cache.TryGet(key, out value) && (_active.TryGet(key, out value) || Frozen?.TryGet(key, out value) == true
-            || TrySearchRuns(key, isExpected, out value)))
+        if (
+            !_cache.TryGet(key, out value)
+            && (
+                _active.TryGet(key, out value)
+                || Frozen?.TryGet(key, out value) == true
+                || TrySearchRuns(key, isExpected, out value)
+            )
+        )
         {
             _cache.Put(key, value);
         }
@@ -84,10 +92,13 @@ internal sealed class IndexStore : IDisposable
     }
 
     /// <summary>Whether a record exists and has been written since the last checkpoint began.</summary>
-    public bool HasChanged(ReadOnlySpan<byte> key) => _active.TryGet(key, out ReadOnlySpan<byte> value) && !value.IsEmpty;
+    public bool HasChanged(ReadOnlySpan<byte> key) =>
+        _active.TryGet(key, out ReadOnlySpan<byte> value) && !value.IsEmpty;
 
     /// <inheritdoc cref="MemTable.Put"/>
-    /// <param name="isFrozen">Whether the value is the one that the running checkpoint must write. It must not have changed since.</param>
+    /// <param name="isFrozen">
+    /// Whether the value is the one that the running checkpoint must write. It must not have changed since.
+    /// </param>
     public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool isNew = false, bool isFrozen = false)
     {
         RecordsTouched++;
@@ -105,8 +116,7 @@ internal sealed class IndexStore : IDisposable
     /// <summary>Continues a scan by one step.</summary>
     public void Step(IndexScan scan)
     {
-        using MergeCursor records = new(
-        [
+        using MergeCursor records = new([
             .. Runs.Select(run => new RunCursor(run, Reader, scan.From, scan.To, ScanReadaheadPages)),
             .. Frozen is null ? [] : (RecordCursor[])[Frozen.Seek(scan.From)],
             _active.Seek(scan.From),
@@ -130,10 +140,13 @@ internal sealed class IndexStore : IDisposable
         scan.From = count > 0 ? [.. _lastKey.WrittenSpan, 0] : scan.From;
     }
 
-    /// <summary>Returns a key below the given one, such that no run or memtable has more than this many leaves in between.</summary>
+    /// <summary>
+    /// Returns a key below the given one, such that no run or memtable has more than this many leaves in between.
+    /// </summary>
     public byte[] FindWindowStart(byte[] end, int leaves) =>
         Runs.Select(run => FindWindowStart(run, end, leaves))
-            .Append(Frozen?.FindWindowStart(end, leaves) ?? []).Append(_active.FindWindowStart(end, leaves))
+            .Append(Frozen?.FindWindowStart(end, leaves) ?? [])
+            .Append(_active.FindWindowStart(end, leaves))
             .Aggregate(static (a, b) => a.SequenceCompareTo(b) > 0 ? a : b);
 
     /// <summary>Completes a scan without releasing the lock, as startup and the offline tools do.</summary>
@@ -183,7 +196,9 @@ internal sealed class IndexStore : IDisposable
         return at < 0 ? [] : Reader.FindWindowStart(run.Tables[at], end, leaves);
     }
 
-    /// <returns>False if a page is missing. The search then continues, so that the pages of all runs are read together.</returns>
+    /// <returns>
+    /// False if a page is missing. The search then continues, so that the pages of all runs are read together.
+    /// </returns>
     private bool TrySearchRuns(ReadOnlySpan<byte> key, bool isExpected, out ReadOnlySpan<byte> value)
     {
         (TableReader reader, uint hash, bool isKnown) = (Reader, BloomFilter.Hash(key), true);
@@ -202,8 +217,10 @@ internal sealed class IndexStore : IDisposable
                 continue;
             }
 
-            if (!reader.TryFindLeaf(table, key, out int page, out int pages)
-                || !reader.Pages.TryGet(table, page, pages, out ReadOnlySpan<byte> payload))
+            if (
+                !reader.TryFindLeaf(table, key, out int page, out int pages)
+                || !reader.Pages.TryGet(table, page, pages, out ReadOnlySpan<byte> payload)
+            )
             {
                 return false;
             }

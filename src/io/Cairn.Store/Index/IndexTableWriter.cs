@@ -18,7 +18,9 @@ internal sealed class IndexTableWriter : IDisposable
     private readonly IndexBlockBuilder _block = new();
     private readonly List<uint> _hashes = [];
 
-    /// <summary>The blocks of the level that is being written, each with a key that separates it from the one before.</summary>
+    /// <summary>
+    /// The blocks of the level that is being written, each with a key that separates it from the one before.
+    /// </summary>
     private List<(byte[] Key, int Page, int Pages)> _level = [];
 
     private AlignedBuffer _buffer = new(2 * WriteBytes);
@@ -71,13 +73,15 @@ internal sealed class IndexTableWriter : IDisposable
         do
         {
             WriteInnerNodes();
-        }
-        while (_level.Count > 1);
+        } while (_level.Count > 1);
 
         Flush();
         _file.Sync();
         _isFinished = true;
-        return new IndexTable(_id, leafPages, _level[0].Page, _pages, _hashes.Count, _first, last) { Tombstones = _tombstones };
+        return new IndexTable(_id, leafPages, _level[0].Page, _pages, _hashes.Count, _first, last)
+        {
+            Tombstones = _tombstones,
+        };
     }
 
     public void Dispose()
@@ -93,7 +97,9 @@ internal sealed class IndexTableWriter : IDisposable
     {
         int pages = BloomFilter.GetPageCount(_hashes.Count);
         byte[] filter = new byte[pages * BloomFilter.PageBytes];
-        _hashes.ForEach(hash => BloomFilter.Add(filter.AsSpan(BloomFilter.GetPage(hash, pages) * BloomFilter.PageBytes), hash));
+        _hashes.ForEach(hash =>
+            BloomFilter.Add(filter.AsSpan(BloomFilter.GetPage(hash, pages) * BloomFilter.PageBytes), hash)
+        );
         for (int page = 0; page < pages; page++)
         {
             filter.AsSpan(page * BloomFilter.PageBytes, BloomFilter.PageBytes).CopyTo(Reserve(BloomFilter.PageBytes));
@@ -101,7 +107,9 @@ internal sealed class IndexTableWriter : IDisposable
         }
     }
 
-    /// <summary>Writes the level above the current one. A node has at least two children, however long their keys are.</summary>
+    /// <summary>
+    /// Writes the level above the current one. A node has at least two children, however long their keys are.
+    /// </summary>
     private void WriteInnerNodes()
     {
         (List<(byte[] Key, int Page, int Pages)> children, _level) = (_level, []);

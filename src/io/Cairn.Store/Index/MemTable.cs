@@ -4,8 +4,8 @@ using System.Runtime.InteropServices;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// The records that have changed since a checkpoint began, in key order. Their bytes are in native memory, because they would all die in
-/// the old generation. Any number of threads can read it while none writes.
+/// The records that have changed since a checkpoint began, in key order. Their bytes are in native memory, because they
+/// would all die in the old generation. Any number of threads can read it while none writes.
 /// </summary>
 internal sealed unsafe class MemTable : IDisposable
 {
@@ -32,7 +32,9 @@ internal sealed unsafe class MemTable : IDisposable
         }
     }
 
-    /// <param name="isNew">Whether the key does not exist. If it is deleted before the next checkpoint, it needs no tombstone.</param>
+    /// <param name="isNew">
+    /// Whether the key does not exist. If it is deleted before the next checkpoint, it needs no tombstone.
+    /// </param>
     public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool isNew)
     {
         ref Entry entry = ref GetOrAdd(key, isNew);
@@ -62,7 +64,9 @@ internal sealed unsafe class MemTable : IDisposable
     {
         fixed (byte* start = end)
         {
-            return _entries.TryGetBlockStart(new Key(start, end.Length), leaves, out Key first) ? first.Bytes.ToArray() : [];
+            return _entries.TryGetBlockStart(new Key(start, end.Length), leaves, out Key first)
+                ? first.Bytes.ToArray()
+                : [];
         }
     }
 
@@ -127,7 +131,8 @@ internal sealed unsafe class MemTable : IDisposable
 
     private readonly struct KeyOrder : IComparer<Key>
     {
-        public int Compare(Key x, Key y) => x.Head != y.Head ? (x.Head < y.Head ? -1 : 1) : x.Bytes.SequenceCompareTo(y.Bytes);
+        public int Compare(Key x, Key y) =>
+            x.Head != y.Head ? (x.Head < y.Head ? -1 : 1) : x.Bytes.SequenceCompareTo(y.Bytes);
     }
 
     private struct Entry

@@ -7,7 +7,9 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
     /// <summary>The cursors that are at the current key.</summary>
     private readonly List<RecordCursor> _consumed = [.. sources];
 
-    /// <summary>The cursor with the lowest key among the others. Until that key is reached, they need no comparison.</summary>
+    /// <summary>
+    /// The cursor with the lowest key among the others. Until that key is reached, they need no comparison.
+    /// </summary>
     private RecordCursor? _runnerUp;
 
     private RecordCursor _current = null!;

@@ -4,8 +4,8 @@ using Cairn.Store.Rings;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// The pages of tables that one operation has read or needs. An operation that holds the store's lock only notes what is missing. It then
-/// releases the lock, reads all of that at once, and starts again. Not thread-safe.
+/// The pages of tables that one operation has read or needs. An operation that holds the store's lock only notes what
+/// is missing. It then releases the lock, reads all of that at once, and starts again. Not thread-safe.
 /// </summary>
 internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDisposable
 {
@@ -16,7 +16,9 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     /// <summary>Whether missing pages are read immediately instead.</summary>
     public bool IsBlocking { get; set; }
 
-    /// <summary>Whether to bypass the kernel's page cache, which otherwise is the second level of the index's cache.</summary>
+    /// <summary>
+    /// Whether to bypass the kernel's page cache, which otherwise is the second level of the index's cache.
+    /// </summary>
     public bool IsDirect { get; init; }
 
     public bool HasMissing { get; private set; }
@@ -33,7 +35,7 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     public bool TryGet(IndexTable table, int page, int readPages, out ReadOnlySpan<byte> payload)
     {
         payload = default;
-        for (PageRange range = Find(table.Id, page) ?? Add(table, page, readPages, IsDirect); range.IsRead;)
+        for (PageRange range = Find(table.Id, page) ?? Add(table, page, readPages, IsDirect); range.IsRead; )
         {
             range.IsUsed = true;
             ReadOnlySpan<byte> bytes = range.Bytes[((page - range.Page) * BlockFrame.PageBytes)..];
@@ -52,12 +54,14 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
             {
                 throw new StoreFailedException(
                     $"the index is corrupt: {range.Error?.Message ?? "checksum mismatch"} in {IndexTable.GetFileName(table.Id)} "
-                    + $"at offset {(long)page * BlockFrame.PageBytes}; rebuild this OSD from its peers",
-                    range.Error);
+                        + $"at offset {(long)page * BlockFrame.PageBytes}; rebuild this OSD from its peers",
+                    range.Error
+                );
             }
             else
             {
-                // The cached page may be bad while the disk is intact, and a read error may be that of a neighboring block.
+                // The cached page may be bad while the disk is intact, and a read error may be that of a neighboring
+                // block.
                 range.File.InvalidateCache((long)page * BlockFrame.PageBytes, BlockFrame.PageBytes);
                 range = Add(table, page, 1, isDirect: true);
             }
@@ -87,8 +91,11 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     public void ReadMissing(Action onRead)
     {
         PageRange[] missing = [.. _ranges.Where(static r => !r.IsRead)];
-        if (DiskRing.Current is not { } ring || ring.FreeReadSlots < missing.Length
-            || Array.Exists(missing, static r => r.IsDirect || r.Request.Locate() is null))
+        if (
+            DiskRing.Current is not { } ring
+            || ring.FreeReadSlots < missing.Length
+            || Array.Exists(missing, static r => r.IsDirect || r.Request.Locate() is null)
+        )
         {
             ThreadPool.UnsafeQueueUserWorkItem(
                 _ =>
@@ -96,7 +103,8 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
                     ReadMissing();
                     onRead();
                 },
-                null);
+                null
+            );
             return;
         }
 
@@ -141,7 +149,14 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     private PageRange Add(IndexTable table, int page, int pages, bool isDirect)
     {
         pages = Math.Min(pages, table.Pages - page);
-        PageRange range = new(files.Get(table.Id), table.Id, page, pages, buffers.Rent(pages * BlockFrame.PageBytes), isDirect);
+        PageRange range = new(
+            files.Get(table.Id),
+            table.Id,
+            page,
+            pages,
+            buffers.Rent(pages * BlockFrame.PageBytes),
+            isDirect
+        );
         Reads++;
         if (IsBlocking)
         {
@@ -161,7 +176,14 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         _ranges.RemoveAll(predicate);
     }
 
-    private sealed class PageRange(IBlockFile file, ulong table, int page, int pages, AlignedBuffer buffer, bool isDirect) : IRingWaiter
+    private sealed class PageRange(
+        IBlockFile file,
+        ulong table,
+        int page,
+        int pages,
+        AlignedBuffer buffer,
+        bool isDirect
+    ) : IRingWaiter
     {
         private Action? _onRead;
 
@@ -185,10 +207,14 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
 
         public bool IsUsed { get; set; }
 
-        /// <summary>Whether this reads exactly one block of several pages, directly, so that there is nothing left to try.</summary>
+        /// <summary>
+        /// Whether this reads exactly one block of several pages, directly, so that there is nothing left to try.
+        /// </summary>
         public bool IsLastAttempt { get; set; }
 
-        /// <summary>Why the read failed. That is harmless if a merge has deleted the table, which is then no longer used.</summary>
+        /// <summary>
+        /// Why the read failed. That is harmless if a merge has deleted the table, which is then no longer used.
+        /// </summary>
         public Exception? Error { get; private set; }
 
         public void Read()

@@ -12,12 +12,12 @@ internal abstract class RecordCursor : IDisposable
     /// <summary>Whether the record is a tombstone that is known to hide nothing.</summary>
     public virtual bool IsObsolete => false;
 
-    /// <summary>Whether it has stopped before its end, because a page is missing from its <see cref="PageSet"/>.</summary>
+    /// <summary>
+    /// Whether it has stopped before its end, because a page is missing from its <see cref="PageSet"/>.
+    /// </summary>
     public bool IsBlocked { get; protected set; }
 
     public abstract bool MoveNext();
 
-    public virtual void Dispose()
-    {
-    }
+    public virtual void Dispose() { }
 }

@@ -7,7 +7,8 @@ namespace Cairn.Store.Index;
 /// <param name="from">The lowest key.</param>
 /// <param name="to">A key at which the caller stops. Tables that start there are not read.</param>
 /// <param name="readaheadPages">The size of the reads after the first leaf.</param>
-internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, byte[] to, int readaheadPages) : RecordCursor
+internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, byte[] to, int readaheadPages)
+    : RecordCursor
 {
     private int _nextTable = run.Seek(from);
     private IndexTable? _table;
@@ -30,7 +31,7 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
 
     public override bool MoveNext()
     {
-        for (_at++; _at >= _count;)
+        for (_at++; _at >= _count; )
         {
             if (!(_nextPage < _table?.LeafPages ? TryLoadLeaf(readaheadPages, []) : TryEnterNextTable()))
             {
@@ -67,7 +68,11 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
     private bool TryLoadLeaf(int readPages, ReadOnlySpan<byte> start)
     {
         IsBlocked = !reader.Pages.TryGet(
-            _table!, _nextPage, Math.Min(readPages, _table!.LeafPages - _nextPage), out ReadOnlySpan<byte> payload);
+            _table!,
+            _nextPage,
+            Math.Min(readPages, _table!.LeafPages - _nextPage),
+            out ReadOnlySpan<byte> payload
+        );
         if (IsBlocked)
         {
             return false;

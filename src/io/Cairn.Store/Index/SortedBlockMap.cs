@@ -1,8 +1,9 @@
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// A sorted map stored in array blocks. It provides the ordering and range scans that FASTER's hash table lacks, with little memory
-/// overhead. An insert costs a binary search and moving half a block; appending at the end and removing from the front are nearly free.
+/// A sorted map stored in array blocks. It provides the ordering and range scans that FASTER's hash table lacks, with
+/// little memory overhead. An insert costs a binary search and moving half a block; appending at the end and removing
+/// from the front are nearly free.
 /// </summary>
 /// <typeparam name="TOrder">The comparer. It is a struct, so that comparisons need no interface call.</typeparam>
 internal sealed class SortedBlockMap<TKey, TValue, TOrder>
@@ -33,7 +34,9 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
     /// <summary>Adds the key or replaces its value.</summary>
     public void Set(TKey key, TValue value) => GetOrAddRef(key, out _) = value;
 
-    /// <summary>Returns a reference to the key's value, adding the key if needed. The reference is invalid once the map changes.</summary>
+    /// <summary>
+    /// Returns a reference to the key's value, adding the key if needed. The reference is invalid once the map changes.
+    /// </summary>
     public ref TValue GetOrAddRef(TKey key, out bool isNew)
     {
         if (_blocks.Count == 0)
@@ -53,8 +56,8 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         at = ~at;
         if (block.Count == MaxBlockEntries)
         {
-            // An insert at the end of the full last block means that keys arrive in order, so start a new block instead of halving this
-            // one.
+            // An insert at the end of the full last block means that keys arrive in order, so start a new block instead
+            // of halving this one.
             int keep = index == _blocks.Count - 1 && at == MaxBlockEntries ? MaxBlockEntries : MaxBlockEntries / 2;
             Block right = block.SplitAt(keep);
             _blocks.Insert(index + 1, right);
@@ -87,10 +90,15 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         return false;
     }
 
-    /// <summary>Removes the first key at or after <paramref name="from"/>, if it is before <paramref name="to"/>.</summary>
+    /// <summary>
+    /// Removes the first key at or after <paramref name="from"/>, if it is before <paramref name="to"/>.
+    /// </summary>
     public bool TryRemoveFirstInRange(TKey from, TKey to, out TValue value)
     {
-        if (TryFindLowerBoundIndex(from, out int index, out int at) && default(TOrder).Compare(_blocks[index].GetKey(at), to) < 0)
+        if (
+            TryFindLowerBoundIndex(from, out int index, out int at)
+            && default(TOrder).Compare(_blocks[index].GetKey(at), to) < 0
+        )
         {
             value = RemoveAt(index, at);
             return true;
@@ -108,7 +116,9 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         return found;
     }
 
-    /// <summary>Gets the first key of the last blocks that start before <paramref name="end"/>, unless there are fewer.</summary>
+    /// <summary>
+    /// Gets the first key of the last blocks that start before <paramref name="end"/>, unless there are fewer.
+    /// </summary>
     public bool TryGetBlockStart(TKey end, int blocks, out TKey first)
     {
         int index = _blocks.Count == 0 ? -1 : FindBlock(end);
@@ -117,7 +127,9 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         return index >= 0;
     }
 
-    /// <summary>Enumerates the entries starting at <paramref name="key"/>. The map must not change during the enumeration.</summary>
+    /// <summary>
+    /// Enumerates the entries starting at <paramref name="key"/>. The map must not change during the enumeration.
+    /// </summary>
     public IEnumerable<KeyValuePair<TKey, TValue>> EnumerateFrom(TKey key) =>
         TryFindLowerBoundIndex(key, out int index, out int at) ? EnumerateFrom(index, at) : [];
 
@@ -254,7 +266,12 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
 
         public Block SplitAt(int keep)
         {
-            var right = new Block { _keys = new TKey[_keys.Length], _values = new TValue[_keys.Length], Count = Count - keep };
+            var right = new Block
+            {
+                _keys = new TKey[_keys.Length],
+                _values = new TValue[_keys.Length],
+                Count = Count - keep,
+            };
             Array.Copy(_keys, _start + keep, right._keys, 0, right.Count);
             Array.Copy(_values, _start + keep, right._values, 0, right.Count);
             Array.Clear(_keys, _start + keep, right.Count);
@@ -263,7 +280,9 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
             return right;
         }
 
-        /// <summary>Moves the entries to the start of new arrays of this size, which may be the same as the current size.</summary>
+        /// <summary>
+        /// Moves the entries to the start of new arrays of this size, which may be the same as the current size.
+        /// </summary>
         private void Reallocate(int capacity)
         {
             TKey[] keys = new TKey[capacity];

@@ -27,7 +27,10 @@ internal sealed class TableFiles(IBlockStorage storage, ulong nextId) : IDisposa
         }
         catch (FileNotFoundException e)
         {
-            throw new StoreFailedException($"the index checkpoint refers to {IndexTable.GetFileName(table.Id)}, which is missing", e);
+            throw new StoreFailedException(
+                $"the index checkpoint refers to {IndexTable.GetFileName(table.Id)}, which is missing",
+                e
+            );
         }
     }
 
@@ -40,7 +43,9 @@ internal sealed class TableFiles(IBlockStorage storage, ulong nextId) : IDisposa
         }
     }
 
-    /// <summary>Deletes a table that no run lists. Reads that are still in flight return garbage or fail, but are never used.</summary>
+    /// <summary>
+    /// Deletes a table that no run lists. Reads that are still in flight return garbage or fail, but are never used.
+    /// </summary>
     public void Delete(ulong id)
     {
         lock (_lock)

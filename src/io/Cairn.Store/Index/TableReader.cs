@@ -3,8 +3,9 @@ using System.Buffers.Binary;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// Searches tables. Filters and inner nodes are cached. Leaves are not: a lookup wants one of their records, which is cached instead. A
-/// method that returns false may have been stopped by a page that is missing from the <see cref="PageSet"/>.
+/// Searches tables. Filters and inner nodes are cached. Leaves are not: a lookup wants one of their records, which is
+/// cached instead. A method that returns false may have been stopped by a page that is missing from the
+/// <see cref="PageSet"/>.
 /// </summary>
 /// <param name="cache">The cache, or null for a reader that runs without the store's lock.</param>
 internal readonly struct TableReader(PageSet pages, IndexCache? cache)
@@ -19,7 +20,12 @@ internal readonly struct TableReader(PageSet pages, IndexCache? cache)
 
     public bool TryCheckFilter(IndexTable table, uint hash, out bool mayContain)
     {
-        bool isRead = TryGetCached(table, table.LeafPages + BloomFilter.GetPage(hash, table.FilterPages), 1, out ReadOnlySpan<byte> filter);
+        bool isRead = TryGetCached(
+            table,
+            table.LeafPages + BloomFilter.GetPage(hash, table.FilterPages),
+            1,
+            out ReadOnlySpan<byte> filter
+        );
         mayContain = isRead && BloomFilter.MayContain(filter, hash);
         return isRead;
     }
@@ -27,7 +33,7 @@ internal readonly struct TableReader(PageSet pages, IndexCache? cache)
     /// <summary>Finds the only leaf that may contain the key.</summary>
     public bool TryFindLeaf(IndexTable table, ReadOnlySpan<byte> key, out int page, out int count)
     {
-        for ((page, count) = (table.RootPage, table.Pages - table.RootPage); page >= table.LeafPages;)
+        for ((page, count) = (table.RootPage, table.Pages - table.RootPage); page >= table.LeafPages; )
         {
             if (!TryGetCached(table, page, count, out ReadOnlySpan<byte> payload))
             {
@@ -37,23 +43,35 @@ internal readonly struct TableReader(PageSet pages, IndexCache? cache)
             var node = new IndexBlock(payload);
             int at = node.Seek(key, out bool isExact);
             node.Read(isExact ? at : Math.Max(at - 1, 0), out _, out ReadOnlySpan<byte> link);
-            (page, count) = (BinaryPrimitives.ReadUInt16LittleEndian(link), BinaryPrimitives.ReadUInt16LittleEndian(link[2..]));
+            (page, count) = (
+                BinaryPrimitives.ReadUInt16LittleEndian(link),
+                BinaryPrimitives.ReadUInt16LittleEndian(link[2..])
+            );
         }
 
         return true;
     }
 
-    /// <summary>Returns the lowest key of a leaf that is at most this many leaves before the end. The table must start before it.</summary>
+    /// <summary>
+    /// Returns the lowest key of a leaf that is at most this many leaves before the end. The table must start before
+    /// it.
+    /// </summary>
     public byte[] FindWindowStart(IndexTable table, ReadOnlySpan<byte> end, int leaves)
     {
         byte[] start = table.First;
-        for ((int page, int count) = (table.RootPage, table.Pages - table.RootPage);
-            page >= table.LeafPages && TryGetCached(table, page, count, out ReadOnlySpan<byte> payload);)
+        for (
+            (int page, int count) = (table.RootPage, table.Pages - table.RootPage);
+            page >= table.LeafPages && TryGetCached(table, page, count, out ReadOnlySpan<byte> payload);
+
+        )
         {
             var node = new IndexBlock(payload);
             int at = Math.Max(node.Seek(end, out _) - 1, 0);
             node.Read(at, out _, out ReadOnlySpan<byte> link);
-            (page, count) = (BinaryPrimitives.ReadUInt16LittleEndian(link), BinaryPrimitives.ReadUInt16LittleEndian(link[2..]));
+            (page, count) = (
+                BinaryPrimitives.ReadUInt16LittleEndian(link),
+                BinaryPrimitives.ReadUInt16LittleEndian(link[2..])
+            );
             node.Read(Math.Max(at - leaves + 1, 0), out ReadOnlySpan<byte> suffix, out _);
             start = [.. node.Prefix, .. suffix];
         }

@@ -12,7 +12,13 @@ namespace Cairn.Store.Layout;
 /// <param name="WalSequence">The sequence number of the first transaction in that file.</param>
 /// <param name="Runs">The runs, oldest first.</param>
 internal sealed record Manifest(
-    ulong Checkpoint, ulong Sequence, ulong WalFile, ulong WalSequence, ulong NextTable, IReadOnlyList<IndexRun> Runs)
+    ulong Checkpoint,
+    ulong Sequence,
+    ulong WalFile,
+    ulong WalSequence,
+    ulong NextTable,
+    IReadOnlyList<IndexRun> Runs
+)
 {
     public const string Name = "manifest";
     private const ulong Magic = 0x54534546494e414d; // "MANIFEST"

@@ -5,11 +5,12 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Layout;
 
 /// <summary>
-/// A small file that is replaced atomically by writing a temporary file and renaming it, so that after a crash it is either the old or the
-/// new version. It stores its content twice, so that a bit flip in one copy is recoverable.
+/// A small file that is replaced atomically by writing a temporary file and renaming it, so that after a crash it is
+/// either the old or the new version. It stores its content twice, so that a bit flip in one copy is recoverable.
 /// </summary>
 /// <remarks>
-/// Format of each copy: magic u64, format version u32, CRC-32C u32 of the remainder, length u32, content, padding to 4 KiB.
+/// Format of each copy: magic u64, format version u32, CRC-32C u32 of the remainder, length u32, content, padding to 4
+/// KiB.
 /// </remarks>
 internal static class MirroredFile
 {
@@ -73,16 +74,20 @@ internal static class MirroredFile
             }
         }
 
-        throw unsupportedVersion is null ? new StoreFailedException($"both copies of {name} are corrupt", readError)
+        throw unsupportedVersion is null
+            ? new StoreFailedException($"both copies of {name} are corrupt", readError)
             : CreateVersionException(name, unsupportedVersion.Value, version);
     }
 
     private static byte[]? TryParse(ReadOnlySpan<byte> copy, ulong magic, uint version, ref uint? unsupportedVersion)
     {
         int length = BinaryPrimitives.ReadInt32LittleEndian(copy[16..]);
-        if (BinaryPrimitives.ReadUInt64LittleEndian(copy) != magic
-            || length < 0 || length > copy.Length - HeaderBytes
-            || BinaryPrimitives.ReadUInt32LittleEndian(copy[12..]) != Crc32C.Compute(copy[16..]))
+        if (
+            BinaryPrimitives.ReadUInt64LittleEndian(copy) != magic
+            || length < 0
+            || length > copy.Length - HeaderBytes
+            || BinaryPrimitives.ReadUInt32LittleEndian(copy[12..]) != Crc32C.Compute(copy[16..])
+        )
         {
             return null;
         }
@@ -103,12 +108,14 @@ internal static class MirroredFile
         {
             return new StoreFormatException(
                 ErrorCode.UpgradeRequired,
-                $"{name} has format version {found}, which is newer than version {version} used by this release");
+                $"{name} has format version {found}, which is newer than version {version} used by this release"
+            );
         }
 
         return new StoreFormatException(
             ErrorCode.NotSupported,
             $"{name} has format version {found}, which predates Cairn 0.1; this release requires version {version}. "
-            + "The store was not modified. To retrieve its data, use the build that wrote it");
+                + "The store was not modified. To retrieve its data, use the build that wrote it"
+        );
     }
 }

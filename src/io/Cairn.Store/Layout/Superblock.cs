@@ -5,8 +5,16 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Layout;
 
 /// <summary>The immutable parameters set by mkfs: the store's identity and layout.</summary>
-/// <param name="Salt">A random value that is part of every WAL batch, so that another store's batch is never mistaken for ours.</param>
-internal sealed record Superblock(StoreIdentity Identity, ulong Salt, long CapacityBytes, int SegmentBytes, int WalFileBytes)
+/// <param name="Salt">
+/// A random value that is part of every WAL batch, so that another store's batch is never mistaken for ours.
+/// </param>
+internal sealed record Superblock(
+    StoreIdentity Identity,
+    ulong Salt,
+    long CapacityBytes,
+    int SegmentBytes,
+    int WalFileBytes
+)
 {
     public const string Name = "superblock";
     private const ulong Magic = 0x4b434f4c424e5243; // "CRNBLOCK"
@@ -33,8 +41,18 @@ internal sealed record Superblock(StoreIdentity Identity, ulong Salt, long Capac
         var reader = new ByteReader(MirroredFile.Read(storage, Name, Magic, FormatVersion));
         try
         {
-            var identity = new StoreIdentity(new Guid(reader.ReadBytes()), new Guid(reader.ReadBytes()), (int)reader.ReadVarInt());
-            return new Superblock(identity, reader.ReadUInt64(), reader.ReadVarInt(), (int)reader.ReadVarInt(), (int)reader.ReadVarInt());
+            var identity = new StoreIdentity(
+                new Guid(reader.ReadBytes()),
+                new Guid(reader.ReadBytes()),
+                (int)reader.ReadVarInt()
+            );
+            return new Superblock(
+                identity,
+                reader.ReadUInt64(),
+                reader.ReadVarInt(),
+                (int)reader.ReadVarInt(),
+                (int)reader.ReadVarInt()
+            );
         }
         catch (Exception e) when (e is MalformedDataException or ArgumentException)
         {

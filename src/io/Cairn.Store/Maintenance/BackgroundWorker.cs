@@ -50,9 +50,7 @@ internal sealed class BackgroundWorker(string name, Func<bool> step, Action onId
         {
             while (WaitForWakeup())
             {
-                while (!_isStopping && step())
-                {
-                }
+                while (!_isStopping && step()) { }
 
                 _isBusy = false;
                 onIdle();

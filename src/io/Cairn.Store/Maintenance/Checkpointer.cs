@@ -7,8 +7,8 @@ using Cairn.Store.Layout;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Persists the index as of one transaction, so that the WAL before it can be discarded. It freezes the changes, writes them as a sorted
-/// run, and then writes a manifest that lists the run and the position at which WAL replay starts.
+/// Persists the index as of one transaction, so that the WAL before it can be discarded. It freezes the changes, writes
+/// them as a sorted run, and then writes a manifest that lists the run and the position at which WAL replay starts.
 /// </summary>
 internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
 {
@@ -20,8 +20,8 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
     private long _lastYieldAt;
 
     /// <summary>
-    /// The sequence number at which replay from the last checkpoint starts. It immediately follows the checkpoint if no data was staged at
-    /// the time.
+    /// The sequence number at which replay from the last checkpoint starts. It immediately follows the checkpoint if no
+    /// data was staged at the time.
     /// </summary>
     private ulong _replayStart;
 
@@ -45,7 +45,14 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
         IndexRun[] written = WriteIndexRun();
         WaitUntilDurable(sequence);
         (ulong walFile, ulong walSequence) = engine.WalFileManager.FindReplayStart(replayStart);
-        engine.UpdateManifest(old => new Manifest(checkpoint, sequence, walFile, walSequence, old.NextTable, [.. old.Runs, .. written]));
+        engine.UpdateManifest(old => new Manifest(
+            checkpoint,
+            sequence,
+            walFile,
+            walSequence,
+            old.NextTable,
+            [.. old.Runs, .. written]
+        ));
         _replayStart = replayStart;
         MemTable frozen;
         lock (engine.StoreLock)
@@ -60,8 +67,8 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
     }
 
     /// <summary>
-    /// Finalizes the last checkpoint at a clean shutdown, so that the next startup needs no WAL. An empty staging table is not sufficient,
-    /// because the new locations of data destaged since the last checkpoint are only in memory.
+    /// Finalizes the last checkpoint at a clean shutdown, so that the next startup needs no WAL. An empty staging table
+    /// is not sufficient, because the new locations of data destaged since the last checkpoint are only in memory.
     /// </summary>
     public void TrimWalOnShutdown()
     {
@@ -96,8 +103,9 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
     }
 
     /// <summary>
-    /// Pauses briefly if clients are waiting for the lock. Otherwise the checkpoint would keep reacquiring it before they wake up, and
-    /// starve them until it finished. It pauses per time slice rather than per waiter, so it finishes under any write load.
+    /// Pauses briefly if clients are waiting for the lock. Otherwise the checkpoint would keep reacquiring it before
+    /// they wake up, and starve them until it finished. It pauses per time slice rather than per waiter, so it finishes
+    /// under any write load.
     /// </summary>
     private void YieldToClients()
     {
@@ -109,8 +117,8 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
     }
 
     /// <summary>
-    /// Waits until every transaction in the checkpoint is durable in the WAL. Otherwise a crash could preserve a transaction but lose an
-    /// earlier one.
+    /// Waits until every transaction in the checkpoint is durable in the WAL. Otherwise a crash could preserve a
+    /// transaction but lose an earlier one.
     /// </summary>
     private void WaitUntilDurable(ulong sequence)
     {

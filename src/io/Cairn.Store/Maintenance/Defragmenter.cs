@@ -7,8 +7,8 @@ using Cairn.Store.Reading;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Rewrites the parts of objects that small overwrites have scattered, so that they can be read sequentially again. It goes round the
-/// chunks while the disk is idle, for as long as <see cref="StoreCatalog.DefragmentationCredit"/> lasts.
+/// Rewrites the parts of objects that small overwrites have scattered, so that they can be read sequentially again. It
+/// goes round the chunks while the disk is idle, for as long as <see cref="StoreCatalog.DefragmentationCredit"/> lasts.
 /// </summary>
 internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
 {
@@ -47,9 +47,11 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         bool hasSpace = group is { } first ? Rewrite(first, ref cost) : mover.Flush();
         lock (engine.StoreLock)
         {
-            // Once a whole pass has seen no write, nothing is left to do. Credit must also not pile up in a store that is rarely idle.
+            // Once a whole pass has seen no write, nothing is left to do. Credit must also not pile up in a store that
+            // is rarely idle.
             long credit = Math.Min(engine.Catalog.DefragmentationCredit, 2 * engine.Catalog.DataBytes) - cost;
-            engine.Catalog.DefragmentationCredit = isAtEnd && _passSequence == engine.Sequence ? 0 : Math.Max(0, credit);
+            engine.Catalog.DefragmentationCredit =
+                isAtEnd && _passSequence == engine.Sequence ? 0 : Math.Max(0, credit);
         }
 
         return hasSpace && (HasWork || mover.Flush());
@@ -64,7 +66,8 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         {
             if (extent.IsStored)
             {
-                bool isNear = extent.Slot == previous.Slot
+                bool isNear =
+                    extent.Slot == previous.Slot
                     && (uint)(extent.Position + extent.Skip - previous.Position) < ExtentLayout.UnitBytes;
                 seeks += start + extent.Offset == previous.Offset && !isNear ? 1 : 0;
                 previous = (start + extent.End, extent.Slot, extent.Position + extent.Skip + extent.Length);
@@ -98,7 +101,10 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         });
         engine.IndexReader.Scan(scan);
         (bytesRead, isAtEnd) = (bytes, scan.IsAtEnd);
-        _next = isAtEnd ? default : seeks >= MinSeeks ? group with { Number = group.Number + GroupChunks } : group;
+        _next =
+            isAtEnd ? default
+            : seeks >= MinSeeks ? group with { Number = group.Number + GroupChunks }
+            : group;
         return seeks >= MinSeeks ? group : null;
     }
 
@@ -113,9 +119,11 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
             _disk.Read(pieces, _data, $"{first}");
             cost += pieces.Sum(static piece => piece.Extent.Length);
 
-            // The sources must stay pinned until they have been replaced, or a reused slot could make other data look like them.
-            return ranges.TrueForAll(r => mover.TryAdd(r.Id, [.. r.Extents], _data.AsSpan(r.At, r.Extents[^1].End - r.Extents[0].Offset)))
-                && mover.Flush();
+            // The sources must stay pinned until they have been replaced, or a reused slot could make other data look
+            // like them.
+            return ranges.TrueForAll(r =>
+                    mover.TryAdd(r.Id, [.. r.Extents], _data.AsSpan(r.At, r.Extents[^1].End - r.Extents[0].Offset))
+                ) && mover.Flush();
         }
         catch (ObjectCorruptException)
         {
@@ -134,12 +142,23 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
     private List<ExtentRead> PinExtents(ChunkId first, List<(ChunkId Id, List<Extent> Extents, int At)> ranges)
     {
         List<ExtentRead> pieces = [];
-        ChunkId[] ids = [.. Enumerable.Range(0, GroupChunks).Select(i => first with { Number = first.Number + (uint)i })];
+        ChunkId[] ids =
+        [
+            .. Enumerable.Range(0, GroupChunks).Select(i => first with { Number = first.Number + (uint)i }),
+        ];
         lock (engine.StoreLock)
         {
-            foreach (Chunk chunk in engine.IndexReader.Query(ids, all => Array.ConvertAll(all, engine.Catalog.FindChunk)).OfType<Chunk>())
+            foreach (
+                Chunk chunk in engine
+                    .IndexReader.Query(ids, all => Array.ConvertAll(all, engine.Catalog.FindChunk))
+                    .OfType<Chunk>()
+            )
             {
-                foreach (Extent extent in chunk.Extents.ToArray().Where(e => e.IsStored && engine.Segments[e.Slot].Pending.Count == 0))
+                foreach (
+                    Extent extent in chunk
+                        .Extents.ToArray()
+                        .Where(e => e.IsStored && engine.Segments[e.Slot].Pending.Count == 0)
+                )
                 {
                     int at = ((int)(chunk.Id.Number - first.Number) * ExtentLayout.ChunkBytes) + extent.Offset;
                     if (ranges.Count == 0 || ranges[^1].Id != chunk.Id || ranges[^1].Extents[^1].End != extent.Offset)
@@ -148,7 +167,9 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
                     }
 
                     ranges[^1].Extents.Add(extent);
-                    pieces.Add(new ExtentRead(engine.Segments[extent.Slot], engine.Segments.GetFile(extent.Slot), extent, at));
+                    pieces.Add(
+                        new ExtentRead(engine.Segments[extent.Slot], engine.Segments.GetFile(extent.Slot), extent, at)
+                    );
                     pieces[^1].Segment.Pins++;
                 }
             }

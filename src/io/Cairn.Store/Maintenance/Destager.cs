@@ -6,9 +6,9 @@ using Cairn.Store.Staging;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Destages small writes to a permanent location in a segment, oldest first, so that they are no longer needed in memory or in the WAL.
-/// Most stay in place, because their WAL file is a segment; the others are copied. Writes that are adjacent in an object are also copied,
-/// so that they can be read contiguously.
+/// Destages small writes to a permanent location in a segment, oldest first, so that they are no longer needed in
+/// memory or in the WAL. Most stay in place, because their WAL file is a segment; the others are copied. Writes that
+/// are adjacent in an object are also copied, so that they can be read contiguously.
 /// </summary>
 internal sealed class Destager(EngineContext engine) : IDisposable
 {
@@ -40,7 +40,8 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     public long BytesWritten => _mover.BytesWritten;
 
     /// <summary>
-    /// Destages the writes of all transactions up to <paramref name="sequence"/>, or until <paramref name="shouldStop"/> returns true.
+    /// Destages the writes of all transactions up to <paramref name="sequence"/>, or until
+    /// <paramref name="shouldStop"/> returns true.
     /// </summary>
     /// <param name="isUrgent">
     /// Whether other threads are waiting for destaging to finish. If so, it does not yield the store's lock to them.
@@ -97,7 +98,11 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     /// <returns>Whether there is more to collect and space for it.</returns>
     private bool CollectNextWrites(ulong sequence, ref StagedBlob? last)
     {
-        for (int bytes = 0; (last is null ? engine.Staging.Oldest : last.Newer) is { } blob && blob.Id.Sequence <= sequence; last = blob)
+        for (
+            int bytes = 0;
+            (last is null ? engine.Staging.Oldest : last.Newer) is { } blob && blob.Id.Sequence <= sequence;
+            last = blob
+        )
         {
             engine.Staging.DeferToDestager(blob); // Keep the blob in the list while other threads hold the lock.
             if (bytes >= BytesPerLock)
@@ -129,7 +134,8 @@ internal sealed class Destager(EngineContext engine) : IDisposable
 
     /// <summary>This may release the lock. Only the destager drops the writes that have been deferred to it.</summary>
     private Chunk? FindChunk(ChunkId id) =>
-        engine.Catalog.FindCached(id) ?? engine.IndexReader.Query((engine.Catalog, id), static s => s.Catalog.FindChunk(s.id));
+        engine.Catalog.FindCached(id)
+        ?? engine.IndexReader.Query((engine.Catalog, id), static s => s.Catalog.FindChunk(s.id));
 
     private bool CanFitChunk(Chunk chunk)
     {
@@ -143,17 +149,22 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     }
 
     /// <param name="required">The write that must be destaged, whether or not it is durable.</param>
-    /// <returns>The number of bytes that are no longer staged, or will not be once the mover has written them.</returns>
+    /// <returns>
+    /// The number of bytes that are no longer staged, or will not be once the mover has written them.
+    /// </returns>
     private int CollectChunk(Chunk chunk, StagedBlob required)
     {
         int bytes = 0;
         ReadOnlySpan<Extent> extents = chunk.Extents;
-        for (int at = 0; at < extents.Length;)
+        for (int at = 0; at < extents.Length; )
         {
             int from = at;
             _run.Clear();
-            while (at < extents.Length && (at == from || extents[at].Offset == extents[at - 1].End)
-                && GetDestageableBlob(extents[at], required) is { } blob)
+            while (
+                at < extents.Length
+                && (at == from || extents[at].Offset == extents[at - 1].End)
+                && GetDestageableBlob(extents[at], required) is { } blob
+            )
             {
                 _run.Add(blob);
                 at++;
@@ -182,9 +193,13 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         return bytes;
     }
 
-    /// <returns>Null if the extent cannot be destaged now. Data that is being committed gets its location from the WAL.</returns>
+    /// <returns>
+    /// Null if the extent cannot be destaged now. Data that is being committed gets its location from the WAL.
+    /// </returns>
     private StagedBlob? GetDestageableBlob(in Extent extent, StagedBlob required) =>
-        extent.IsStaged && engine.Staging.Get(extent.Write) is var blob && (!blob.IsLocationPending || ReferenceEquals(blob, required))
+        extent.IsStaged
+        && engine.Staging.Get(extent.Write) is var blob
+        && (!blob.IsLocationPending || ReferenceEquals(blob, required))
             ? blob
             : null;
 

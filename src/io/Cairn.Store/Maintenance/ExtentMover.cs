@@ -6,14 +6,15 @@ using Cairn.Store.Segments;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Relocates data. It collects ranges of chunks, writes their data, and then remaps the chunks to the new locations unless they have
-/// changed in the meantime. This is not logged in the WAL: after a crash the old locations apply again, and they are not reused before the
-/// next checkpoint.
+/// Relocates data. It collects ranges of chunks, writes their data, and then remaps the chunks to the new locations
+/// unless they have changed in the meantime. This is not logged in the WAL: after a crash the old locations apply
+/// again, and they are not reused before the next checkpoint.
 /// </summary>
 internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : IDisposable
 {
     /// <summary>
-    /// The maximum number of chunks remapped per acquisition of the lock. Each takes a few microseconds, during which writers wait.
+    /// The maximum number of chunks remapped per acquisition of the lock. Each takes a few microseconds, during which
+    /// writers wait.
     /// </summary>
     private const int RangesPerLock = 16;
 
@@ -27,12 +28,14 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
     private int _alignedBytes;
 
     /// <summary>
-    /// The number of bytes at the end of the buffer that are used by all other ranges. These are packed without padding; otherwise small
-    /// overwrites would fill the store long before its data reached the capacity.
+    /// The number of bytes at the end of the buffer that are used by all other ranges. These are packed without
+    /// padding; otherwise small overwrites would fill the store long before its data reached the capacity.
     /// </summary>
     private int _packedBytes;
 
-    /// <summary>The size limit of a batch: the space left in the open segment, so that none is wasted at its end.</summary>
+    /// <summary>
+    /// The size limit of a batch: the space left in the open segment, so that none is wasted at its end.
+    /// </summary>
     private int _batchLimit = Math.Min(BufferBytes, engine.Segments.SegmentBytes);
 
     public bool IsEmpty => _ranges.Count == 0;
@@ -123,14 +126,19 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             lock (engine.StoreLock)
             {
                 int count = Math.Min(RangesPerLock, moved.Length - first);
-                engine.IndexReader.Query(_ranges.GetRange(first, count), all => all.ConvertAll(r => engine.Catalog.FindChunk(r.Chunk)));
+                engine.IndexReader.Query(_ranges.GetRange(first, count), all =>
+                    all.ConvertAll(r => engine.Catalog.FindChunk(r.Chunk))
+                );
                 for (int i = first; i < first + count; i++)
                 {
                     MovedRange range = _ranges[i];
                     if (RemapExtents(range, moved[i]) && range.ShouldCache)
                     {
                         engine.Cache.AddWrittenExtent(
-                            moved[i], segment.Generation, _buffer.Span.Slice(GetBufferOffset(range), range.Length));
+                            moved[i],
+                            segment.Generation,
+                            _buffer.Span.Slice(GetBufferOffset(range), range.Length)
+                        );
                     }
                 }
 
@@ -175,7 +183,9 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
 
     /// <summary>Returns the range's offset in the compacted buffer.</summary>
     private int GetBufferOffset(MovedRange range) =>
-        range.BufferOffset < _alignedBytes ? range.BufferOffset : range.BufferOffset - (_buffer.Capacity - _packedBytes - _alignedBytes);
+        range.BufferOffset < _alignedBytes
+            ? range.BufferOffset
+            : range.BufferOffset - (_buffer.Capacity - _packedBytes - _alignedBytes);
 
     private (Segment Segment, int Position)? TryAllocate()
     {
@@ -200,7 +210,11 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
 
         _replacements.Clear();
         int replaced = 0;
-        for (int i = chunk.SeekExtent(range.Offset); i < chunk.Extents.Length && chunk.Extents[i].Offset < range.End; i++)
+        for (
+            int i = chunk.SeekExtent(range.Offset);
+            i < chunk.Extents.Length && chunk.Extents[i].Offset < range.End;
+            i++
+        )
         {
             Extent current = chunk.Extents[i];
             if (current.Offset >= range.Offset && current.End <= range.End && IsContainedInAny(current, range.Sources))

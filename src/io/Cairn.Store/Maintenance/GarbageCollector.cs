@@ -8,8 +8,8 @@ using Cairn.Store.Transactions;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Deletes what the <see cref="GarbageQueue"/> lists, in small steps. This is not logged in the WAL: a checkpoint has both the queue and
-/// what has been deleted, so after a crash the work simply continues from there.
+/// Deletes what the <see cref="GarbageQueue"/> lists, in small steps. This is not logged in the WAL: a checkpoint has
+/// both the queue and what has been deleted, so after a crash the work simply continues from there.
 /// </summary>
 internal sealed class GarbageCollector(EngineContext engine)
 {
@@ -63,7 +63,11 @@ internal sealed class GarbageCollector(EngineContext engine)
         {
             foreach (Garbage garbage in batch)
             {
-                foreach (bool step in garbage.Kind == GarbageKind.Objects ? DeleteObjects(garbage) : DeleteOmapRecords(garbage))
+                foreach (
+                    bool step in garbage.Kind == GarbageKind.Objects
+                        ? DeleteObjects(garbage)
+                        : DeleteOmapRecords(garbage)
+                )
                 {
                     yield return step;
                 }
@@ -98,8 +102,9 @@ internal sealed class GarbageCollector(EngineContext engine)
         StoreCatalog catalog = engine.Catalog;
         lock (engine.StoreLock)
         {
-            engine.IndexReader.Query(
-                batch, ids => ids.ConvertAll(id => catalog.Find(collection, id) is { } o ? catalog.FindChunk(o, 0) : null));
+            engine.IndexReader.Query(batch, ids =>
+                ids.ConvertAll(id => catalog.Find(collection, id) is { } o ? catalog.FindChunk(o, 0) : null)
+            );
         }
 
         foreach (ObjectId id in batch)
@@ -108,11 +113,11 @@ internal sealed class GarbageCollector(EngineContext engine)
             lock (engine.StoreLock)
             {
                 catalog.RemoveOnode(engine.IndexReader.Query(id, wanted =>
-                {
-                    Onode? onode = catalog.Find(collection, wanted);
-                    TransactionPrefetcher.PrefetchContent(catalog, onode);
-                    return onode;
-                })!);
+                    {
+                        Onode? onode = catalog.Find(collection, wanted);
+                        TransactionPrefetcher.PrefetchContent(catalog, onode);
+                        return onode;
+                    })!);
                 catalog.TrimCache();
             }
         }
@@ -123,11 +128,15 @@ internal sealed class GarbageCollector(EngineContext engine)
     {
         List<byte[]> keys = [];
         RecordKind kind = garbage.Kind == GarbageKind.Omap ? RecordKind.Omap : RecordKind.OmapHistory;
-        IndexScan scan = _key.Begin(kind).Number(garbage.Id).ToScan((key, _) =>
-        {
-            keys.Add(key.ToArray());
-            return keys.Count < BatchSize;
-        });
+        IndexScan scan = _key.Begin(kind)
+            .Number(garbage.Id)
+            .ToScan(
+                (key, _) =>
+                {
+                    keys.Add(key.ToArray());
+                    return keys.Count < BatchSize;
+                }
+            );
         (string Key, ulong Generation) previous = ("", 0);
         for (; !scan.IsAtEnd; scan.IsDone = false, keys.Clear())
         {
@@ -135,15 +144,20 @@ internal sealed class GarbageCollector(EngineContext engine)
             lock (engine.StoreLock)
             {
                 OmapSharing? sharing =
-                    kind == RecordKind.Omap ? null : engine.IndexReader.Query(garbage.Id, engine.Catalog.Omap.FindSharing);
-                keys.FindAll(key => sharing is null || !IsSeenByClone(sharing, key, ref previous)).ForEach(key => engine.Index.Delete(key));
+                    kind == RecordKind.Omap
+                        ? null
+                        : engine.IndexReader.Query(garbage.Id, engine.Catalog.Omap.FindSharing);
+                keys.FindAll(key => sharing is null || !IsSeenByClone(sharing, key, ref previous))
+                    .ForEach(key => engine.Index.Delete(key));
             }
 
             yield return true;
         }
     }
 
-    /// <summary>An old value is seen by the clones that are newer than the key's previous value, up to its own generation.</summary>
+    /// <summary>
+    /// An old value is seen by the clones that are newer than the key's previous value, up to its own generation.
+    /// </summary>
     private static bool IsSeenByClone(OmapSharing sharing, byte[] key, ref (string Key, ulong Generation) previous)
     {
         var fields = new RecordKeyReader(key);

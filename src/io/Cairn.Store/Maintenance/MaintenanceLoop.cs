@@ -7,12 +7,14 @@ using Cairn.Store.Transactions;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// The background thread for what writers soon depend on: destaging, checkpoints and new WAL files. Merging the index and reclaiming space
-/// take longer, so it leaves them to two other threads.
+/// The background thread for what writers soon depend on: destaging, checkpoints and new WAL files. Merging the index
+/// and reclaiming space take longer, so it leaves them to two other threads.
 /// </summary>
 internal sealed class MaintenanceLoop : IAsyncDisposable
 {
-    /// <summary>With up to this many commits in an idle period, writes to a store that may be full count as paused.</summary>
+    /// <summary>
+    /// With up to this many commits in an idle period, writes to a store that may be full count as paused.
+    /// </summary>
     private const ulong MaxCommitsWhileFull = 256;
 
     private readonly EngineContext _engine;
@@ -46,7 +48,8 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         _mergeWorker = new BackgroundWorker("store-merge", RunMergeStep, Wake, e => engine.Fail(e));
     }
 
-    public long BytesWritten => _destager.BytesWritten + _reclaimer.BytesWritten + _checkpointer.BytesWritten + _compactor.BytesWritten;
+    public long BytesWritten =>
+        _destager.BytesWritten + _reclaimer.BytesWritten + _checkpointer.BytesWritten + _compactor.BytesWritten;
 
     public bool IsSettled => !_reclaimer.HasWork && !_compactor.HasWork && !NeedsCheckpoint && AreWorkersIdle;
 
@@ -58,7 +61,9 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         new Thread(Run) { IsBackground = true, Name = "store-maintenance" }.Start();
     }
 
-    /// <summary>Wakes the loop if there is work to do. This must be cheap, since it is called after every commit.</summary>
+    /// <summary>
+    /// Wakes the loop if there is work to do. This must be cheap, since it is called after every commit.
+    /// </summary>
     public void WakeIfNeeded()
     {
         if (NeedsWork)
@@ -79,7 +84,9 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
-    /// <summary>Requests a checkpoint, and completes when it durably includes all transactions applied before the call.</summary>
+    /// <summary>
+    /// Requests a checkpoint, and completes when it durably includes all transactions applied before the call.
+    /// </summary>
     public Task CheckpointAsync()
     {
         var waiter = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -113,28 +120,46 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     }
 
     /// <summary>
-    /// Whether enough is staged, by size or by count, to start destaging. The count matters because onodes should still be cached when
-    /// their data is destaged; otherwise each is encoded twice.
+    /// Whether enough is staged, by size or by count, to start destaging. The count matters because onodes should still
+    /// be cached when their data is destaged; otherwise each is encoded twice.
     /// </summary>
     private bool NeedsDestaging => ExceedsStagingLimit(_engine.MaxStagedBytes / 2, _engine.Options.OnodeCacheSize / 2);
 
-    /// <summary>If the index is larger than its cache, replay reads the disk for most transactions, so it gets fewer of them.</summary>
-    private bool IsWalOverLimit => _commits.WalBytes > _engine.MaxWalBytes || _commits.DurableSequence > _engine.Manifest.Sequence
-        + (ulong)(_engine.Options.MaxWalTransactions / (_engine.Manifest.RunBytes > 4 * _engine.Options.IndexMemoryBytes ? 3 : 1));
-
-    /// <summary>Whether a checkpoint is needed to measure the index. Only a checkpoint shows how much it has grown or shrunk.</summary>
-    private bool NeedsIndexSizeUpdate => _engine.Space.IsIndexNearlyFull
-        && (_engine.Sequence - _engine.Manifest.Sequence >= 1024 || _engine.ChangeBytes > _engine.Manifest.RunBytes / 64 + (128 << 10));
+    /// <summary>
+    /// If the index is larger than its cache, replay reads the disk for most transactions, so it gets fewer of them.
+    /// </summary>
+    private bool IsWalOverLimit =>
+        _commits.WalBytes > _engine.MaxWalBytes
+        || _commits.DurableSequence
+            > _engine.Manifest.Sequence
+                + (ulong)(
+                    _engine.Options.MaxWalTransactions
+                    / (_engine.Manifest.RunBytes > 4 * _engine.Options.IndexMemoryBytes ? 3 : 1)
+                );
 
     /// <summary>
-    /// Whether a checkpoint would noticeably correct the usage, which includes staged writes along with the data that they overwrite, and
-    /// index records that have been deleted.
+    /// Whether a checkpoint is needed to measure the index. Only a checkpoint shows how much it has grown or shrunk.
+    /// </summary>
+    private bool NeedsIndexSizeUpdate =>
+        _engine.Space.IsIndexNearlyFull
+        && (
+            _engine.Sequence - _engine.Manifest.Sequence >= 1024
+            || _engine.ChangeBytes > _engine.Manifest.RunBytes / 64 + (128 << 10)
+        );
+
+    /// <summary>
+    /// Whether a checkpoint would noticeably correct the usage, which includes staged writes along with the data that
+    /// they overwrite, and index records that have been deleted.
     /// </summary>
     private bool MayOverstateUsage =>
-        _engine.Staging.Bytes > _engine.Space.TotalBytes / 256 || (_engine.Space.IsIndexLarge && _engine.ChangeBytes > 0);
+        _engine.Staging.Bytes > _engine.Space.TotalBytes / 256
+        || (_engine.Space.IsIndexLarge && _engine.ChangeBytes > 0);
 
     private bool NeedsCheckpoint =>
-        IsWalOverLimit || _engine.ChangeBytes > _engine.MaxChangeBytes || _engine.Segments.NeedsCheckpoint || NeedsIndexSizeUpdate;
+        IsWalOverLimit
+        || _engine.ChangeBytes > _engine.MaxChangeBytes
+        || _engine.Segments.NeedsCheckpoint
+        || NeedsIndexSizeUpdate;
 
     private bool AreWorkersIdle => _reclaimWorker.IsIdle && _mergeWorker.IsIdle;
 
@@ -169,8 +194,8 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits for work. While the disk is idle, it pre-zeroes segments for the WAL one at a time, pausing in between in case client I/O
-    /// resumes.
+    /// Waits for work. While the disk is idle, it pre-zeroes segments for the WAL one at a time, pausing in between in
+    /// case client I/O resumes.
     /// </summary>
     private void WaitForWork()
     {
@@ -193,19 +218,22 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
                 WakeReclaimerIfNeeded();
             }
 
-            wait = !isIdle
-                ? _engine.Options.IdleTimeout
-                : PrezeroSegment() ? _engine.Options.IdleTimeout / 10 : 10 * _engine.Options.IdleTimeout;
+            wait =
+                !isIdle ? _engine.Options.IdleTimeout
+                : PrezeroSegment() ? _engine.Options.IdleTimeout / 10
+                : 10 * _engine.Options.IdleTimeout;
             lock (_engine.StoreLock)
             {
-                // Writes normally detect that other processes have freed file system space. A full store receives no writes, so it must
-                // poll.
+                // Writes normally detect that other processes have freed file system space. A full store receives no
+                // writes, so it must poll.
                 _engine.Segments.RefreshAvailableSlots();
             }
         }
     }
 
-    /// <summary>Runs when writes pause. A store that only appears full gets no more writes, so nothing else would correct it.</summary>
+    /// <summary>
+    /// Runs when writes pause. A store that only appears full gets no more writes, so nothing else would correct it.
+    /// </summary>
     private void CorrectUsage()
     {
         if (MayOverstateUsage)
@@ -275,7 +303,8 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
             _mergeWorker.Wake();
         }
 
-        // A writer that waits for space gives up after a few rounds in which nothing more can be done. Busy workers wake this loop again.
+        // A writer that waits for space gives up after a few rounds in which nothing more can be done. Busy workers
+        // wake this loop again.
         lock (_engine.StoreLock)
         {
             _submitter!.MaintenanceRounds += AreWorkersIdle ? 1 : 0;
@@ -289,8 +318,10 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private void UpdateIndexSpaceWait()
     {
         bool wasWaiting = _engine.IsWaitingForIndexSpace;
-        _engine.IsWaitingForIndexSpace = _engine.Space.IsIndexOutOfSpace && (_compactor.HasWork || _reclaimer.ShouldClean);
-        _reclaimer.OnlyCleans = _engine.IsWaitingForIndexSpace || (_engine.Space.IsIndexNearlyFull && _compactor.HasWork);
+        _engine.IsWaitingForIndexSpace =
+            _engine.Space.IsIndexOutOfSpace && (_compactor.HasWork || _reclaimer.ShouldClean);
+        _reclaimer.OnlyCleans =
+            _engine.IsWaitingForIndexSpace || (_engine.Space.IsIndexNearlyFull && _compactor.HasWork);
         if (wasWaiting && !_engine.IsWaitingForIndexSpace)
         {
             _engine.NotifyWaiters();
@@ -321,7 +352,8 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     {
         try
         {
-            // A writer that is woken for nothing wakes this loop again, and the two would spin for as long as it has to wait.
+            // A writer that is woken for nothing wakes this loop again, and the two would spin for as long as it has to
+            // wait.
             if (!_engine.WalFileManager.IsNextReady)
             {
                 _engine.WalFileManager.PrepareNextFile();
@@ -336,18 +368,22 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
-    private bool ExceedsStagingLimit(long bytes, int count) => _engine.Staging.MemoryBytes > bytes || _engine.Staging.Count > count;
+    private bool ExceedsStagingLimit(long bytes, int count) =>
+        _engine.Staging.MemoryBytes > bytes || _engine.Staging.Count > count;
 
     private void DestageIfNeeded()
     {
         if (NeedsDestaging)
         {
-            // Destage only part of the data at a time, which delays commits less than destaging all of it. Writers may add data as fast as
-            // it is destaged, so stop when a checkpoint is needed.
+            // Destage only part of the data at a time, which delays commits less than destaging all of it. Writers may
+            // add data as fast as it is destaged, so stop when a checkpoint is needed.
             _destager.Run(
                 ulong.MaxValue,
-                () => NeedsCheckpoint || !ExceedsStagingLimit(_engine.MaxStagedBytes * 3 / 8, _engine.Options.OnodeCacheSize * 3 / 8),
-                isUrgent: false);
+                () =>
+                    NeedsCheckpoint
+                    || !ExceedsStagingLimit(_engine.MaxStagedBytes * 3 / 8, _engine.Options.OnodeCacheSize * 3 / 8),
+                isUrgent: false
+            );
         }
     }
 
@@ -369,20 +405,27 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
 
         // On a full device, three checkpoints of twice this size can be under way before writers are stopped.
         _engine.MaxChangeBytes = Math.Min(
-            _engine.Options.IndexMemoryBytes / 4, Math.Max(_engine.Space.IndexGrowthBytes / 16, _engine.Segments.SegmentBytes / 2));
+            _engine.Options.IndexMemoryBytes / 4,
+            Math.Max(_engine.Space.IndexGrowthBytes / 16, _engine.Segments.SegmentBytes / 2)
+        );
         _engine.NotifyWaiters();
     }
 
     /// <summary>
-    /// Creates the files of segments before they are needed. That may block on the file system's journal, which would stall writers.
+    /// Creates the files of segments before they are needed. That may block on the file system's journal, which would
+    /// stall writers.
     /// </summary>
-    private void PreallocateSegments() => TryPrepareFiles(_engine.Segments.AcquireForPreallocation, _engine.Segments.PreallocateFiles);
+    private void PreallocateSegments() =>
+        TryPrepareFiles(_engine.Segments.AcquireForPreallocation, _engine.Segments.PreallocateFiles);
 
     /// <summary>Pre-zeroes one more segment for the WAL.</summary>
     /// <returns>False if enough are ready, or if the WAL uses no segments.</returns>
-    private bool PrezeroSegment() => _engine.WalFileManager.SegmentsHeld > 0 && TryPrepareFiles(
-        () => _engine.Segments.AcquireForPrezeroing() is { } segment ? [segment] : [],
-        segments => Array.ConvertAll(segments, _engine.Segments.PrepareForWal));
+    private bool PrezeroSegment() =>
+        _engine.WalFileManager.SegmentsHeld > 0
+        && TryPrepareFiles(
+            () => _engine.Segments.AcquireForPrezeroing() is { } segment ? [segment] : [],
+            segments => Array.ConvertAll(segments, _engine.Segments.PrepareForWal)
+        );
 
     private bool TryPrepareFiles(Func<Segment[]> acquire, Func<Segment[], IBlockFile[]> prepare)
     {
@@ -419,7 +462,8 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     }
 
     private StoreFailedException CreateStoppedException() =>
-        _engine.Failed.IsCompleted ? new StoreFailedException(_engine.Failed.Result.Message, _engine.Failed.Result)
+        _engine.Failed.IsCompleted
+            ? new StoreFailedException(_engine.Failed.Result.Message, _engine.Failed.Result)
             : new StoreFailedException("the store is closed");
 
     private List<TaskCompletionSource> DrainWaiters()

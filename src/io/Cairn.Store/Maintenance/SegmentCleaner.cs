@@ -8,13 +8,15 @@ using Cairn.Store.Segments;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Empties the segments with the least live data, one at a time, beside the clients. It reads the segment sequentially, looks up the chunks
-/// that its owner records list, and moves what they still have there. The data is written in the order of the objects, and adjacent
-/// extents are joined.
+/// Empties the segments with the least live data, one at a time, beside the clients. It reads the segment sequentially,
+/// looks up the chunks that its owner records list, and moves what they still have there. The data is written in the
+/// order of the objects, and adjacent extents are joined.
 /// </summary>
 internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : IDisposable
 {
-    /// <summary>The lookups of a batch go to the disk together, and take a fraction of a millisecond under the lock.</summary>
+    /// <summary>
+    /// The lookups of a batch go to the disk together, and take a fraction of a millisecond under the lock.
+    /// </summary>
     private const int ChunksPerLock = 64;
 
     private const int OwnerRecordsPerLock = 16;
@@ -25,7 +27,9 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     /// <summary>Below this fraction of live data, reading only the live extents is cheaper.</summary>
     private const int SparseDivisor = 64;
 
-    /// <summary>One pass over the segment table selects this fraction of it, so that the cost for each victim is constant.</summary>
+    /// <summary>
+    /// One pass over the segment table selects this fraction of it, so that the cost for each victim is constant.
+    /// </summary>
     private const int CandidateDivisor = 256;
 
     private readonly DiskReader _disk = new(engine.Buffers);
@@ -80,8 +84,10 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         _content = null;
     }
 
-    private bool IsEligible(Segment segment) => segment is { State: SegmentState.Sealed, LiveBytes: > 0, Pending.Count: 0 }
-        && segment.LiveBytes <= engine.Segments.SegmentBytes * 9L / 10 && !_unreadable.Contains((segment.Slot, segment.Generation));
+    private bool IsEligible(Segment segment) =>
+        segment is { State: SegmentState.Sealed, LiveBytes: > 0, Pending.Count: 0 }
+        && segment.LiveBytes <= engine.Segments.SegmentBytes * 9L / 10
+        && !_unreadable.Contains((segment.Slot, segment.Generation));
 
     private Segment? PinVictim()
     {
@@ -102,8 +108,15 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
 
             // This reads the table without the lock. Slots are never removed from it, and the result is checked above.
             IReadOnlyList<Segment> all = engine.Segments.All;
-            Enumerable.Range(0, all.Count).Select(slot => all[slot]).OfType<Segment>().Where(IsEligible).OrderBy(static s => s.LiveBytes)
-                .Take((all.Count / CandidateDivisor) + 1).ToList().ForEach(_candidates.Enqueue);
+            Enumerable
+                .Range(0, all.Count)
+                .Select(slot => all[slot])
+                .OfType<Segment>()
+                .Where(IsEligible)
+                .OrderBy(static s => s.LiveBytes)
+                .Take((all.Count / CandidateDivisor) + 1)
+                .ToList()
+                .ForEach(_candidates.Enqueue);
         }
 
         return null;
@@ -136,8 +149,9 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         {
             lock (engine.StoreLock)
             {
-                hasMore = engine.IndexReader.Query(
-                    first, from => engine.Catalog.SegmentRecords.ReadOwners(victim, from, OwnerRecordsPerLock, owners));
+                hasMore = engine.IndexReader.Query(first, from =>
+                    engine.Catalog.SegmentRecords.ReadOwners(victim, from, OwnerRecordsPerLock, owners)
+                );
             }
         }
 
@@ -152,7 +166,11 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         lock (engine.StoreLock)
         {
             StoreCatalog catalog = engine.Catalog;
-            foreach (Chunk chunk in engine.IndexReader.Query(batch, ids => Array.ConvertAll(ids, catalog.FindChunk)).OfType<Chunk>())
+            foreach (
+                Chunk chunk in engine
+                    .IndexReader.Query(batch, ids => Array.ConvertAll(ids, catalog.FindChunk))
+                    .OfType<Chunk>()
+            )
             {
                 ReadOnlySpan<Extent> extents = chunk.Extents;
                 for (int i = 0; i < extents.Length; i++)
@@ -163,8 +181,12 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
                     }
 
                     adjacent.Add(extents[i]);
-                    if (i + 1 == extents.Length || !extents[i + 1].IsStored || extents[i + 1].Slot != victim.Slot
-                        || extents[i + 1].Offset != extents[i].End)
+                    if (
+                        i + 1 == extents.Length
+                        || !extents[i + 1].IsStored
+                        || extents[i + 1].Slot != victim.Slot
+                        || extents[i + 1].Offset != extents[i].End
+                    )
                     {
                         found.Add((chunk.Id, [.. adjacent]));
                         adjacent.Clear();
@@ -188,7 +210,15 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
             foreach (Extent extent in extents)
             {
                 ExtentRead piece = new(victim, victim.File!, extent, extent.Offset - extents[0].Offset);
-                if (!isRead || !DiskReader.TryVerifyAndCopy(piece, _content!.Span[extent.Position..], data, new ReadContext(victim)))
+                if (
+                    !isRead
+                    || !DiskReader.TryVerifyAndCopy(
+                        piece,
+                        _content!.Span[extent.Position..],
+                        data,
+                        new ReadContext(victim)
+                    )
+                )
                 {
                     _disk.Read([piece], data, $"{id}");
                 }
@@ -196,8 +226,8 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         }
         catch (ObjectCorruptException)
         {
-            // Leave the extent in place, so that reads report the object as corrupt and scrubs detect it. Moving it would recompute the
-            // checksum and make the corrupt data appear valid.
+            // Leave the extent in place, so that reads report the object as corrupt and scrubs detect it. Moving it
+            // would recompute the checksum and make the corrupt data appear valid.
             return Skip(victim);
         }
 
@@ -210,7 +240,9 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         return true;
     }
 
-    /// <summary>Lets writers use a share of the space that a step reclaims. The share falls as the cleaner falls further behind.</summary>
+    /// <summary>
+    /// Lets writers use a share of the space that a step reclaims. The share falls as the cleaner falls further behind.
+    /// </summary>
     private void Pace(long reclaimedBytes)
     {
         double lag = engine.Segments.CleanerLag;

@@ -6,7 +6,9 @@ namespace Cairn.Store.Maintenance;
 /// <summary>Schedules garbage collection, cleaning and defragmentation, which share one background thread.</summary>
 internal sealed class SpaceReclaimer : IDisposable
 {
-    /// <summary>Deleting garbage is cheaper than moving it, so it gets this many steps for each segment that is cleaned.</summary>
+    /// <summary>
+    /// Deleting garbage is cheaper than moving it, so it gets this many steps for each segment that is cleaned.
+    /// </summary>
     private const int GarbageStepsPerSegment = 64;
 
     private readonly EngineContext _engine;
@@ -31,21 +33,31 @@ internal sealed class SpaceReclaimer : IDisposable
     public long BytesWritten => _mover.BytesWritten;
 
     /// <summary>Whether a step would do anything. Its changes must fit into the next checkpoint.</summary>
-    public bool HasWork => !_engine.AreChangesAtLimit && (ShouldClean || (!OnlyCleans && (_garbage.HasWork || ShouldDefragment)));
+    public bool HasWork =>
+        !_engine.AreChangesAtLimit && (ShouldClean || (!OnlyCleans && (_garbage.HasWork || ShouldDefragment)));
 
-    /// <summary>Whether other work must wait, because its tombstones and new records would fill the store before they are merged.</summary>
+    /// <summary>
+    /// Whether other work must wait, because its tombstones and new records would fill the store before they are
+    /// merged.
+    /// </summary>
     public bool OnlyCleans { get; set; }
 
     /// <summary>Whether cleaning is needed and likely to reclaim space.</summary>
-    public bool ShouldClean => _engine.Segments.CleanerLag > 0
+    public bool ShouldClean =>
+        _engine.Segments.CleanerLag > 0
         && _engine.Segments.GarbageBytes - _engine.Segments.SegmentBytes > Volatile.Read(ref _unreclaimableBytes);
 
-    private bool ShouldDefragment => Volatile.Read(ref _idleSequence) == (long)_engine.Sequence && !_engine.WasReadFromDisk
-        && _defragmenter.HasWork && !_engine.Segments.HasNoSlotForWal;
+    private bool ShouldDefragment =>
+        Volatile.Read(ref _idleSequence) == (long)_engine.Sequence
+        && !_engine.WasReadFromDisk
+        && _defragmenter.HasWork
+        && !_engine.Segments.HasNoSlotForWal;
 
     public void OnDiskIdle(ulong sequence) => Volatile.Write(ref _idleSequence, (long)sequence);
 
-    /// <summary>Makes the cleaner try again, because a checkpoint has freed slots, or has turned WAL files into segments.</summary>
+    /// <summary>
+    /// Makes the cleaner try again, because a checkpoint has freed slots, or has turned WAL files into segments.
+    /// </summary>
     public void OnSlotsReleased() => Volatile.Write(ref _unreclaimableBytes, long.MinValue);
 
     /// <returns>False if there was nothing to do.</returns>
@@ -58,7 +70,11 @@ internal sealed class SpaceReclaimer : IDisposable
             return false;
         }
 
-        for (int i = 0; i < GarbageStepsPerSegment && !_engine.AreChangesAtLimit && !OnlyCleans && _garbage.RunStep(); i++)
+        for (
+            int i = 0;
+            i < GarbageStepsPerSegment && !_engine.AreChangesAtLimit && !OnlyCleans && _garbage.RunStep();
+            i++
+        )
         {
             _engine.CleanerPacer.Grant(null);
         }

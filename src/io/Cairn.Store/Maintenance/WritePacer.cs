@@ -3,8 +3,9 @@ using Cairn.Store.Engine;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Ties the rate of writers to the progress of background work that has fallen behind. They then wait often and briefly, instead of running
-/// at full speed into a limit that takes seconds to clear. The unit is bytes, and no clock is involved.
+/// Ties the rate of writers to the progress of background work that has fallen behind. They then wait often and
+/// briefly, instead of running at full speed into a limit that takes seconds to clear. The unit is bytes, and no clock
+/// is involved.
 /// </summary>
 internal sealed class WritePacer(StoreLock storeLock)
 {
@@ -17,13 +18,18 @@ internal sealed class WritePacer(StoreLock storeLock)
     /// <summary>Accounts for a write that has been admitted. The caller holds the store's lock.</summary>
     public void Charge(long bytes) => _credit -= _isActive ? bytes : 0;
 
-    /// <summary>Lets writers continue by this much, or without any limit if it is null. Unused credit does not add up to a burst.</summary>
+    /// <summary>
+    /// Lets writers continue by this much, or without any limit if it is null. Unused credit does not add up to a
+    /// burst.
+    /// </summary>
     public void Grant(long? bytes)
     {
         lock (storeLock)
         {
             bool wasBlocking = IsBlocking;
-            (_isActive, _credit) = bytes is { } granted ? (true, Math.Min(_credit + granted, 16 * granted)) : (false, 0);
+            (_isActive, _credit) = bytes is { } granted
+                ? (true, Math.Min(_credit + granted, 16 * granted))
+                : (false, 0);
             if (wasBlocking && !IsBlocking)
             {
                 Monitor.PulseAll(storeLock);

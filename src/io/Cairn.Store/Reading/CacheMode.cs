@@ -9,9 +9,13 @@ internal enum CacheMode
     /// <summary>Small pieces are looked up in the cache, and added to it.</summary>
     Random,
 
-    /// <summary>Like a random read, but data in the kernel's page cache is not copied: a socket sends it from there.</summary>
+    /// <summary>
+    /// Like a random read, but data in the kernel's page cache is not copied: a socket sends it from there.
+    /// </summary>
     RandomForSend,
 
-    /// <summary>Large pieces that were read ahead also come from the cache. The reader will not need them again.</summary>
+    /// <summary>
+    /// Large pieces that were read ahead also come from the cache. The reader will not need them again.
+    /// </summary>
     Sequential,
 }

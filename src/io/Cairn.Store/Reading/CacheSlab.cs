@@ -3,8 +3,8 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Reading;
 
 /// <summary>
-/// A slab of cache memory outside the managed heap. The GC neither counts nor retains it, so memory that the cache releases returns to the
-/// OS immediately. A slab is one huge page, so filling it costs a single page fault.
+/// A slab of cache memory outside the managed heap. The GC neither counts nor retains it, so memory that the cache
+/// releases returns to the OS immediately. A slab is one huge page, so filling it costs a single page fault.
 /// </summary>
 internal sealed unsafe class CacheSlab : IDisposable
 {

@@ -3,8 +3,8 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Reading;
 
 /// <summary>
-/// A cache of verified 4 KiB units, keyed by their location on disk, with an adjustable size limit and CLOCK eviction. Guarded by the
-/// store's lock.
+/// A cache of verified 4 KiB units, keyed by their location on disk, with an adjustable size limit and CLOCK eviction.
+/// Guarded by the store's lock.
 /// </summary>
 internal sealed class DataBlockCache(long maxBytes) : IDisposable
 {
@@ -33,7 +33,9 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
     /// <summary>The memory in use.</summary>
     public long Bytes => (long)_slabs.Count * CacheSlab.Bytes;
 
-    /// <summary>The cache grows up to this limit as units are added. Memory above it is freed by <see cref="ShrinkByOneSlab"/>.</summary>
+    /// <summary>
+    /// The cache grows up to this limit as units are added. Memory above it is freed by <see cref="ShrinkByOneSlab"/>.
+    /// </summary>
     public long MaxBytes
     {
         get => (long)_maxEntries * UnitBytes;
@@ -41,7 +43,8 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
     }
 
     /// <param name="markReferenced">
-    /// False for a sequential reader, which will not read the unit again. The unit is then evicted when the clock hand reaches it.
+    /// False for a sequential reader, which will not read the unit again. The unit is then evicted when the clock hand
+    /// reaches it.
     /// </param>
     public bool TryGet(DataBlockKey key, bool markReferenced, out ReadOnlySpan<byte> unit)
     {
@@ -74,19 +77,25 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
     }
 
     /// <summary>
-    /// Invalidates the units of an extent that is no longer referenced. A clone that still uses them reads them from disk again. Most units
-    /// of a large extent are not cached, so only the first are checked; the clock hand evicts the rest.
+    /// Invalidates the units of an extent that is no longer referenced. A clone that still uses them reads them from
+    /// disk again. Most units of a large extent are not cached, so only the first are checked; the clock hand evicts
+    /// the rest.
     /// </summary>
     public void Invalidate(in Extent extent, uint generation)
     {
-        int units = _entryByKey.Count == 0 ? 0 : Math.Min(ExtentLayout.GetChecksumUnitCount(extent.StoredLength), MaxUnitsInvalidated);
+        int units =
+            _entryByKey.Count == 0
+                ? 0
+                : Math.Min(ExtentLayout.GetChecksumUnitCount(extent.StoredLength), MaxUnitsInvalidated);
         for (int unit = 0; unit < units; unit++)
         {
             Invalidate(new DataBlockKey(extent.Slot, generation, extent.Position + unit * UnitBytes));
         }
     }
 
-    /// <summary>Caches a written extent in free entries, or in place of older written units that were never read.</summary>
+    /// <summary>
+    /// Caches a written extent in free entries, or in place of older written units that were never read.
+    /// </summary>
     public void AddWrittenExtent(in Extent extent, uint generation, ReadOnlySpan<byte> stored)
     {
         for (int at = 0; at < stored.Length; at += UnitBytes)
@@ -99,7 +108,9 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
         }
     }
 
-    /// <summary>If the cache is above its limit, returns one slab to the operating system and drops the units in it.</summary>
+    /// <summary>
+    /// If the cache is above its limit, returns one slab to the operating system and drops the units in it.
+    /// </summary>
     /// <returns>Whether the cache is still above its limit.</returns>
     public bool ShrinkByOneSlab()
     {

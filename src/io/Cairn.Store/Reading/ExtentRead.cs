@@ -9,8 +9,8 @@ namespace Cairn.Store.Reading;
 internal readonly record struct ExtentRead(Segment Segment, IBlockFile File, Extent Extent, int ResultOffset)
 {
     /// <summary>
-    /// Returns the checksums of the result's full blocks if the pieces cover the entire result and their units are block-aligned in it;
-    /// otherwise null.
+    /// Returns the checksums of the result's full blocks if the pieces cover the entire result and their units are
+    /// block-aligned in it; otherwise null.
     /// </summary>
     public static uint[]? GetChecksums(List<ExtentRead> pieces, int count)
     {
@@ -24,7 +24,9 @@ internal readonly record struct ExtentRead(Segment Segment, IBlockFile File, Ext
                 return null;
             }
 
-            extent.Checksums[..(extent.Length / ExtentLayout.UnitBytes)].CopyTo(checksums.AsSpan(done / ExtentLayout.UnitBytes));
+            extent
+                .Checksums[..(extent.Length / ExtentLayout.UnitBytes)]
+                .CopyTo(checksums.AsSpan(done / ExtentLayout.UnitBytes));
             done += extent.Length;
         }
 

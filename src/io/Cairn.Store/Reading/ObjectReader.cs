@@ -12,7 +12,9 @@ using Cairn.Store.Transactions;
 
 namespace Cairn.Store.Reading;
 
-/// <summary>Serves reads. Data in memory is copied under the store's lock, and the rest is read from the disk without the lock.</summary>
+/// <summary>
+/// Serves reads. Data in memory is copied under the store's lock, and the rest is read from the disk without the lock.
+/// </summary>
 internal sealed class ObjectReader
 {
     /// <summary>
@@ -21,16 +23,20 @@ internal sealed class ObjectReader
     /// </summary>
     private const int MaxCachedReadBytes = 64 << 10;
 
-    /// <summary>One in this many large reads is cached, so hot data is cached soon while a one-time scan costs little.</summary>
-    /// <remarks>Source: Qureshi et al., Adaptive Insertion Policies for High Performance Caching (2007), bimodal insertion.</remarks>
+    /// <summary>
+    /// One in this many large reads is cached, so hot data is cached soon while a one-time scan costs little.
+    /// </summary>
+    /// <remarks>
+    /// Source: Qureshi et al., Adaptive Insertion Policies for High Performance Caching (2007), bimodal insertion.
+    /// </remarks>
     private const int LargeReadCacheInterval = 4;
 
     /// <summary>Larger reads get no readahead, since they are already efficient.</summary>
     private const int MaxSequentialReadBytes = 256 << 10;
 
     /// <summary>
-    /// After this many consecutive misses, only one in <see cref="ProbeInterval"/> reads uses the page cache. Filling it costs a fifth of
-    /// the CPU time of a read, and data that is rarely read again would evict the index from it.
+    /// After this many consecutive misses, only one in <see cref="ProbeInterval"/> reads uses the page cache. Filling
+    /// it costs a fifth of the CPU time of a read, and data that is rarely read again would evict the index from it.
     /// </summary>
     private const int MissThreshold = 4;
 
@@ -43,7 +49,8 @@ internal sealed class ObjectReader
     private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>
-    /// The number of consecutive small reads that were not found in the page cache. It is only a hint, so races are harmless.
+    /// The number of consecutive small reads that were not found in the page cache. It is only a hint, so races are
+    /// harmless.
     /// </summary>
     private uint _consecutiveMisses;
     private bool _isStopping;
@@ -59,7 +66,13 @@ internal sealed class ObjectReader
     public LatencyMeter DiskLatency => _disk.Latency;
 
     public ValueTask<StoreBuffer?> ReadAsync(
-        PgId pg, ObjectId id, ulong offset, int length, CacheMode mode, CancellationToken cancellationToken)
+        PgId pg,
+        ObjectId id,
+        ulong offset,
+        int length,
+        CacheMode mode,
+        CancellationToken cancellationToken
+    )
     {
         ArgumentOutOfRangeException.ThrowIfNegative(length);
         cancellationToken.ThrowIfCancellationRequested();
@@ -89,8 +102,9 @@ internal sealed class ObjectReader
         mode = isForSend ? CacheMode.Random : mode;
         using (_engine.StoreLock.Enter())
         {
-            onode = _engine.IndexReader.Query(
-                (Reader: this, pg, id, offset, length), static s => s.Reader.Prefetch(s.pg, s.id, s.offset, s.length));
+            onode = _engine.IndexReader.Query((Reader: this, pg, id, offset, length), static s =>
+                s.Reader.Prefetch(s.pg, s.id, s.offset, s.length)
+            );
             if (onode is null)
             {
                 return new ValueTask<StoreBuffer?>((StoreBuffer?)null);
@@ -98,8 +112,10 @@ internal sealed class ObjectReader
 
             count = offset >= onode.Size ? 0 : (int)Math.Min((ulong)length, onode.Size - offset);
             (buffer, memory) = RentBuffer(count);
-            ReadaheadState? stream = mode == CacheMode.Bypass || count > MaxSequentialReadBytes ? null
-                : isRetry ? onode.Readahead : TrackSequentialRead(onode, offset, count);
+            ReadaheadState? stream =
+                mode == CacheMode.Bypass || count > MaxSequentialReadBytes ? null
+                : isRetry ? onode.Readahead
+                : TrackSequentialRead(onode, offset, count);
             mode = stream is not null ? CacheMode.Sequential : mode;
             fromDisk = CopyFromMemory(onode, offset, memory.Span[..count], mode);
             if (fromDisk is not null && !isRetry && stream?.IsInFlight(offset, offset + (ulong)count) == true)
@@ -128,8 +144,14 @@ internal sealed class ObjectReader
             return ServeSmallRead(buffer, memory, count, fromDisk, onode);
         }
 
-        return fromDisk is null
-            || (isForSend && count > MaxCachedReadBytes && onode.IsInPageCache && TryDeferRead(buffer, memory, count, fromDisk, onode))
+        return
+            fromDisk is null
+            || (
+                isForSend
+                && count > MaxCachedReadBytes
+                && onode.IsInPageCache
+                && TryDeferRead(buffer, memory, count, fromDisk, onode)
+            )
             ? new ValueTask<StoreBuffer?>(buffer)
             : new ValueTask<StoreBuffer?>(ReadOnThreadPool(buffer, memory, count, fromDisk, mode, onode));
     }
@@ -146,7 +168,10 @@ internal sealed class ObjectReader
         TransactionPrefetcher.PrefetchRead(_engine.Catalog, onode, offset, (ulong)length);
         if (offset == onode.LastReadEnd && length <= MaxSequentialReadBytes && _maxWindow >= ReadaheadState.MinWindow)
         {
-            (ulong from, ulong to) = (onode.Readahead ?? new ReadaheadState(_maxWindow)).GetDueRange(offset + (ulong)length, onode.Size);
+            (ulong from, ulong to) = (onode.Readahead ?? new ReadaheadState(_maxWindow)).GetDueRange(
+                offset + (ulong)length,
+                onode.Size
+            );
             TransactionPrefetcher.PrefetchRead(_engine.Catalog, onode, from, to - from);
         }
 
@@ -154,13 +179,20 @@ internal sealed class ObjectReader
     }
 
     /// <summary>
-    /// Serves a small read from the kernel's page cache, or else from the disk. It uses the caller's ring if there is one.
+    /// Serves a small read from the kernel's page cache, or else from the disk. It uses the caller's ring if there is
+    /// one.
     /// </summary>
     private ValueTask<StoreBuffer?> ServeSmallRead(
-        StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, Onode onode)
+        StoreBuffer buffer,
+        Memory<byte> memory,
+        int count,
+        List<ExtentRead> stored,
+        Onode onode
+    )
     {
         DiskRing? ring = DiskRing.Current;
-        bool usesPageCache = ring is null || _consecutiveMisses < MissThreshold || _consecutiveMisses % ProbeInterval == 0;
+        bool usesPageCache =
+            ring is null || _consecutiveMisses < MissThreshold || _consecutiveMisses % ProbeInterval == 0;
         if (usesPageCache && TryReadFromPageCache(buffer, memory.Span, count, stored, onode))
         {
             _consecutiveMisses = 0;
@@ -168,13 +200,30 @@ internal sealed class ObjectReader
         }
 
         _consecutiveMisses++;
-        return new ValueTask<StoreBuffer?>(ring is not null && RingRead.CanSubmit(ring, stored) && TryRegisterRingRead()
-            ? ReadViaRing(ring, buffer, memory, count, stored, onode, usesPageCache ? PageCacheMode.Fill : PageCacheMode.Bypass)
-            : ReadOnThreadPool(buffer, memory, count, stored, CacheMode.Random, onode));
+        return new ValueTask<StoreBuffer?>(
+            ring is not null && RingRead.CanSubmit(ring, stored) && TryRegisterRingRead()
+                ? ReadViaRing(
+                    ring,
+                    buffer,
+                    memory,
+                    count,
+                    stored,
+                    onode,
+                    usesPageCache ? PageCacheMode.Fill : PageCacheMode.Bypass
+                )
+                : ReadOnThreadPool(buffer, memory, count, stored, CacheMode.Random, onode)
+        );
     }
 
     private Task<StoreBuffer?> ReadViaRing(
-        DiskRing ring, StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, Onode onode, PageCacheMode pageCache)
+        DiskRing ring,
+        StoreBuffer buffer,
+        Memory<byte> memory,
+        int count,
+        List<ExtentRead> stored,
+        Onode onode,
+        PageCacheMode pageCache
+    )
     {
         var done = new TaskCompletionSource<StoreBuffer?>();
         new RingRead(_engine.Buffers, _disk, memory, new ReadContext(onode, pageCache, _cache), succeeded =>
@@ -187,8 +236,8 @@ internal sealed class ObjectReader
             }
             else
             {
-                ReadOnThreadPool(buffer, memory, count, stored, CacheMode.Random, onode).ContinueWith(
-                    done.SetFromTask, TaskScheduler.Default);
+                ReadOnThreadPool(buffer, memory, count, stored, CacheMode.Random, onode)
+                    .ContinueWith(done.SetFromTask, TaskScheduler.Default);
             }
 
             OnReadCompleted();
@@ -200,9 +249,13 @@ internal sealed class ObjectReader
     {
         if (Monitor.IsEntered(_engine.StoreLock))
         {
-            // The loop is polling its ring while it waits for space in the store. The reader's continuation must not run under the store's
-            // lock.
-            ThreadPool.UnsafeQueueUserWorkItem(static read => read.done.SetResult(read.buffer), (done, buffer), preferLocal: false);
+            // The loop is polling its ring while it waits for space in the store. The reader's continuation must not
+            // run under the store's lock.
+            ThreadPool.UnsafeQueueUserWorkItem(
+                static read => read.done.SetResult(read.buffer),
+                (done, buffer),
+                preferLocal: false
+            );
         }
         else
         {
@@ -232,17 +285,26 @@ internal sealed class ObjectReader
         (byte[] array, int start) = _engine.ReadBufferPool.Rent(count);
         return (
             new StoreBuffer(array, start, count, _engine.ReadBufferPool.Return),
-            array.AsMemory(start, array.Length - IBlockFile.BlockSize));
+            array.AsMemory(start, array.Length - IBlockFile.BlockSize)
+        );
     }
 
     private async ValueTask<StoreBuffer?> ReadAfterReadaheadAsync(
-        Task readahead, PgId pg, ObjectId id, ulong offset, int length, CacheMode mode)
+        Task readahead,
+        PgId pg,
+        ObjectId id,
+        ulong offset,
+        int length,
+        CacheMode mode
+    )
     {
         await readahead;
         return await Read(pg, id, offset, length, mode, isRetry: true);
     }
 
-    /// <returns>The sequential stream that the read belongs to, or null if it does not continue an earlier read.</returns>
+    /// <returns>
+    /// The sequential stream that the read belongs to, or null if it does not continue an earlier read.
+    /// </returns>
     private ReadaheadState? TrackSequentialRead(Onode onode, ulong offset, int count)
     {
         bool isSequential = offset == onode.LastReadEnd;
@@ -275,16 +337,20 @@ internal sealed class ObjectReader
     private List<ExtentRead>? FindUncachedExtents(Onode onode, ulong from, ulong to)
     {
         List<ExtentRead>? found = null;
-        for (ulong at = from; at < to;)
+        for (ulong at = from; at < to; )
         {
             int inChunk = (int)(at % ExtentLayout.ChunkBytes);
             int end = (int)Math.Min(ExtentLayout.ChunkBytes, (ulong)inChunk + to - at);
             Chunk? chunk = _engine.Catalog.ResolveChunk(onode, at, to);
-            for (int i = chunk?.SeekExtent(inChunk) ?? 0;
+            for (
+                int i = chunk?.SeekExtent(inChunk) ?? 0;
                 chunk is not null && i < chunk.Extents.Length && chunk.Extents[i].Offset < end;
-                i++)
+                i++
+            )
             {
-                Extent extent = chunk.Extents[i].Slice(Math.Max(chunk.Extents[i].Offset, inChunk), Math.Min(chunk.Extents[i].End, end));
+                Extent extent = chunk
+                    .Extents[i]
+                    .Slice(Math.Max(chunk.Extents[i].Offset, inChunk), Math.Min(chunk.Extents[i].End, end));
                 if (extent.IsStored && !IsInMemory(extent))
                 {
                     (found ??= []).Add(CreateDiskRead(extent, 0));
@@ -297,7 +363,9 @@ internal sealed class ObjectReader
         return found;
     }
 
-    /// <summary>Copies the data that is in memory, zero-fills holes, and returns the pieces that must be read from disk.</summary>
+    /// <summary>
+    /// Copies the data that is in memory, zero-fills holes, and returns the pieces that must be read from disk.
+    /// </summary>
     private List<ExtentRead>? CopyFromMemory(Onode onode, ulong offset, Span<byte> result, CacheMode mode)
     {
         List<ExtentRead>? fromDisk = null;
@@ -315,14 +383,26 @@ internal sealed class ObjectReader
         return fromDisk;
     }
 
-    private void CopyChunkFromMemory(Chunk? chunk, int from, Span<byte> result, int target, CacheMode mode, ref List<ExtentRead>? fromDisk)
+    private void CopyChunkFromMemory(
+        Chunk? chunk,
+        int from,
+        Span<byte> result,
+        int target,
+        CacheMode mode,
+        ref List<ExtentRead>? fromDisk
+    )
     {
         int at = from;
         int to = from + result.Length;
-        for (int i = chunk?.SeekExtent(from) ?? 0; chunk is not null && i < chunk.Extents.Length
-            && chunk.Extents[i].Offset < to; i++)
+        for (
+            int i = chunk?.SeekExtent(from) ?? 0;
+            chunk is not null && i < chunk.Extents.Length && chunk.Extents[i].Offset < to;
+            i++
+        )
         {
-            Extent extent = chunk.Extents[i].Slice(Math.Max(chunk.Extents[i].Offset, from), Math.Min(chunk.Extents[i].End, to));
+            Extent extent = chunk
+                .Extents[i]
+                .Slice(Math.Max(chunk.Extents[i].Offset, from), Math.Min(chunk.Extents[i].End, to));
             result[(at - from)..(extent.Offset - from)].Clear();
             at = extent.End;
             Span<byte> part = result.Slice(extent.Offset - from, extent.Length);
@@ -351,7 +431,8 @@ internal sealed class ObjectReader
             return true;
         }
 
-        return mode != CacheMode.Bypass && (extent.Length <= MaxCachedReadBytes || mode == CacheMode.Sequential)
+        return mode != CacheMode.Bypass
+            && (extent.Length <= MaxCachedReadBytes || mode == CacheMode.Sequential)
             && TryCopyFromCache(segment, extent, part, mode);
     }
 
@@ -361,8 +442,13 @@ internal sealed class ObjectReader
         int position = extent.Position;
         for (int done = 0; done < part.Length; position += ExtentLayout.UnitBytes)
         {
-            if (!_engine.Cache.TryGet(
-                new DataBlockKey(extent.Slot, segment.Generation, position), mode != CacheMode.Sequential, out ReadOnlySpan<byte> unit))
+            if (
+                !_engine.Cache.TryGet(
+                    new DataBlockKey(extent.Slot, segment.Generation, position),
+                    mode != CacheMode.Sequential,
+                    out ReadOnlySpan<byte> unit
+                )
+            )
             {
                 return false;
             }
@@ -399,7 +485,10 @@ internal sealed class ObjectReader
     {
         foreach (PendingAppend pending in segment.Pending)
         {
-            if (extent.Position >= pending.Position && extent.Position + extent.StoredLength <= pending.Position + pending.Length)
+            if (
+                extent.Position >= pending.Position
+                && extent.Position + extent.StoredLength <= pending.Position + pending.Length
+            )
             {
                 return pending;
             }
@@ -409,9 +498,16 @@ internal sealed class ObjectReader
     }
 
     /// <summary>
-    /// Completes the read synchronously if the data is in the kernel's page cache, which is faster than handing it to another thread.
+    /// Completes the read synchronously if the data is in the kernel's page cache, which is faster than handing it to
+    /// another thread.
     /// </summary>
-    private bool TryReadFromPageCache(StoreBuffer buffer, Span<byte> memory, int count, List<ExtentRead> stored, Onode onode)
+    private bool TryReadFromPageCache(
+        StoreBuffer buffer,
+        Span<byte> memory,
+        int count,
+        List<ExtentRead> stored,
+        Onode onode
+    )
     {
         try
         {
@@ -431,25 +527,40 @@ internal sealed class ObjectReader
     }
 
     /// <summary>
-    /// Leaves the data of a large read in the kernel's page cache. This saves the sender two copies, and it need not touch the bytes.
+    /// Leaves the data of a large read in the kernel's page cache. This saves the sender two copies, and it need not
+    /// touch the bytes.
     /// </summary>
     private bool TryDeferRead(StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, Onode onode)
     {
-        if (ExtentRead.GetChecksums(stored, count) is not { } checksums || count % ExtentLayout.UnitBytes != 0
-            || DiskReader.FindCachedRanges(stored, memory.Span) is not { } ranges)
+        if (
+            ExtentRead.GetChecksums(stored, count) is not { } checksums
+            || count % ExtentLayout.UnitBytes != 0
+            || DiskReader.FindCachedRanges(stored, memory.Span) is not { } ranges
+        )
         {
             return false;
         }
 
         buffer.SetDeferredData(
-            new DeferredRead(ranges, () => ReadFromDisk(stored, memory.Span, count, CacheMode.Random, onode), () => UnpinSegments(stored)),
-            checksums);
+            new DeferredRead(
+                ranges,
+                () => ReadFromDisk(stored, memory.Span, count, CacheMode.Random, onode),
+                () => UnpinSegments(stored)
+            ),
+            checksums
+        );
         return true;
     }
 
     // This is a separate method because its closure is an allocation, which reads from memory should not pay for.
     private Task<StoreBuffer?> ReadOnThreadPool(
-        StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, CacheMode mode, Onode onode)
+        StoreBuffer buffer,
+        Memory<byte> memory,
+        int count,
+        List<ExtentRead> stored,
+        CacheMode mode,
+        Onode onode
+    )
     {
         using (_engine.StoreLock.Enter())
         {
@@ -467,7 +578,13 @@ internal sealed class ObjectReader
     }
 
     private StoreBuffer? CompleteRead(
-        StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, CacheMode mode, Onode onode)
+        StoreBuffer buffer,
+        Memory<byte> memory,
+        int count,
+        List<ExtentRead> stored,
+        CacheMode mode,
+        Onode onode
+    )
     {
         try
         {
@@ -498,10 +615,12 @@ internal sealed class ObjectReader
     private void ReadFromDisk(List<ExtentRead> stored, Span<byte> memory, int count, CacheMode mode, Onode onode)
     {
         bool isLarge = count > MaxCachedReadBytes;
-        PageCacheMode pageCache = mode != CacheMode.Random ? PageCacheMode.Bypass
+        PageCacheMode pageCache =
+            mode != CacheMode.Random ? PageCacheMode.Bypass
             : !isLarge ? PageCacheMode.Fill
             : onode.IsInPageCache ? PageCacheMode.PreferCached
-            : Random.Shared.Next(LargeReadCacheInterval) == 0 ? PageCacheMode.Fill : PageCacheMode.Bypass;
+            : Random.Shared.Next(LargeReadCacheInterval) == 0 ? PageCacheMode.Fill
+            : PageCacheMode.Bypass;
         VerifiedUnitCallback? cache = mode == CacheMode.Bypass || isLarge ? null : _cache;
         if (pageCache != PageCacheMode.Bypass)
         {
@@ -514,7 +633,9 @@ internal sealed class ObjectReader
             {
                 // The cached page may be corrupt while the data on disk is intact.
                 onode.IsInPageCache = false;
-                stored.ForEach(static piece => piece.File.InvalidateCache(piece.Extent.Position, piece.Extent.StoredLength));
+                stored.ForEach(static piece =>
+                    piece.File.InvalidateCache(piece.Extent.Position, piece.Extent.StoredLength)
+                );
             }
         }
 

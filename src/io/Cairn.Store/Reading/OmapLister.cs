@@ -8,7 +8,9 @@ namespace Cairn.Store.Reading;
 /// <param name="generation">The clone's generation, or 0 for the current values.</param>
 internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation)
 {
-    /// <summary>A clone's entries are read in batches of at most this many, because many of them may not have existed yet.</summary>
+    /// <summary>
+    /// A clone's entries are read in batches of at most this many, because many of them may not have existed yet.
+    /// </summary>
     private const int MaxBatch = 1024;
 
     private const int MaxWindowLeaves = 16;
@@ -16,7 +18,8 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
     private readonly RecordKey _key = new();
 
     /// <summary>
-    /// Returns the first entries of a range. The index is only scanned forward, so a reverse listing reads it in windows.
+    /// Returns the first entries of a range. The index is only scanned forward, so a reverse listing reads it in
+    /// windows.
     /// </summary>
     public List<KeyValuePair<string, byte[]>> List(OmapRange range, int max)
     {
@@ -29,7 +32,8 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
         for (int leaves = 1; !range.IsEmpty && found.Count < max; leaves = Math.Min(2 * leaves, MaxWindowLeaves))
         {
             string start = FindWindowStart(RecordKind.Omap, range, leaves);
-            start = generation == 0 ? start : FindWindowStart(RecordKind.OmapHistory, range with { From = start }, leaves);
+            start =
+                generation == 0 ? start : FindWindowStart(RecordKind.OmapHistory, range with { From = start }, leaves);
             found.AddRange(Enumerable.Reverse(List(start, range.To, int.MaxValue)).Take(max - found.Count));
             range = range with { To = start };
         }
@@ -41,7 +45,8 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
     private string FindWindowStart(RecordKind kind, OmapRange range, int leaves)
     {
         // Without its terminator, the end is not above a separator that is read as the same text.
-        byte[] end = range.To is null ? _key.Begin(kind).Number(omap).ToPrefixEnd()
+        byte[] end = range.To is null
+            ? _key.Begin(kind).Number(omap).ToPrefixEnd()
             : _key.Begin(kind).Number(omap).Text(range.To).Bytes[..^1].ToArray();
         byte[] start = index.FindWindowStart(end, leaves);
         if (start.SequenceCompareTo(_key.Begin(kind).Number(omap).Text(range.From).Bytes) <= 0)
@@ -63,15 +68,20 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
         }
 
         List<KeyValuePair<string, byte[]>> found = [];
-        for (string? start = from; start is not null && found.Count < max;)
+        for (string? start = from; start is not null && found.Count < max; )
         {
             int batch = Math.Min(max - found.Count, MaxBatch);
             List<KeyValuePair<string, byte[]?>> old = Read(RecordKind.OmapHistory, start, to, batch);
             string? end = old.Count == batch ? old[^1].Key + '\0' : null;
             List<KeyValuePair<string, byte[]?>> current = Read(RecordKind.Omap, start, end ?? to, batch);
             end = current.Count == batch ? current[^1].Key + '\0' : end;
-            found.AddRange(old.Where(e => end is null || Utf8Order.Instance.Compare(e.Key, end) < 0).UnionBy(current, static e => e.Key)
-                .Where(static e => e.Value is not null).OrderBy(static e => e.Key, Utf8Order.Instance).Take(max - found.Count)!);
+            found.AddRange(
+                old.Where(e => end is null || Utf8Order.Instance.Compare(e.Key, end) < 0)
+                    .UnionBy(current, static e => e.Key)
+                    .Where(static e => e.Value is not null)
+                    .OrderBy(static e => e.Key, Utf8Order.Instance)
+                    .Take(max - found.Count)!
+            );
             start = end;
         }
 
@@ -82,19 +92,24 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
     private List<KeyValuePair<string, byte[]?>> Read(RecordKind kind, string from, string? to, int max)
     {
         List<KeyValuePair<string, byte[]?>> entries = [];
-        byte[] end = to is null ? _key.Begin(kind).Number(omap).ToPrefixEnd() : _key.Begin(kind).Number(omap).Text(to).ToArray();
+        byte[] end = to is null
+            ? _key.Begin(kind).Number(omap).ToPrefixEnd()
+            : _key.Begin(kind).Number(omap).Text(to).ToArray();
         index.Scan(new IndexScan(_key.Begin(kind).Number(omap).Text(from).ToArray(), end, (key, value) =>
-        {
-            var fields = new RecordKeyReader(key);
-            fields.ReadNumber();
-            string name = fields.ReadText();
-            if (kind == RecordKind.Omap || (fields.ReadNumber() >= generation && (entries.Count == 0 || entries[^1].Key != name)))
             {
-                entries.Add(new(name, value.SequenceEqual(OmapTable.Absent) ? null : RecordWriter.Unwrap(value)));
-            }
+                var fields = new RecordKeyReader(key);
+                fields.ReadNumber();
+                string name = fields.ReadText();
+                if (
+                    kind == RecordKind.Omap
+                    || (fields.ReadNumber() >= generation && (entries.Count == 0 || entries[^1].Key != name))
+                )
+                {
+                    entries.Add(new(name, value.SequenceEqual(OmapTable.Absent) ? null : RecordWriter.Unwrap(value)));
+                }
 
-            return entries.Count < max;
-        }));
+                return entries.Count < max;
+            }));
         return entries;
     }
 }

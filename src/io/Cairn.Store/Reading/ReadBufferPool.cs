@@ -7,9 +7,9 @@ using Cairn.Store.Devices;
 namespace Cairn.Store.Reading;
 
 /// <summary>
-/// A pool of arrays for large reads, in power-of-two sizes. They are pinned and used from a block boundary, so the disk fills them without
-/// an intermediate copy. Idle arrays are released while the total exceeds the limit; the shared pool would keep dozens of each size.
-/// Thread-safe.
+/// A pool of arrays for large reads, in power-of-two sizes. They are pinned and used from a block boundary, so the disk
+/// fills them without an intermediate copy. Idle arrays are released while the total exceeds the limit; the shared pool
+/// would keep dozens of each size. Thread-safe.
 /// </summary>
 internal sealed class ReadBufferPool(long maxBytes) : IReadBufferPool
 {

@@ -1,11 +1,13 @@
 namespace Cairn.Store.Reading;
 
 /// <summary>
-/// The readahead state of an object that is being read sequentially. The window starts small and doubles, so a false positive costs little.
-/// The next window is requested when half of the previous one remains. Guarded by the store's lock.
+/// The readahead state of an object that is being read sequentially. The window starts small and doubles, so a false
+/// positive costs little. The next window is requested when half of the previous one remains. Guarded by the store's
+/// lock.
 /// </summary>
 /// <remarks>
-/// Source: Linux, on-demand readahead (<c>mm/readahead.c</c>). The window doubles, and the next one is read before it is used up.
+/// Source: Linux, on-demand readahead (<c>mm/readahead.c</c>). The window doubles, and the next one is read before it
+/// is used up.
 /// </remarks>
 internal sealed class ReadaheadState(int maxWindow)
 {
@@ -21,7 +23,9 @@ internal sealed class ReadaheadState(int maxWindow)
     /// <summary>Whether the range is already being read ahead. Reading it again would only be slower.</summary>
     public bool IsInFlight(ulong from, ulong to) => !Pending.IsCompleted && from < _to && to > _from;
 
-    /// <summary>Returns the range to read ahead once the reader has reached <paramref name="readEnd"/>, which may be empty.</summary>
+    /// <summary>
+    /// Returns the range to read ahead once the reader has reached <paramref name="readEnd"/>, which may be empty.
+    /// </summary>
     public (ulong From, ulong To) GetDueRange(ulong readEnd, ulong size)
     {
         ulong from = Math.Max(_to, readEnd);

@@ -17,11 +17,16 @@ internal sealed class RingRead
     private volatile bool _hasFailed;
 
     /// <param name="onCompleted">
-    /// Called with whether the result is complete and verified. If not, the caller retries on the normal read path, which diagnoses the
-    /// error.
+    /// Called with whether the result is complete and verified. If not, the caller retries on the normal read path,
+    /// which diagnoses the error.
     /// </param>
-    public RingRead(AlignedBufferPool buffers, DiskReader disk, Memory<byte> result, in ReadContext context, Action<bool> onCompleted) =>
-        (_buffers, _disk, _result, _context, _onCompleted) = (buffers, disk, result, context, onCompleted);
+    public RingRead(
+        AlignedBufferPool buffers,
+        DiskReader disk,
+        Memory<byte> result,
+        in ReadContext context,
+        Action<bool> onCompleted
+    ) => (_buffers, _disk, _result, _context, _onCompleted) = (buffers, disk, result, context, onCompleted);
 
     /// <summary>Whether the ring can accept all of these pieces.</summary>
     public static bool CanSubmit(DiskRing ring, List<ExtentRead> pieces) =>
@@ -37,8 +42,11 @@ internal sealed class RingRead
             try
             {
                 ring.Read(
-                    FindLocation(piece)!.Value, buffer.AsIoBuffer(length), new ExtentReadWaiter(this, piece, buffer),
-                    usesPageCache: _context.PageCache == PageCacheMode.Fill);
+                    FindLocation(piece)!.Value,
+                    buffer.AsIoBuffer(length),
+                    new ExtentReadWaiter(this, piece, buffer),
+                    usesPageCache: _context.PageCache == PageCacheMode.Fill
+                );
             }
             catch (Exception e) when (e is IOException or ObjectDisposedException)
             {
@@ -62,8 +70,15 @@ internal sealed class RingRead
     private void OnExtentReadCompleted(ExtentRead piece, AlignedBuffer buffer, int result)
     {
         (long from, int length) = GetBlockRange(piece);
-        if (result != length
-            || !DiskReader.TryVerifyAndCopy(piece, buffer.Span[(int)(piece.Extent.Position - from)..], _result.Span, _context))
+        if (
+            result != length
+            || !DiskReader.TryVerifyAndCopy(
+                piece,
+                buffer.Span[(int)(piece.Extent.Position - from)..],
+                _result.Span,
+                _context
+            )
+        )
         {
             _hasFailed = true;
         }

@@ -6,7 +6,8 @@ using Cairn.Store.Engine;
 namespace Cairn.Store.Reading;
 
 /// <summary>
-/// The read-only operations of a store. They work on a running store, and on an engine that was loaded only for inspection.
+/// The read-only operations of a store. They work on a running store, and on an engine that was loaded only for
+/// inspection.
 /// </summary>
 internal sealed class StoreView(EngineContext engine)
 {
@@ -15,8 +16,13 @@ internal sealed class StoreView(EngineContext engine)
     public LatencyMeter DiskLatency => _reader.DiskLatency;
 
     public ValueTask<StoreBuffer?> ReadAsync(
-        PgId pg, ObjectId id, ulong offset, int length, CacheMode mode, CancellationToken cancellationToken) =>
-        _reader.ReadAsync(pg, id, offset, length, mode, cancellationToken);
+        PgId pg,
+        ObjectId id,
+        ulong offset,
+        int length,
+        CacheMode mode,
+        CancellationToken cancellationToken
+    ) => _reader.ReadAsync(pg, id, offset, length, mode, cancellationToken);
 
     public bool CollectionExists(PgId pg) => Query(pg, static _ => true, false);
 
@@ -33,8 +39,9 @@ internal sealed class StoreView(EngineContext engine)
         // Every operation calls this, so it is inlined by hand: the shared helper would allocate closures.
         using (engine.StoreLock.Enter())
         {
-            Onode? onode = engine.IndexReader.Query(
-                (engine.Catalog, pg, id), static s => s.Catalog.Find(s.pg) is { } collection ? s.Catalog.Find(collection, s.id) : null);
+            Onode? onode = engine.IndexReader.Query((engine.Catalog, pg, id), static s =>
+                s.Catalog.Find(s.pg) is { } collection ? s.Catalog.Find(collection, s.id) : null
+            );
             stat = onode?.Stat ?? default;
             engine.Catalog.TrimCache();
             return onode is not null;
@@ -64,13 +71,16 @@ internal sealed class StoreView(EngineContext engine)
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id) =>
         Query(pg, id, static onode => (IReadOnlyList<KeyValuePair<string, byte[]>>)[.. onode.Xattrs], []);
 
-    public byte[]? GetOmap(PgId pg, ObjectId id, string key) => id.Snapshot == ObjectId.Head
-        ? Query(pg, id, onode => engine.Catalog.Omap.GetCurrent(onode, key), null)
-        : ListOmap(pg, id, new OmapRange(key, key + '\0'), max: 1) is [var entry] ? entry.Value : null;
+    public byte[]? GetOmap(PgId pg, ObjectId id, string key) =>
+        id.Snapshot == ObjectId.Head ? Query(pg, id, onode => engine.Catalog.Omap.GetCurrent(onode, key), null)
+        : ListOmap(pg, id, new OmapRange(key, key + '\0'), max: 1) is [var entry] ? entry.Value
+        : null;
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max) =>
-        Query(pg, id, static onode => (onode.OmapId, onode.OmapGeneration), default) is ( > 0 and var omap, var generation)
-        && max > 0 && !range.IsEmpty
+        Query(pg, id, static onode => (onode.OmapId, onode.OmapGeneration), default)
+            is (> 0 and var omap, var generation)
+        && max > 0
+        && !range.IsEmpty
             ? new OmapLister(engine.IndexReader, omap, generation).List(range, max)
             : [];
 
@@ -80,7 +90,8 @@ internal sealed class StoreView(EngineContext engine)
     public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped) =>
         CreateLister(pg).ListByNamespace(after, max, isSkipped);
 
-    public byte[]? GetMeta(PgId pg, string key) => Query(pg, collection => engine.Catalog.Collections.GetMeta(collection, key), null);
+    public byte[]? GetMeta(PgId pg, string key) =>
+        Query(pg, collection => engine.Catalog.Collections.GetMeta(collection, key), null);
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> ListMeta(PgId pg, string from, string to) =>
         Query(pg, collection => engine.Catalog.Collections.ListMeta(collection, from, to), []);
@@ -92,19 +103,29 @@ internal sealed class StoreView(EngineContext engine)
     public Task StopAsync() => _reader.StopAsync();
 
     private KeyspaceLister CreateLister(PgId pg) =>
-        new(engine.Catalog, engine.IndexReader.Scan, pg.Pool, Query(pg, static collection => collection.Keyspaces.List(), []));
+        new(
+            engine.Catalog,
+            engine.IndexReader.Scan,
+            pg.Pool,
+            Query(pg, static collection => collection.Keyspaces.List(), [])
+        );
 
     private T Query<T>(PgId pg, Func<Collection, T> query, T defaultValue)
     {
         using (engine.StoreLock.Enter())
         {
-            T result = engine.IndexReader.Query(
-                (engine.Catalog, pg, query, defaultValue), static s => s.Catalog.Find(s.pg) is { } found ? s.query(found) : s.defaultValue);
+            T result = engine.IndexReader.Query((engine.Catalog, pg, query, defaultValue), static s =>
+                s.Catalog.Find(s.pg) is { } found ? s.query(found) : s.defaultValue
+            );
             engine.Catalog.TrimCache();
             return result;
         }
     }
 
     private T Query<T>(PgId pg, ObjectId id, Func<Onode, T> query, T defaultValue) =>
-        Query(pg, collection => engine.Catalog.Find(collection, id) is { } onode ? query(onode) : defaultValue, defaultValue);
+        Query(
+            pg,
+            collection => engine.Catalog.Find(collection, id) is { } onode ? query(onode) : defaultValue,
+            defaultValue
+        );
 }

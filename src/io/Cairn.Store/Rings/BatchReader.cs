@@ -11,11 +11,14 @@ internal readonly record struct BlockRead(IBlockFile File, long Offset, IoBuffer
 }
 
 /// <summary>
-/// Sends many reads to the disk together and waits for them, on any thread. One at a time, an SSD delivers a tenth of its rate.
+/// Sends many reads to the disk together and waits for them, on any thread. One at a time, an SSD delivers a tenth of
+/// its rate.
 /// </summary>
 internal static unsafe class BatchReader
 {
-    /// <returns>For each read, whether it is complete. The caller performs the others itself, which also diagnoses any error.</returns>
+    /// <returns>
+    /// For each read, whether it is complete. The caller performs the others itself, which also diagnoses any error.
+    /// </returns>
     public static bool[] TryRead(ReadOnlySpan<BlockRead> reads, bool usesPageCache)
     {
         bool[] isRead = new bool[reads.Length];
@@ -23,15 +26,24 @@ internal static unsafe class BatchReader
         List<SafeFileHandle> held = [];
         for (int i = 0; i < reads.Length; i++)
         {
-            if (reads[i].Locate() is { File: PosixBlockFile file } location && (ring ??= IoUringPool.Rent()) is not null
-                && TryHold(file, usesPageCache) is { } handle)
+            if (
+                reads[i].Locate() is { File: PosixBlockFile file } location
+                && (ring ??= IoUringPool.Rent()) is not null
+                && TryHold(file, usesPageCache) is { } handle
+            )
             {
                 held.Add(handle);
-                ring!.Prepare(new IoUring.SubmissionEntry
-                {
-                    Operation = IoUring.Read, File = (int)handle.DangerousGetHandle(), Offset = location.Offset,
-                    Address = reads[i].Buffer.Start, Length = reads[i].Buffer.Length, Tag = i,
-                });
+                ring!.Prepare(
+                    new IoUring.SubmissionEntry
+                    {
+                        Operation = IoUring.Read,
+                        File = (int)handle.DangerousGetHandle(),
+                        Offset = location.Offset,
+                        Address = reads[i].Buffer.Start,
+                        Length = reads[i].Buffer.Length,
+                        Tag = i,
+                    }
+                );
             }
 
             if (held.Count == IoUringPool.Entries || (held.Count > 0 && i == reads.Length - 1))

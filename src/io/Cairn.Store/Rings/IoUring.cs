@@ -4,7 +4,9 @@ using Cairn.Linux;
 namespace Cairn.Store.Rings;
 
 /// <summary>The submission and completion queues that the process shares with the kernel. Not thread-safe.</summary>
-/// <remarks>Source: io_uring(7), io_uring_setup(2) and io_uring_enter(2). The numbers are the same on x86-64 and ARM64.</remarks>
+/// <remarks>
+/// Source: io_uring(7), io_uring_setup(2) and io_uring_enter(2). The numbers are the same on x86-64 and ARM64.
+/// </remarks>
 internal sealed unsafe class IoUring : IDisposable
 {
     public const byte VectoredWrite = 2;
@@ -19,10 +21,14 @@ internal sealed unsafe class IoUring : IDisposable
     private const int TryAgain = 11;
     private const int Busy = 16;
 
-    /// <summary>IORING_SETUP_COOP_TASKRUN (Linux 5.19 and later): a running thread is not interrupted for a completion.</summary>
+    /// <summary>
+    /// IORING_SETUP_COOP_TASKRUN (Linux 5.19 and later): a running thread is not interrupted for a completion.
+    /// </summary>
     private const uint Cooperative = 1 << 8;
 
-    /// <summary>A single mapping for both queues, no dropped completions, and the native workers of Linux 5.12.</summary>
+    /// <summary>
+    /// A single mapping for both queues, no dropped completions, and the native workers of Linux 5.12.
+    /// </summary>
     private const uint RequiredFeatures = (1 << 0) | (1 << 1) | (1 << 9);
 
     private const long EntriesOffset = 0x10000000;
@@ -49,10 +55,15 @@ internal sealed unsafe class IoUring : IDisposable
     public bool HasPrepared => _prepared != Volatile.Read(ref GetRingField(_layout.SubmissionHead));
 
     public bool HasCompletions =>
-        Volatile.Read(ref GetRingField(_layout.CompletionHead)) != Volatile.Read(ref GetRingField(_layout.CompletionTail));
+        Volatile.Read(ref GetRingField(_layout.CompletionHead))
+        != Volatile.Read(ref GetRingField(_layout.CompletionTail));
 
     private nint QueueBytes =>
-        (nint)Math.Max(_layout.SubmissionArray + (_layout.Submissions * 4), _layout.CompletionEntries + (_layout.Completions * 16));
+        (nint)
+            Math.Max(
+                _layout.SubmissionArray + (_layout.Submissions * 4),
+                _layout.CompletionEntries + (_layout.Completions * 16)
+            );
 
     private nint SubmissionBytes => (nint)_layout.Submissions * sizeof(SubmissionEntry);
 
@@ -97,7 +108,10 @@ internal sealed unsafe class IoUring : IDisposable
     {
         while (HasPrepared)
         {
-            if (Libc.syscall(Enter, Descriptor, (nint)(_prepared - GetRingField(_layout.SubmissionHead)), 0, 0, 0, 0) < 0)
+            if (
+                Libc.syscall(Enter, Descriptor, (nint)(_prepared - GetRingField(_layout.SubmissionHead)), 0, 0, 0, 0)
+                < 0
+            )
             {
                 if (Marshal.GetLastPInvokeError() is not (Interrupted or TryAgain or Busy))
                 {
@@ -116,8 +130,10 @@ internal sealed unsafe class IoUring : IDisposable
         while (Volatile.Read(ref GetRingField(_layout.CompletionTail)) - GetRingField(_layout.CompletionHead) < count)
         {
             nint unsubmitted = (nint)(_prepared - Volatile.Read(ref GetRingField(_layout.SubmissionHead)));
-            if (Libc.syscall(Enter, Descriptor, unsubmitted, count, GetEvents, 0, 0) < 0
-                && Marshal.GetLastPInvokeError() is not (Interrupted or TryAgain or Busy))
+            if (
+                Libc.syscall(Enter, Descriptor, unsubmitted, count, GetEvents, 0, 0) < 0
+                && Marshal.GetLastPInvokeError() is not (Interrupted or TryAgain or Busy)
+            )
             {
                 throw CreateException("io_uring_enter");
             }
@@ -168,36 +184,71 @@ internal sealed unsafe class IoUring : IDisposable
     [StructLayout(LayoutKind.Explicit, Size = 64)]
     internal struct SubmissionEntry
     {
-        [FieldOffset(0)] public byte Operation;
-        [FieldOffset(4)] public int File;
-        [FieldOffset(8)] public long Offset;
-        [FieldOffset(16)] public void* Address;
-        [FieldOffset(24)] public int Length;
-        [FieldOffset(28)] public int Flags;
-        [FieldOffset(32)] public long Tag;
+        [FieldOffset(0)]
+        public byte Operation;
+
+        [FieldOffset(4)]
+        public int File;
+
+        [FieldOffset(8)]
+        public long Offset;
+
+        [FieldOffset(16)]
+        public void* Address;
+
+        [FieldOffset(24)]
+        public int Length;
+
+        [FieldOffset(28)]
+        public int Flags;
+
+        [FieldOffset(32)]
+        public long Tag;
     }
 
     /// <summary><c>struct io_uring_cqe</c>.</summary>
     [StructLayout(LayoutKind.Explicit, Size = 16)]
     internal struct CompletionEntry
     {
-        [FieldOffset(0)] public long Tag;
-        [FieldOffset(8)] public int Result;
+        [FieldOffset(0)]
+        public long Tag;
+
+        [FieldOffset(8)]
+        public int Result;
     }
 
     /// <summary><c>struct io_uring_params</c>. The offsets of the queues' fields start at byte 40.</summary>
     [StructLayout(LayoutKind.Explicit, Size = 120)]
     private struct Parameters
     {
-        [FieldOffset(0)] public uint Submissions;
-        [FieldOffset(4)] public uint Completions;
-        [FieldOffset(8)] public uint Flags;
-        [FieldOffset(20)] public uint Features;
-        [FieldOffset(40)] public uint SubmissionHead;
-        [FieldOffset(44)] public uint SubmissionTail;
-        [FieldOffset(64)] public uint SubmissionArray;
-        [FieldOffset(80)] public uint CompletionHead;
-        [FieldOffset(84)] public uint CompletionTail;
-        [FieldOffset(100)] public uint CompletionEntries;
+        [FieldOffset(0)]
+        public uint Submissions;
+
+        [FieldOffset(4)]
+        public uint Completions;
+
+        [FieldOffset(8)]
+        public uint Flags;
+
+        [FieldOffset(20)]
+        public uint Features;
+
+        [FieldOffset(40)]
+        public uint SubmissionHead;
+
+        [FieldOffset(44)]
+        public uint SubmissionTail;
+
+        [FieldOffset(64)]
+        public uint SubmissionArray;
+
+        [FieldOffset(80)]
+        public uint CompletionHead;
+
+        [FieldOffset(84)]
+        public uint CompletionTail;
+
+        [FieldOffset(100)]
+        public uint CompletionEntries;
     }
 }

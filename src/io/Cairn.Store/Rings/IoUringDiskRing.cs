@@ -14,7 +14,8 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
     private const int Entries = 256;
 
     /// <summary>
-    /// The number of entries reserved for writes. A store has at most one write in flight, and it must never be rejected.
+    /// The number of entries reserved for writes. A store has at most one write in flight, and it must never be
+    /// rejected.
     /// </summary>
     private const int ReservedForWrites = 16;
 
@@ -26,7 +27,8 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
     private readonly Lock _lock = new();
 
     /// <summary>
-    /// The operations in flight, by tag. Each holds a reference to its file, so that the descriptor is not reused in the meantime.
+    /// The operations in flight, by tag. Each holds a reference to its file, so that the descriptor is not reused in
+    /// the meantime.
     /// </summary>
     private readonly (IRingWaiter Waiter, SafeFileHandle File)[] _inFlight = new (IRingWaiter, SafeFileHandle)[Entries];
     private readonly Stack<int> _freeTags = new(Enumerable.Range(0, Entries));
@@ -42,7 +44,8 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
     }
 
     /// <summary>
-    /// The descriptor to register with epoll. It is readable while <see cref="ProcessCompletions"/> has completions to process.
+    /// The descriptor to register with epoll. It is readable while <see cref="ProcessCompletions"/> has completions to
+    /// process.
     /// </summary>
     public int Descriptor => _queues.Descriptor;
 
@@ -80,13 +83,19 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
 
     internal override void Read(FileLocation from, IoBuffer buffer, IRingWaiter waiter, bool usesPageCache = true)
     {
-        SafeFileHandle file = usesPageCache ? ((PosixBlockFile)from.File).CachedHandle : ((PosixBlockFile)from.File).Handle;
+        SafeFileHandle file = usesPageCache
+            ? ((PosixBlockFile)from.File).CachedHandle
+            : ((PosixBlockFile)from.File).Handle;
         lock (_lock)
         {
-            _queues.Prepare(CreateSubmission(file, from.Offset, waiter) with
-            {
-                Operation = IoUring.Read, Address = buffer.Start, Length = buffer.Length,
-            });
+            _queues.Prepare(
+                CreateSubmission(file, from.Offset, waiter) with
+                {
+                    Operation = IoUring.Read,
+                    Address = buffer.Start,
+                    Length = buffer.Length,
+                }
+            );
         }
     }
 
@@ -97,10 +106,15 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
             IoUring.SubmissionEntry write = CreateSubmission(((PosixBlockFile)to.File).Handle, to.Offset, waiter);
             IoBuffer* pinnedPieces = _pieces + (write.Tag * MaxPieces);
             pieces.CopyTo(new Span<IoBuffer>(pinnedPieces, MaxPieces));
-            _queues.Prepare(write with
-            {
-                Operation = IoUring.VectoredWrite, Address = pinnedPieces, Length = pieces.Length, Flags = IoUring.DataSync,
-            });
+            _queues.Prepare(
+                write with
+                {
+                    Operation = IoUring.VectoredWrite,
+                    Address = pinnedPieces,
+                    Length = pieces.Length,
+                    Flags = IoUring.DataSync,
+                }
+            );
         }
     }
 
@@ -117,7 +131,12 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
         file.DangerousAddRef(ref addedRef);
         int tag = _freeTags.Pop();
         _inFlight[tag] = (waiter, file);
-        return new IoUring.SubmissionEntry { File = (int)file.DangerousGetHandle(), Offset = offset, Tag = tag };
+        return new IoUring.SubmissionEntry
+        {
+            File = (int)file.DangerousGetHandle(),
+            Offset = offset,
+            Tag = tag,
+        };
     }
 
     private bool TryReap([NotNullWhen(true)] out IRingWaiter? waiter, out int result)

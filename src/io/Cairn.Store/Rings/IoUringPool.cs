@@ -15,7 +15,9 @@ internal static class IoUringPool
     {
         try
         {
-            return Idle.TryPop(out IoUring? ring) || IsUnsupported || !DiskRing.IsIoUringAllowed ? ring : IoUring.Create(Entries);
+            return Idle.TryPop(out IoUring? ring) || IsUnsupported || !DiskRing.IsIoUringAllowed
+                ? ring
+                : IoUring.Create(Entries);
         }
         catch (IOException)
         {

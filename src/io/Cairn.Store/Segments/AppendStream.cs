@@ -1,8 +1,8 @@
 namespace Cairn.Store.Segments;
 
 /// <summary>
-/// The source of appends to a segment. Each stream has its own open segment, so that data with similar lifetimes is stored together and
-/// entire segments become free.
+/// The source of appends to a segment. Each stream has its own open segment, so that data with similar lifetimes is
+/// stored together and entire segments become free.
 /// </summary>
 internal enum AppendStream
 {

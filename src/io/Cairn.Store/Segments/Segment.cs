@@ -4,8 +4,8 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Segments;
 
 /// <summary>
-/// One slot of the data area: a fixed-length file that is appended to until it is full. When most of its data is dead, the cleaner
-/// relocates the rest and the slot is reused. Guarded by the store's lock.
+/// One slot of the data area: a fixed-length file that is appended to until it is full. When most of its data is dead,
+/// the cleaner relocates the rest and the slot is reused. Guarded by the store's lock.
 /// </summary>
 internal sealed class Segment(int slot)
 {
@@ -29,8 +29,8 @@ internal sealed class Segment(int slot)
     public int WriteOffset { get; set; }
 
     /// <summary>
-    /// A counter that is incremented each time the slot is reused, so that cached blocks of its old content are not mistaken for the new
-    /// content.
+    /// A counter that is incremented each time the slot is reused, so that cached blocks of its old content are not
+    /// mistaken for the new content.
     /// </summary>
     public uint Generation { get; set; }
 
@@ -40,7 +40,9 @@ internal sealed class Segment(int slot)
     /// <summary>The first checkpoint that refers to nothing in this segment.</summary>
     public ulong DeadSinceCheckpoint { get; set; }
 
-    /// <summary>Whether the entire file has been written before, so that further writes need no file system metadata updates.</summary>
+    /// <summary>
+    /// Whether the entire file has been written before, so that further writes need no file system metadata updates.
+    /// </summary>
     public bool IsPrewritten { get; set; }
 
     /// <summary>The file, or null until it is first used.</summary>

@@ -7,9 +7,9 @@ using Cairn.Store.Index;
 namespace Cairn.Store.Segments;
 
 /// <summary>
-/// Keeps the live bytes of each segment in the index, so that startup need not count them, and its owners, so that the cleaner need not
-/// search for them. The owners are all chunks that have had data in the segment since it was last empty. That list is only appended to, so
-/// an overwrite does not have to read it. Guarded by the store's lock.
+/// Keeps the live bytes of each segment in the index, so that startup need not count them, and its owners, so that the
+/// cleaner need not search for them. The owners are all chunks that have had data in the segment since it was last
+/// empty. That list is only appended to, so an overwrite does not have to read it. Guarded by the store's lock.
 /// </summary>
 internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
 {
@@ -22,7 +22,9 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
     private readonly RecordWriter _records = new(index);
     private readonly HashSet<int> _dirtyGroups = [];
 
-    /// <summary>The segments that have had <see cref="Segment.NewOwners"/> since the last flush, oldest first.</summary>
+    /// <summary>
+    /// The segments that have had <see cref="Segment.NewOwners"/> since the last flush, oldest first.
+    /// </summary>
     private readonly Queue<Segment> _unwritten = [];
 
     /// <summary>Must be called after the live bytes of a segment have changed.</summary>
@@ -61,7 +63,9 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
         FlushOwners(MaxUnwrittenSegments);
     }
 
-    /// <summary>Adds the owners in a range of a segment's records, and any that have not been written if the range is the last.</summary>
+    /// <summary>
+    /// Adds the owners in a range of a segment's records, and any that have not been written if the range is the last.
+    /// </summary>
     /// <returns>Whether there are more records.</returns>
     public bool ReadOwners(Segment segment, int first, int count, List<ChunkId> owners)
     {
@@ -83,7 +87,11 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
         foreach (int group in _dirtyGroups)
         {
             ByteWriter writer = _records.BeginValue();
-            for (int slot = group * SlotsPerUsageRecord; slot < Math.Min((group + 1) * SlotsPerUsageRecord, segments.All.Count); slot++)
+            for (
+                int slot = group * SlotsPerUsageRecord;
+                slot < Math.Min((group + 1) * SlotsPerUsageRecord, segments.All.Count);
+                slot++
+            )
             {
                 Segment segment = segments[slot];
                 writer.WriteVarInt(segment.LiveBytes);

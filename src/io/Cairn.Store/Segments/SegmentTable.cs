@@ -6,21 +6,26 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Segments;
 
 /// <summary>
-/// The data area of a store: slots of equal size, each either free or holding a segment. The table controls access to the last free slots.
-/// Deletes and overwrites do not free slots, only cleaning does, so cleaning and destaging must still find free slots when all other writes
-/// are rejected. Guarded by the store's lock.
+/// The data area of a store: slots of equal size, each either free or holding a segment. The table controls access to
+/// the last free slots. Deletes and overwrites do not free slots, only cleaning does, so cleaning and destaging must
+/// still find free slots when all other writes are rejected. Guarded by the store's lock.
 /// </summary>
 /// <param name="storage">The storage that holds the segment files.</param>
 /// <param name="segmentBytes">The size of a segment.</param>
-/// <param name="slotCount">The planned number of slots. Fewer are available while other processes fill the file system.</param>
+/// <param name="slotCount">
+/// The planned number of slots. Fewer are available while other processes fill the file system.
+/// </param>
 /// <param name="otherBytes">The file system space that the WAL and index may still need.</param>
-internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int slotCount, long otherBytes) : IDisposable
+internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int slotCount, long otherBytes)
+    : IDisposable
 {
     public const string DirectoryName = "data";
 
     private const int MaxCleaningSlots = 8;
 
-    /// <summary>The cleaner works ahead by up to this many slots, so that it needs a checkpoint only for every few gigabytes.</summary>
+    /// <summary>
+    /// The cleaner works ahead by up to this many slots, so that it needs a checkpoint only for every few gigabytes.
+    /// </summary>
     private const int MaxHeadroomSlots = 96;
 
     /// <summary>The number of free slots that are searched for one that has been written before.</summary>
@@ -29,43 +34,50 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// <summary>The number of slots reserved for destaging and the cleaner.</summary>
     private const int SlotsForDestaging = 1;
 
-    /// <summary>The WAL gets no slot when only this many are free in addition to the cleaner's. It then uses dedicated files.</summary>
+    /// <summary>
+    /// The WAL gets no slot when only this many are free in addition to the cleaner's. It then uses dedicated files.
+    /// </summary>
     private const int SlotsWithheldFromWal = 2;
 
     /// <summary>
-    /// The number of free slots whose files are preallocated while most of the store is free. Other processes may fill the file system, and
-    /// the WAL, destaging and cleaning need one slot each.
+    /// The number of free slots whose files are preallocated while most of the store is free. Other processes may fill
+    /// the file system, and the WAL, destaging and cleaning need one slot each.
     /// </summary>
     private const int PreallocatedSlots = 3;
 
     /// <summary>
-    /// Adding files rewrites the file table of a device. This fraction of them is added at a time, which keeps the cost for each constant,
-    /// and leaves enough of them ready that no writer has to do it under the lock.
+    /// Adding files rewrites the file table of a device. This fraction of them is added at a time, which keeps the cost
+    /// for each constant, and leaves enough of them ready that no writer has to do it under the lock.
     /// </summary>
     private const int PreallocationDivisor = 4096;
 
     /// <summary>
-    /// The minimum number of segments pre-zeroed for the WAL while the disk is idle. The WAL fills this many between two checkpoints.
+    /// The minimum number of segments pre-zeroed for the WAL while the disk is idle. The WAL fills this many between
+    /// two checkpoints.
     /// </summary>
     private const int MinPrezeroedSegments = 8;
 
     private const long MaxPrezeroedBytes = 4L << 30;
 
     /// <summary>
-    /// The number of dead segments that justifies a checkpoint to free them. At 32 MiB each, they equal the WAL volume between two
-    /// checkpoints.
+    /// The number of dead segments that justifies a checkpoint to free them. At 32 MiB each, they equal the WAL volume
+    /// between two checkpoints.
     /// </summary>
     private const int DeadSegmentThreshold = 8;
 
     private readonly List<Segment> _segments = [];
     private readonly SortedSet<int> _free = [];
 
-    /// <summary>Slots whose files could not be allocated for lack of space. They are retried before new slots are used.</summary>
+    /// <summary>
+    /// Slots whose files could not be allocated for lack of space. They are retried before new slots are used.
+    /// </summary>
     private readonly SortedSet<int> _unallocated = [];
     private readonly Segment?[] _open = new Segment?[3];
     private int _slotsAvailable = slotCount;
 
-    /// <summary>The free space that the file system reported when it failed to allocate a segment. That space is unusable.</summary>
+    /// <summary>
+    /// The free space that the file system reported when it failed to allocate a segment. That space is unusable.
+    /// </summary>
     private long _unusableBytes;
 
     /// <summary>The sealed segments without live data, which the next checkpoint frees.</summary>
@@ -79,14 +91,18 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
 
     public int SegmentBytes => segmentBytes;
 
-    /// <summary>The number of slots that do not count as capacity, so that the cleaner can empty several between two checkpoints.</summary>
+    /// <summary>
+    /// The number of slots that do not count as capacity, so that the cleaner can empty several between two
+    /// checkpoints.
+    /// </summary>
     public int SlotsForCleaning => Math.Clamp(_slotsAvailable / 16, 1, MaxCleaningSlots);
 
     /// <summary>
-    /// How far the cleaner is behind: at most 0 if enough slots are free or will be after the next checkpoint, and 1 if only the reserved
-    /// ones are.
+    /// How far the cleaner is behind: at most 0 if enough slots are free or will be after the next checkpoint, and 1 if
+    /// only the reserved ones are.
     /// </summary>
-    public double CleanerLag => (double)(FreeSlotsAtStartOfCleaning - FreeSlots - _empty.Count - _dead.Count) / HeadroomSlots;
+    public double CleanerLag =>
+        (double)(FreeSlotsAtStartOfCleaning - FreeSlots - _empty.Count - _dead.Count) / HeadroomSlots;
 
     public int FreeSlotsAtStartOfCleaning => ReservedSlots + HeadroomSlots;
 
@@ -96,7 +112,9 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// <summary>Whether other processes have consumed file system space that was planned for this store.</summary>
     public bool IsLowOnSpace => _slotsAvailable < PlannedSlots;
 
-    /// <summary>Whether the remaining free slots are reserved for destaging and cleaning, so that the WAL gets none.</summary>
+    /// <summary>
+    /// Whether the remaining free slots are reserved for destaging and cleaning, so that the WAL gets none.
+    /// </summary>
     public bool HasNoSlotForWal => FreeSlots < ReservedSlots;
 
     /// <summary>The current number of slots, which is lower than planned if the file system lacks space.</summary>
@@ -107,7 +125,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     public int FreeSlots => _free.Count + _slotsAvailable - AllocatedSlots;
 
     /// <summary>The number of bytes that can still be appended across all streams.</summary>
-    public long FreeBytes => (long)FreeSlots * segmentBytes + _open.Sum(open => open is null ? 0L : segmentBytes - open.WriteOffset);
+    public long FreeBytes =>
+        (long)FreeSlots * segmentBytes + _open.Sum(open => open is null ? 0L : segmentBytes - open.WriteOffset);
 
     /// <summary>The size of the files of free slots that could be deleted without using the reserve.</summary>
     public long SpareBytes => (long)Math.Max(0, _free.Count - ReservedSlots) * segmentBytes;
@@ -133,7 +152,9 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
 
     /// <summary>Reserves a range for an append.</summary>
     /// <returns>The range, or null if no slot is free for this stream.</returns>
-    /// <exception cref="DiskFullException">The file system has no space for a new segment. The slot count has been reduced.</exception>
+    /// <exception cref="DiskFullException">
+    /// The file system has no space for a new segment. The slot count has been reduced.
+    /// </exception>
     public (Segment Segment, int Position)? TryAllocate(AppendStream stream, int bytes)
     {
         Invariant.Require(bytes <= segmentBytes);
@@ -162,11 +183,13 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
 
     /// <summary>Returns the size of the largest append that still fits in the stream's open segment.</summary>
     public int GetRemainingBytes(AppendStream stream) =>
-        _open[(int)stream] is { } open && open.WriteOffset < segmentBytes ? segmentBytes - open.WriteOffset : segmentBytes;
+        _open[(int)stream] is { } open && open.WriteOffset < segmentBytes
+            ? segmentBytes - open.WriteOffset
+            : segmentBytes;
 
     /// <summary>
-    /// Adds the bytes of an extent to the live count, or subtracts them. Unreferenced bytes in its blocks are not counted, since
-    /// the cleaner does not move them.
+    /// Adds the bytes of an extent to the live count, or subtracts them. Unreferenced bytes in its blocks are not
+    /// counted, since the cleaner does not move them.
     /// </summary>
     public Segment AdjustLiveBytes(int slot, long bytes)
     {
@@ -183,8 +206,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     }
 
     /// <summary>
-    /// Adjusts the number of slots to the free space of the file system, which is shared with other processes. A store that noticed only
-    /// when a write failed would have accepted too much data and have no space left for cleaning.
+    /// Adjusts the number of slots to the free space of the file system, which is shared with other processes. A store
+    /// that noticed only when a write failed would have accepted too much data and have no space left for cleaning.
     /// </summary>
     public void RefreshAvailableSlots()
     {
@@ -193,13 +216,18 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         _slotsAvailable = (int)Math.Min(PlannedSlots, AllocatedSlots + ((free - _unusableBytes) / segmentBytes));
     }
 
-    /// <summary>Marks the segments that the index and the WAL reference as in use, and all others as free. Called at startup.</summary>
+    /// <summary>
+    /// Marks the segments that the index and the WAL reference as in use, and all others as free. Called at startup.
+    /// </summary>
     public void RebuildSegmentStates()
     {
         HashSet<int> existingFiles = [];
         foreach (string name in storage.List(DirectoryName))
         {
-            if (int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out int slot) && existingFiles.Add(slot))
+            if (
+                int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out int slot)
+                && existingFiles.Add(slot)
+            )
             {
                 _ = this[slot];
             }
@@ -231,8 +259,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     }
 
     /// <summary>
-    /// Marks unreferenced segments as dead. They become free once a checkpoint that begins after this call is durable; see
-    /// <see cref="FreeDeadSegments"/>.
+    /// Marks unreferenced segments as dead. They become free once a checkpoint that begins after this call is durable;
+    /// see <see cref="FreeDeadSegments"/>.
     /// </summary>
     public void MarkDeadSegments(ulong checkpoint)
     {
@@ -250,7 +278,9 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         }
     }
 
-    /// <summary>Frees the segments that were dead before this checkpoint began. Must be called once the checkpoint is durable.</summary>
+    /// <summary>
+    /// Frees the segments that were dead before this checkpoint began. Must be called once the checkpoint is durable.
+    /// </summary>
     public void FreeDeadSegments(ulong checkpoint)
     {
         _dead.FindAll(segment => segment.Pins == 0 && segment.DeadSinceCheckpoint <= checkpoint).ForEach(Free);
@@ -258,39 +288,59 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     }
 
     /// <summary>
-    /// Whether a checkpoint is needed to free empty segments. That is so before the free slots run out, and when few free slots already
-    /// have files: a client that keeps overwriting large objects then reuses the same files, and the store does not grow.
+    /// Whether a checkpoint is needed to free empty segments. That is so before the free slots run out, and when few
+    /// free slots already have files: a client that keeps overwriting large objects then reuses the same files, and the
+    /// store does not grow.
     /// </summary>
-    public bool NeedsCheckpoint => _empty.Count > 0 && (HasNoSlotForWal
-        || (FreeSlots <= ReservedSlots + (HeadroomSlots / 4) && _empty.Count >= HeadroomSlots / 4)
-        || (_empty.Count >= DeadSegmentThreshold && _free.Count < DeadSegmentThreshold / 2 && FreeSlots > ReservedSlots + HeadroomSlots));
+    public bool NeedsCheckpoint =>
+        _empty.Count > 0
+        && (
+            HasNoSlotForWal
+            || (FreeSlots <= ReservedSlots + (HeadroomSlots / 4) && _empty.Count >= HeadroomSlots / 4)
+            || (
+                _empty.Count >= DeadSegmentThreshold
+                && _free.Count < DeadSegmentThreshold / 2
+                && FreeSlots > ReservedSlots + HeadroomSlots
+            )
+        );
 
-    /// <summary>Whether slots are short, and a checkpoint may free some that were pinned, or give the cleaner former WAL files.</summary>
+    /// <summary>
+    /// Whether slots are short, and a checkpoint may free some that were pinned, or give the cleaner former WAL files.
+    /// </summary>
     public bool MayGainFromCheckpoint => HasNoSlotForWal && (_dead.Count > 0 || _inWal.Count > 2);
 
     /// <summary>
-    /// Whether a file should be preallocated for a free slot. While other processes are filling the file system, the files for cleaning and
-    /// destaging are allocated early, before that space is also gone.
+    /// Whether a file should be preallocated for a free slot. While other processes are filling the file system, the
+    /// files for cleaning and destaging are allocated early, before that space is also gone.
     /// </summary>
-    public bool NeedsPreallocation => (_open[0] ?? _open[1] ?? _open[2]) is not null && (IsLowOnSpace
-        ? _free.Count < CleanerSlots + SlotsForDestaging && AllocatedSlots < _slotsAvailable
-        : _free.Count < (FreeSlots > _slotsAvailable / 2 ? PreallocatedSlots : 1) + (AllocatedSlots / PreallocationDivisor)
-            && FreeSlots > CleanerSlots + 1 && AllocatedSlots < _slotsAvailable);
+    public bool NeedsPreallocation =>
+        (_open[0] ?? _open[1] ?? _open[2]) is not null
+        && (
+            IsLowOnSpace
+                ? _free.Count < CleanerSlots + SlotsForDestaging && AllocatedSlots < _slotsAvailable
+                : _free.Count
+                    < (FreeSlots > _slotsAvailable / 2 ? PreallocatedSlots : 1)
+                        + (AllocatedSlots / PreallocationDivisor)
+                    && FreeSlots > CleanerSlots + 1
+                    && AllocatedSlots < _slotsAvailable
+        );
 
     /// <summary>
-    /// Acquires the slots whose files should be preallocated now, if any. The caller calls <see cref="PreallocateFiles"/> without the lock,
-    /// and then returns each slot with <see cref="ReturnSlot"/>.
+    /// Acquires the slots whose files should be preallocated now, if any. The caller calls
+    /// <see cref="PreallocateFiles"/> without the lock, and then returns each slot with <see cref="ReturnSlot"/>.
     /// </summary>
     public Segment[] AcquireForPreallocation()
     {
         RefreshAvailableSlots();
-        int count = NeedsPreallocation ? Math.Min(1 + (AllocatedSlots / PreallocationDivisor), _slotsAvailable - AllocatedSlots) : 0;
+        int count = NeedsPreallocation
+            ? Math.Min(1 + (AllocatedSlots / PreallocationDivisor), _slotsAvailable - AllocatedSlots)
+            : 0;
         return [.. Enumerable.Range(0, count).Select(_ => Acquire(NextNewSlot))];
     }
 
     /// <summary>
-    /// Creates the files of acquired slots, and only reserves their space. Zero-filling them would make later syncs cheaper, but would
-    /// double the disk writes for bulk data.
+    /// Creates the files of acquired slots, and only reserves their space. Zero-filling them would make later syncs
+    /// cheaper, but would double the disk writes for bulk data.
     /// </summary>
     public IBlockFile[] PreallocateFiles(Segment[] segments)
     {
@@ -306,7 +356,9 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         return files;
     }
 
-    /// <summary>Acquires a free slot whose file should be deleted. The caller does that without the lock, and returns the slot.</summary>
+    /// <summary>
+    /// Acquires a free slot whose file should be deleted. The caller does that without the lock, and returns the slot.
+    /// </summary>
     /// <returns>Null if none can be spared.</returns>
     public Segment? AcquireForDeletion(bool isUrgent)
     {
@@ -338,7 +390,9 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         _free.Add(segment.Slot);
     }
 
-    /// <summary>Acquires a slot for the WAL if one can be spared, preferring one that has been written before.</summary>
+    /// <summary>
+    /// Acquires a slot for the WAL if one can be spared, preferring one that has been written before.
+    /// </summary>
     /// <param name="isLastResort">
     /// Whether the WAL has no other way to get a file. If so, it gets any slot that has one, even a reserved slot.
     /// </param>
@@ -352,15 +406,22 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         }
 
         Segment segment = Acquire(
-            _free.Take(MaxSearchedSlots).Where(slot => this[slot].IsPrewritten).Concat(_free).Append(NextNewSlot).First());
+            _free
+                .Take(MaxSearchedSlots)
+                .Where(slot => this[slot].IsPrewritten)
+                .Concat(_free)
+                .Append(NextNewSlot)
+                .First()
+        );
         segment.State = SegmentState.Wal;
         _inWal.Add(segment);
         return segment;
     }
 
     /// <summary>
-    /// Acquires a slot that should be pre-zeroed now, so that the WAL need not do it later. The target is twice the number of slots in use,
-    /// up to an eighth of all slots. The caller calls <see cref="PrepareForWal"/> without the lock, and then returns the slot.
+    /// Acquires a slot that should be pre-zeroed now, so that the WAL need not do it later. The target is twice the
+    /// number of slots in use, up to an eighth of all slots. The caller calls <see cref="PrepareForWal"/> without the
+    /// lock, and then returns the slot.
     /// </summary>
     /// <returns>The slot, or null if enough are ready.</returns>
     public Segment? AcquireForPrezeroing()
@@ -387,8 +448,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
             segment.IsPrewritten = file.Length >= segmentBytes; // Created by an earlier process.
             if (!segment.IsPrewritten)
             {
-                // Bulk data may be the first to use this file, and the sync that makes it durable does not cover the file's name and
-                // allocation.
+                // Bulk data may be the first to use this file, and the sync that makes it durable does not cover the
+                // file's name and allocation.
                 file.Allocate(0, segmentBytes);
                 storage.SyncDirectory(DirectoryName);
             }
@@ -416,8 +477,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     }
 
     /// <summary>
-    /// Releases a slot that the WAL no longer needs as of the given durable checkpoint. If the checkpoint references nothing in the
-    /// segment, the slot is freed immediately.
+    /// Releases a slot that the WAL no longer needs as of the given durable checkpoint. If the checkpoint references
+    /// nothing in the segment, the slot is freed immediately.
     /// </summary>
     public void ReleaseFromWal(int slot, ulong checkpoint)
     {
@@ -447,7 +508,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         }
     }
 
-    public static string GetFileName(int slot) => string.Create(CultureInfo.InvariantCulture, $"{DirectoryName}/{slot:d6}");
+    public static string GetFileName(int slot) =>
+        string.Create(CultureInfo.InvariantCulture, $"{DirectoryName}/{slot:d6}");
 
     private void Free(Segment segment)
     {
@@ -465,7 +527,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     }
 
     /// <summary>
-    /// Records that there was no space for a slot's file. The store is limited to the existing files until the file system has more space.
+    /// Records that there was no space for a slot's file. The store is limited to the existing files until the file
+    /// system has more space.
     /// </summary>
     private void HandleAllocationFailure(Segment segment)
     {

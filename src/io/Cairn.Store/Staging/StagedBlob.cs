@@ -5,9 +5,12 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Staging;
 
 /// <summary>
-/// The data of one small write. It stays in memory until it is destaged to a segment, and the WAL keeps it durable in the meantime.
+/// The data of one small write. It stays in memory until it is destaged to a segment, and the WAL keeps it durable in
+/// the meantime.
 /// </summary>
-/// <remarks>The staging table and the transaction's commit share it. It returns to its pool when both have released it.</remarks>
+/// <remarks>
+/// The staging table and the transaction's commit share it. It returns to its pool when both have released it.
+/// </remarks>
 internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
 {
     private readonly byte[] _data = GC.AllocateUninitializedArray<byte>(capacity);
@@ -18,12 +21,14 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
     private const long NoLocation = -1;
     private const long LocationPending = -2;
 
-    /// <summary>The slot and position, or one of the constants above. The commit thread sets it without a lock.</summary>
+    /// <summary>
+    /// The slot and position, or one of the constants above. The commit thread sets it without a lock.
+    /// </summary>
     private long _location;
 
     /// <summary>
-    /// The checksum of the data, if it is a single unit that may be destaged in place. It is computed on arrival, while the data is still
-    /// in the CPU cache.
+    /// The checksum of the data, if it is a single unit that may be destaged in place. It is computed on arrival, while
+    /// the data is still in the CPU cache.
     /// </summary>
     public uint Checksum { get; private set; }
 
@@ -33,7 +38,9 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
 
     public int Length { get; private set; }
 
-    /// <summary>The memory use, including the overhead of the blob itself, its entry in the table, and an extent.</summary>
+    /// <summary>
+    /// The memory use, including the overhead of the blob itself, its entry in the table, and an extent.
+    /// </summary>
     public int MemoryBytes => _data.Length + 256;
 
     public ReadOnlySpan<byte> Data => _data.AsSpan(0, Length);
@@ -42,14 +49,14 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
     public int BlockBytes => AlignedBuffer.RoundUp(Length);
 
     /// <summary>
-    /// Whether the data can be block-aligned with little padding. If so, it gets its own blocks in the WAL batch, and may stay there
-    /// permanently.
+    /// Whether the data can be block-aligned with little padding. If so, it gets its own blocks in the WAL batch, and
+    /// may stay there permanently.
     /// </summary>
     public bool FillsBlocks => ExtentLayout.ShouldBlockAlign(Length);
 
     /// <summary>
-    /// The number of extents that refer to the data, in memory or in index records. This and the following members are guarded by the
-    /// store's lock.
+    /// The number of extents that refer to the data, in memory or in index records. This and the following members are
+    /// guarded by the store's lock.
     /// </summary>
     public int ExtentRefs { get; set; }
 
@@ -63,7 +70,8 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
     public StagedBlob? Newer { get; set; }
 
     /// <summary>
-    /// The number of chunks that have referred to the data. This is one, except for writes across a chunk boundary and for clones.
+    /// The number of chunks that have referred to the data. This is one, except for writes across a chunk boundary and
+    /// for clones.
     /// </summary>
     public int ChunkCount { get; private set; }
 
@@ -100,7 +108,9 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
     }
 
     /// <summary>Records that the data is durable in its own blocks of a WAL file.</summary>
-    /// <param name="slot">The file's segment, or null if the file is not a segment and the data must be copied to one.</param>
+    /// <param name="slot">
+    /// The file's segment, or null if the file is not a segment and the data must be copied to one.
+    /// </param>
     public void SetLocation(int? slot, int position) =>
         Volatile.Write(ref _location, slot is { } s ? (long)s << 32 | (uint)position : NoLocation);
 
@@ -112,7 +122,9 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
         Volatile.Read(ref _location) is var location and >= 0 ? ((int)(location >> 32), (int)location) : null;
 
     /// <summary>Creates an extent for all of the data at its location in the segment.</summary>
-    /// <param name="offset">The first byte's offset in the chunk. It is negative if the write began in the previous chunk.</param>
+    /// <param name="offset">
+    /// The first byte's offset in the chunk. It is negative if the write began in the previous chunk.
+    /// </param>
     public Extent ToStoredExtent(int offset)
     {
         (int slot, int position) = Location!.Value;

@@ -4,15 +4,18 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Staging;
 
 /// <summary>
-/// A pool of staged blobs in power-of-two sizes. Staged data lives for seconds and is released thousands of blobs at a time. Without a
-/// pool, they would all die in the old generation, which is expensive for the GC. Thread-safe.
+/// A pool of staged blobs in power-of-two sizes. Staged data lives for seconds and is released thousands of blobs at a
+/// time. Without a pool, they would all die in the old generation, which is expensive for the GC. Thread-safe.
 /// </summary>
 /// <param name="maxBytes">The total size above which idle blobs are not retained.</param>
 internal sealed class StagedBlobPool(long maxBytes)
 {
     private const int SmallestLog = 6;
     private readonly Lock _lock = new();
-    private readonly Stack<StagedBlob>[] _free = [.. Enumerable.Range(0, 31).Select(static _ => new Stack<StagedBlob>())];
+    private readonly Stack<StagedBlob>[] _free =
+    [
+        .. Enumerable.Range(0, 31).Select(static _ => new Stack<StagedBlob>()),
+    ];
     private long _bytes;
 
     /// <summary>Rents a blob that contains a copy of the data. The caller owns one reference.</summary>
@@ -60,5 +63,6 @@ internal sealed class StagedBlobPool(long maxBytes)
         return _free[preferredSizeLog].TryPop(out StagedBlob? own) ? own : null;
     }
 
-    private static int GetSizeClass(int length) => Math.Max(SmallestLog, BitOperations.Log2(BitOperations.RoundUpToPowerOf2((uint)length)));
+    private static int GetSizeClass(int length) =>
+        Math.Max(SmallestLog, BitOperations.Log2(BitOperations.RoundUpToPowerOf2((uint)length)));
 }

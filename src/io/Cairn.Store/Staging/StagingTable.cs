@@ -16,13 +16,16 @@ internal sealed class StagingTable
     public long Bytes { get; private set; }
 
     /// <summary>
-    /// The memory used by the staged writes. Limits apply to this value, since tiny writes take far more memory than their data.
+    /// The memory used by the staged writes. Limits apply to this value, since tiny writes take far more memory than
+    /// their data.
     /// </summary>
     public long MemoryBytes { get; private set; }
 
     public int Count => _byId.Count;
 
-    /// <summary>The oldest transaction whose data is only in the WAL. The WAL must be retained from this point.</summary>
+    /// <summary>
+    /// The oldest transaction whose data is only in the WAL. The WAL must be retained from this point.
+    /// </summary>
     public ulong? OldestSequence => Oldest?.Id.Sequence;
 
     public StagedBlob? Oldest { get; private set; }
@@ -50,7 +53,10 @@ internal sealed class StagingTable
 
     public StagedBlob Get(StagedWriteId id)
     {
-        Invariant.Require(_byId.TryGetValue(id, out StagedBlob? blob), $"staged write {id} is missing, but an extent still refers to it");
+        Invariant.Require(
+            _byId.TryGetValue(id, out StagedBlob? blob),
+            $"staged write {id} is missing, but an extent still refers to it"
+        );
         return blob;
     }
 
@@ -58,7 +64,11 @@ internal sealed class StagingTable
 
     /// <summary>Lists the chunks that may refer to staged data.</summary>
     public List<ChunkId> ListChunks() =>
-        [.. _byId.Values.Where(static b => b.ExtentRefs > 0).SelectMany(static b => Enumerable.Range(0, b.ChunkCount).Select(b.GetChunk))];
+        [
+            .. _byId
+                .Values.Where(static b => b.ExtentRefs > 0)
+                .SelectMany(static b => Enumerable.Range(0, b.ChunkCount).Select(b.GetChunk)),
+        ];
 
     /// <summary>Records a new extent in a chunk that refers to this data.</summary>
     public void AddReference(StagedWriteId id, ChunkId chunk)
@@ -78,8 +88,11 @@ internal sealed class StagingTable
     /// <summary>Defers this write and all earlier ones to the destager. Only the destager drops them.</summary>
     public void DeferToDestager(StagedBlob blob)
     {
-        if (_lastDeferred is null || _lastDeferred.Id.Sequence < blob.Id.Sequence
-            || (_lastDeferred.Id.Sequence == blob.Id.Sequence && _lastDeferred.Id.WriteIndex < blob.Id.WriteIndex))
+        if (
+            _lastDeferred is null
+            || _lastDeferred.Id.Sequence < blob.Id.Sequence
+            || (_lastDeferred.Id.Sequence == blob.Id.Sequence && _lastDeferred.Id.WriteIndex < blob.Id.WriteIndex)
+        )
         {
             _lastDeferred = blob;
         }
@@ -98,7 +111,9 @@ internal sealed class StagingTable
         else
         {
             Invariant.Require(
-                ReferenceEquals(blob, NextCandidate), $"staged write {blob.Id} is neither the oldest write nor the next candidate");
+                ReferenceEquals(blob, NextCandidate),
+                $"staged write {blob.Id} is neither the oldest write nor the next candidate"
+            );
             before = _lastDeferred;
             before!.Newer = blob.Newer;
         }

@@ -7,9 +7,10 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Tools;
 
 /// <summary>
-/// Reads or writes the transactions of a <see cref="PgArchive"/>. A frame consists of the CRC-32C of its remainder (u32), the header and
-/// data lengths (u32 each), the header and the data. The last frame has two zero lengths, and its checksum covers the archive header and
-/// the checksums of all frames, so an archive with missing frames or a zeroed tail is not mistaken for a smaller PG.
+/// Reads or writes the transactions of a <see cref="PgArchive"/>. A frame consists of the CRC-32C of its remainder
+/// (u32), the header and data lengths (u32 each), the header and the data. The last frame has two zero lengths, and its
+/// checksum covers the archive header and the checksums of all frames, so an archive with missing frames or a zeroed
+/// tail is not mistaken for a smaller PG.
 /// </summary>
 internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archiveHeader)
 {

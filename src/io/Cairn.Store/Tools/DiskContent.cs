@@ -1,7 +1,9 @@
 namespace Cairn.Store.Tools;
 
 /// <summary>Describes the contents of a disk.</summary>
-/// <param name="Owner">The identity of the store, or null if the disk contains no store or the identity cannot be read.</param>
+/// <param name="Owner">
+/// The identity of the store, or null if the disk contains no store or the identity cannot be read.
+/// </param>
 /// <param name="Problem">The reason why the disk cannot be read.</param>
 public sealed record DiskContent(DiskContentKind Kind, StoreIdentity? Owner = null, string Problem = "")
 {
@@ -9,20 +11,23 @@ public sealed record DiskContent(DiskContentKind Kind, StoreIdentity? Owner = nu
     public bool IsEncrypted { get; init; }
 
     /// <summary>Returns the owner's name, or else a description that can follow the disk's name in a message.</summary>
-    public override string ToString() => Kind switch
-    {
-        DiskContentKind.Empty => "is empty",
-        DiskContentKind.Store => $"osd.{Owner!.OsdId}",
-        DiskContentKind.WalAndIndex => $"the WAL and index of osd.{Owner!.OsdId}",
-        DiskContentKind.Other => "contains a file system or other data",
-        _ => $"cannot be read: {Problem}",
-    };
+    public override string ToString() =>
+        Kind switch
+        {
+            DiskContentKind.Empty => "is empty",
+            DiskContentKind.Store => $"osd.{Owner!.OsdId}",
+            DiskContentKind.WalAndIndex => $"the WAL and index of osd.{Owner!.OsdId}",
+            DiskContentKind.Other => "contains a file system or other data",
+            _ => $"cannot be read: {Problem}",
+        };
 }
 
 /// <summary>The kinds of content that a disk can have.</summary>
 public enum DiskContentKind
 {
-    /// <summary>Both ends of the disk are zeroed. File systems, partition tables, RAID and LVM all write a signature at one end.</summary>
+    /// <summary>
+    /// Both ends of the disk are zeroed. File systems, partition tables, RAID and LVM all write a signature at one end.
+    /// </summary>
     Empty,
 
     Store,
@@ -32,6 +37,8 @@ public enum DiskContentKind
 
     Other,
 
-    /// <summary>The disk has I/O errors, access is denied, or its store is corrupt or was never fully created.</summary>
+    /// <summary>
+    /// The disk has I/O errors, access is denied, or its store is corrupt or was never fully created.
+    /// </summary>
     Unreadable,
 }

@@ -9,13 +9,16 @@ public static class DiskTool
     private const int EndBytes = 1 << 20;
 
     /// <summary>Inspects a device without modifying or locking it. Another process may be using it.</summary>
-    public static DiskContent Inspect(string device) => InspectOrReportUnreadable(() =>
-    {
-        using ReadOnlyDevice file = new(device);
-        return IdentifyContent(file);
-    });
+    public static DiskContent Inspect(string device) =>
+        InspectOrReportUnreadable(() =>
+        {
+            using ReadOnlyDevice file = new(device);
+            return IdentifyContent(file);
+        });
 
-    /// <summary>Locks a device, or the store in a directory, exclusively, so that it can be inspected and then wiped.</summary>
+    /// <summary>
+    /// Locks a device, or the store in a directory, exclusively, so that it can be inspected and then wiped.
+    /// </summary>
     /// <exception cref="StoreInUseException">The device is mounted or in use by another process.</exception>
     /// <exception cref="StoreFormatException">The path is a directory that contains no store.</exception>
     public static LockedDisk OpenExclusive(string path)
@@ -24,14 +27,18 @@ public static class DiskTool
         {
             RawDevice device = new(path);
             DiskContent content = Inspect(path);
-            return new LockedDisk(device, content, () => ZeroHeadAndTail(device, content.IsEncrypted ? Linux.LuksDevice.HeaderBytes : 0));
+            return new LockedDisk(device, content, () =>
+                ZeroHeadAndTail(device, content.IsEncrypted ? Linux.LuksDevice.HeaderBytes : 0)
+            );
         }
 
         FileInfo block = new(Path.Combine(path, BlockStorageFactory.BlockName));
         if (block.LinkTarget is { } target)
         {
             throw new StoreFormatException(
-                ErrorCode.InvalidArgument, $"the store in {path} is on device {target}; specify that device instead");
+                ErrorCode.InvalidArgument,
+                $"the store in {path} is on device {target}; specify that device instead"
+            );
         }
 
         if (block.Exists)
@@ -63,18 +70,22 @@ public static class DiskTool
             device.Read(at, end.Span[..bytes]);
             if (end.Span[..bytes].ContainsAnyExcept((byte)0))
             {
-                return (at == 0 ? LuksLabel.Parse(end.Span) : null) ?? (DeviceLayout.Read(device) is null
-                    ? new DiskContent(DiskContentKind.Other)
-                    : IdentifyContent(new DeviceStorage(device)));
+                return (at == 0 ? LuksLabel.Parse(end.Span) : null)
+                    ?? (
+                        DeviceLayout.Read(device) is null
+                            ? new DiskContent(DiskContentKind.Other)
+                            : IdentifyContent(new DeviceStorage(device))
+                    );
             }
         }
 
         return new DiskContent(DiskContentKind.Empty);
     }
 
-    private static DiskContent IdentifyContent(IBlockStorage storage) => DevicePairLabel.Read(storage) is { } label
-        ? new(label.IsFast ? DiskContentKind.WalAndIndex : DiskContentKind.Store, label.Identity)
-        : new(DiskContentKind.Store, Superblock.Read(storage).Identity);
+    private static DiskContent IdentifyContent(IBlockStorage storage) =>
+        DevicePairLabel.Read(storage) is { } label
+            ? new(label.IsFast ? DiskContentKind.WalAndIndex : DiskContentKind.Store, label.Identity)
+            : new(DiskContentKind.Store, Superblock.Read(storage).Identity);
 
     private static (long At, int Bytes)[] GetHeadAndTailRanges(IBlockFile device)
     {
@@ -83,13 +94,17 @@ public static class DiskTool
         return [(0, bytes), (length - bytes, bytes)];
     }
 
-    /// <param name="headerBytes">The size of a LUKS header to zero as well. Without its keyslots, no key can decrypt the rest.</param>
+    /// <param name="headerBytes">
+    /// The size of a LUKS header to zero as well. Without its keyslots, no key can decrypt the rest.
+    /// </param>
     private static void ZeroHeadAndTail(RawDevice device, int headerBytes)
     {
         using AlignedBuffer zeroes = new(EndBytes);
         zeroes.Span.Clear();
-        foreach ((long at, int bytes) in GetHeadAndTailRanges(device)
-            .Concat(Enumerable.Range(0, headerBytes / EndBytes).Select(static i => ((long)i * EndBytes, EndBytes))))
+        foreach (
+            (long at, int bytes) in GetHeadAndTailRanges(device)
+                .Concat(Enumerable.Range(0, headerBytes / EndBytes).Select(static i => ((long)i * EndBytes, EndBytes)))
+        )
         {
             device.Write(at, zeroes.Span[..bytes]);
         }
@@ -97,11 +112,25 @@ public static class DiskTool
         device.Sync();
     }
 
-    /// <summary>Deletes the files that a store and its OSD create in the data directory. Other files are left in place.</summary>
+    /// <summary>
+    /// Deletes the files that a store and its OSD create in the data directory. Other files are left in place.
+    /// </summary>
     private static void DeleteStore(string directory)
     {
-        string[] knownNames = [.. BlockStorageFactory.Names, "running", "crash", "crash.told", "admin_addr", "mon_addrs"];
-        foreach (FileSystemInfo entry in new DirectoryInfo(directory).GetFileSystemInfos().Where(e => knownNames.Contains(e.Name)))
+        string[] knownNames =
+        [
+            .. BlockStorageFactory.Names,
+            "running",
+            "crash",
+            "crash.told",
+            "admin_addr",
+            "mon_addrs",
+        ];
+        foreach (
+            FileSystemInfo entry in new DirectoryInfo(directory)
+                .GetFileSystemInfos()
+                .Where(e => knownNames.Contains(e.Name))
+        )
         {
             if (entry is DirectoryInfo { LinkTarget: null } inner)
             {
@@ -123,12 +152,15 @@ public sealed class LockedDisk : IDisposable
     private readonly IDisposable _claim;
     private readonly Action _wipe;
 
-    internal LockedDisk(IDisposable claim, DiskContent content, Action wipe) => (_claim, Content, _wipe) = (claim, content, wipe);
+    internal LockedDisk(IDisposable claim, DiskContent content, Action wipe) =>
+        (_claim, Content, _wipe) = (claim, content, wipe);
 
     /// <summary>The contents of the disk when it was claimed.</summary>
     public DiskContent Content { get; }
 
-    /// <summary>Irreversibly wipes the disk. This overwrites its two ends, which is a secure erase only if it is encrypted.</summary>
+    /// <summary>
+    /// Irreversibly wipes the disk. This overwrites its two ends, which is a secure erase only if it is encrypted.
+    /// </summary>
     public void Wipe() => _wipe();
 
     /// <inheritdoc/>

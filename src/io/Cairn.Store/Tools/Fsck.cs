@@ -12,7 +12,9 @@ using Cairn.Store.Wal;
 
 namespace Cairn.Store.Tools;
 
-/// <summary>Checks an entire offline store: its structure, every checksum, the space accounting, and unreferenced files.</summary>
+/// <summary>
+/// Checks an entire offline store: its structure, every checksum, the space accounting, and unreferenced files.
+/// </summary>
 internal sealed class Fsck(EngineContext engine)
 {
     private readonly List<string> _errors = [];
@@ -58,7 +60,9 @@ internal sealed class Fsck(EngineContext engine)
 
             // Objects that are waiting to be deleted still count.
             byte[] from = [(byte)RecordKind.Garbage];
-            GarbageCollector.List(engine.Index.ScanBlocking, ref from, int.MaxValue).FindAll(static g => g.Kind == GarbageKind.Objects)
+            GarbageCollector
+                .List(engine.Index.ScanBlocking, ref from, int.MaxValue)
+                .FindAll(static g => g.Kind == GarbageKind.Objects)
                 .ForEach(garbage => CheckObjects(garbage.ToCollection(), isRemoved: true));
             CheckSpaceAccounting();
         }
@@ -78,7 +82,11 @@ internal sealed class Fsck(EngineContext engine)
         using PageSet pages = new(engine.TableFiles, engine.Buffers) { IsBlocking = true, IsDirect = true };
         foreach (IndexTable table in engine.Manifest.Tables)
         {
-            for (int page = 0; page < table.Pages && pages.TryGet(table, page, ReadaheadPages, out ReadOnlySpan<byte> payload);)
+            for (
+                int page = 0;
+                page < table.Pages && pages.TryGet(table, page, ReadaheadPages, out ReadOnlySpan<byte> payload);
+
+            )
             {
                 page += BlockFrame.GetPageCount(payload.Length);
             }
@@ -88,7 +96,12 @@ internal sealed class Fsck(EngineContext engine)
     private void CheckObjects(Collection collection, bool isRemoved)
     {
         const int Batch = 1024;
-        KeyspaceLister lister = new(engine.Catalog, engine.Index.ScanBlocking, collection.Pg.Pool, collection.Keyspaces.List());
+        KeyspaceLister lister = new(
+            engine.Catalog,
+            engine.Index.ScanBlocking,
+            collection.Pg.Pool,
+            collection.Keyspaces.List()
+        );
         long cloneBytes = 0;
         foreach (Func<ObjectId?, List<ObjectId>> list in lister.GetCloneAndHeadListings(Batch))
         {
@@ -100,7 +113,9 @@ internal sealed class Fsck(EngineContext engine)
 
         if (cloneBytes != (collection.CloneBytes ?? cloneBytes))
         {
-            _errors.Add($"pg {collection.Pg} is recorded as having {collection.CloneBytes} bytes in clones, but actually has {cloneBytes}");
+            _errors.Add(
+                $"pg {collection.Pg} is recorded as having {collection.CloneBytes} bytes in clones, but actually has {cloneBytes}"
+            );
         }
     }
 
@@ -110,8 +125,10 @@ internal sealed class Fsck(EngineContext engine)
         {
             if (earlier.Last >= later.First)
             {
-                _errors.Add($"pg {collection.Pg}: log blocks {earlier.Id} (ending at {earlier.Last}) and {later.Id} (starting at "
-                    + $"{later.First}) overlap");
+                _errors.Add(
+                    $"pg {collection.Pg}: log blocks {earlier.Id} (ending at {earlier.Last}) and {later.Id} (starting at "
+                        + $"{later.First}) overlap"
+                );
             }
         }
     }
@@ -123,7 +140,8 @@ internal sealed class Fsck(EngineContext engine)
         _objects++;
         try
         {
-            Onode onode = engine.Catalog.Find(collection, id) ?? throw new StoreFailedException("it is listed, but has no onode");
+            Onode onode = engine.Catalog.Find(collection, id)
+                ?? throw new StoreFailedException("it is listed, but has no onode");
             if (id.Hash != new ObjectId(id.Pool, id.Namespace, id.Name).Hash)
             {
                 _errors.Add($"{name} has an incorrect hash");
@@ -134,11 +152,15 @@ internal sealed class Fsck(EngineContext engine)
                 CheckCloneChain(onode, name);
             }
 
-            long bytes = onode.EnumerateChunks().Sum(number => Check(onode, engine.Catalog.FindChunk(onode, number)!, name));
+            long bytes = onode
+                .EnumerateChunks()
+                .Sum(number => Check(onode, engine.Catalog.FindChunk(onode, number)!, name));
             _dataBytes += bytes;
             return onode.OwnedBytes == (onode.IsClone ? bytes : 0)
                 ? onode.OwnedBytes
-                : throw new StoreFailedException($"it is recorded as owning {onode.OwnedBytes} bytes of clone data, but has {bytes}");
+                : throw new StoreFailedException(
+                    $"it is recorded as owning {onode.OwnedBytes} bytes of clone data, but has {bytes}"
+                );
         }
         catch (Exception e) when (e is StoreFailedException or FormatException or Cairn.Common.InvariantException)
         {
@@ -152,17 +174,24 @@ internal sealed class Fsck(EngineContext engine)
     }
 
     /// <summary>
-    /// Checks that an object's clones link to each other in order. A clone without its newer neighbor would lack the data that they share.
+    /// Checks that an object's clones link to each other in order. A clone without its newer neighbor would lack the
+    /// data that they share.
     /// </summary>
     private void CheckCloneChain(Onode onode, string name)
     {
-        if (onode.OlderSnapshot != 0 && engine.Catalog.Find(onode.Collection, onode.OlderId)?.NewerSnapshot != onode.Id.Snapshot)
+        if (
+            onode.OlderSnapshot != 0
+            && engine.Catalog.Find(onode.Collection, onode.OlderId)?.NewerSnapshot != onode.Id.Snapshot
+        )
         {
             _errors.Add($"{name}: older clone {onode.OlderSnapshot:x} is missing or does not link back to this object");
         }
 
-        if (onode.NewerSnapshot != 0
-            && engine.Catalog.Find(onode.Collection, onode.Id.AtSnapshot(onode.NewerSnapshot))?.OlderSnapshot != onode.Id.Snapshot)
+        if (
+            onode.NewerSnapshot != 0
+            && engine.Catalog.Find(onode.Collection, onode.Id.AtSnapshot(onode.NewerSnapshot))?.OlderSnapshot
+                != onode.Id.Snapshot
+        )
         {
             _errors.Add($"{name}: the newer clone or head is missing or does not link back to this clone");
         }
@@ -175,16 +204,24 @@ internal sealed class Fsck(EngineContext engine)
         ulong start = (ulong)number * ExtentLayout.ChunkBytes;
         foreach (ref readonly Extent extent in chunk.Extents)
         {
-            if (extent.Offset < end || extent.Length <= 0 || extent.End > ExtentLayout.ChunkBytes || start + (ulong)extent.End > onode.Size)
+            if (
+                extent.Offset < end
+                || extent.Length <= 0
+                || extent.End > ExtentLayout.ChunkBytes
+                || start + (ulong)extent.End > onode.Size
+            )
             {
                 _errors.Add(
                     $"{name}: extent {extent.Offset}+{extent.Length} of chunk {number} is empty, overlaps another extent, "
-                    + "or extends beyond the chunk or the object");
+                        + "or extends beyond the chunk or the object"
+                );
             }
 
             if (extent.IsHole && onode.NewerSnapshot == 0)
             {
-                _errors.Add($"{name}: chunk {number} has an explicit hole at offset {extent.Offset}, but the object is not a clone");
+                _errors.Add(
+                    $"{name}: chunk {number} has an explicit hole at offset {extent.Offset}, but the object is not a clone"
+                );
             }
 
             end = extent.End;
@@ -225,18 +262,24 @@ internal sealed class Fsck(EngineContext engine)
             long counted = _live.GetValueOrDefault(segment.Slot);
             if (segment.LiveBytes != counted)
             {
-                _errors.Add($"segment {segment.Slot} is recorded as having {segment.LiveBytes} live bytes, but actually has {counted}");
+                _errors.Add(
+                    $"segment {segment.Slot} is recorded as having {segment.LiveBytes} live bytes, but actually has {counted}"
+                );
             }
             else if (counted > 0 && SumBytesOfOwners(segment) is var owned && owned != counted)
             {
-                _errors.Add($"segment {segment.Slot} has {counted} live bytes, but its owner records account for {owned}");
+                _errors.Add(
+                    $"segment {segment.Slot} has {counted} live bytes, but its owner records account for {owned}"
+                );
             }
         }
 
         if ((_objects, _dataBytes) != (engine.Catalog.ObjectCount, engine.Catalog.DataBytes))
         {
-            _errors.Add($"the store is recorded as having {engine.Catalog.ObjectCount} objects with {engine.Catalog.DataBytes} bytes, "
-                + $"but actually has {_objects} with {_dataBytes}");
+            _errors.Add(
+                $"the store is recorded as having {engine.Catalog.ObjectCount} objects with {engine.Catalog.DataBytes} bytes, "
+                    + $"but actually has {_objects} with {_dataBytes}"
+            );
         }
     }
 
@@ -244,11 +287,15 @@ internal sealed class Fsck(EngineContext engine)
     {
         List<ChunkId> owners = [];
         engine.Catalog.SegmentRecords.ReadOwners(segment, 0, int.MaxValue, owners);
-        return owners.Distinct().Sum(id =>
-        {
-            engine.Catalog.TrimCache();
-            return (engine.Catalog.FindChunk(id)?.Extents.ToArray() ?? []).Sum(e => e.IsStored && e.Slot == segment.Slot ? e.Length : 0L);
-        });
+        return owners
+            .Distinct()
+            .Sum(id =>
+            {
+                engine.Catalog.TrimCache();
+                return (engine.Catalog.FindChunk(id)?.Extents.ToArray() ?? []).Sum(e =>
+                    e.IsStored && e.Slot == segment.Slot ? e.Length : 0L
+                );
+            });
     }
 
     private void CheckFiles()
@@ -256,8 +303,10 @@ internal sealed class Fsck(EngineContext engine)
         int unused = 0;
         foreach (string name in engine.Storage.List("data").Where(static n => n != ".keep"))
         {
-            if (!int.TryParse(name, CultureInfo.InvariantCulture, out int slot)
-                || (slot >= engine.Segments.PlannedSlots && !_live.ContainsKey(slot)))
+            if (
+                !int.TryParse(name, CultureInfo.InvariantCulture, out int slot)
+                || (slot >= engine.Segments.PlannedSlots && !_live.ContainsKey(slot))
+            )
             {
                 _notes.Add($"data/{name} does not belong to the store and can be deleted");
             }
@@ -268,7 +317,9 @@ internal sealed class Fsck(EngineContext engine)
         }
 
         _notes.Add($"{unused} segment file(s) contain no live data and will be reused");
-        _notes.Add($"{WalFormat.List(engine.Storage).Count} WAL file(s), {engine.Manifest.Runs.Count} index run(s) totaling "
-            + $"{engine.Manifest.RunBytes} bytes, {engine.Staging.Count} small write(s) not yet flushed to segments");
+        _notes.Add(
+            $"{WalFormat.List(engine.Storage).Count} WAL file(s), {engine.Manifest.Runs.Count} index run(s) totaling "
+                + $"{engine.Manifest.RunBytes} bytes, {engine.Staging.Count} small write(s) not yet flushed to segments"
+        );
     }
 }

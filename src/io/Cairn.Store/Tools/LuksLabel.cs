@@ -5,8 +5,8 @@ using Cairn.Linux;
 namespace Cairn.Store.Tools;
 
 /// <summary>
-/// Identifies an encrypted device while it is locked. The subsystem in its LUKS2 header is "cairn:FSID", and the label is
-/// "osd.ID-data-UUID" or "osd.ID-db-UUID".
+/// Identifies an encrypted device while it is locked. The subsystem in its LUKS2 header is "cairn:FSID", and the label
+/// is "osd.ID-data-UUID" or "osd.ID-db-UUID".
 /// </summary>
 /// <remarks>Source: LUKS2 On-Disk Format Specification, section 2.1.</remarks>
 public static class LuksLabel
@@ -21,12 +21,18 @@ public static class LuksLabel
 
     /// <param name="header">The first block of a device.</param>
     /// <returns>Null if that is not a LUKS2 header with such a label.</returns>
-    internal static DiskContent? Parse(ReadOnlySpan<byte> header) => header.StartsWith(LuksDevice.Magic)
-        && ReadField(header, SubsystemOffset).Split(':') is ["cairn", var cluster] && Guid.TryParse(cluster, out Guid fsid)
+    internal static DiskContent? Parse(ReadOnlySpan<byte> header) =>
+        header.StartsWith(LuksDevice.Magic)
+        && ReadField(header, SubsystemOffset).Split(':') is ["cairn", var cluster]
+        && Guid.TryParse(cluster, out Guid fsid)
         && ReadField(header, LabelOffset).Split('.', '-') is ["osd", var number, ("data" or "db") and var role, var osd]
-        && int.TryParse(number, CultureInfo.InvariantCulture, out int id) && Guid.TryParse(osd, out Guid uuid)
-        ? new(role == "db" ? DiskContentKind.WalAndIndex : DiskContentKind.Store, new StoreIdentity(fsid, uuid, id)) { IsEncrypted = true }
-        : null;
+        && int.TryParse(number, CultureInfo.InvariantCulture, out int id)
+        && Guid.TryParse(osd, out Guid uuid)
+            ? new(role == "db" ? DiskContentKind.WalAndIndex : DiskContentKind.Store, new StoreIdentity(fsid, uuid, id))
+            {
+                IsEncrypted = true,
+            }
+            : null;
 
     private static string ReadField(ReadOnlySpan<byte> header, int offset) =>
         Encoding.ASCII.GetString(header.Slice(offset, FieldBytes)).TrimEnd('\0');

@@ -7,8 +7,9 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Tools;
 
 /// <summary>
-/// Serializes a PG to a stream for transfer to another OSD. The stream has a 32-byte header that identifies the PG and its cluster,
-/// followed by <see cref="ArchiveFrameStream"/> frames with the store transactions that recreate the PG when applied in order.
+/// Serializes a PG to a stream for transfer to another OSD. The stream has a 32-byte header that identifies the PG and
+/// its cluster, followed by <see cref="ArchiveFrameStream"/> frames with the store transactions that recreate the PG
+/// when applied in order.
 /// </summary>
 internal static class PgArchive
 {
@@ -20,12 +21,19 @@ internal static class PgArchive
 
     private static ReadOnlySpan<byte> Magic => "CAIRNPG2"u8;
 
-    public static async Task<long> ExportAsync(ObjectStore store, PgId pg, Stream stream, CancellationToken cancellationToken)
+    public static async Task<long> ExportAsync(
+        ObjectStore store,
+        PgId pg,
+        Stream stream,
+        CancellationToken cancellationToken
+    )
     {
         if (!store.CollectionExists(pg))
         {
             string shards = string.Join(", ", store.ListCollections().Where(c => c.WithoutShard == pg.WithoutShard));
-            throw new ArgumentException($"pg {pg} does not exist in this store{(shards.Length > 0 ? $", but {shards} does" : "")}");
+            throw new ArgumentException(
+                $"pg {pg} does not exist in this store{(shards.Length > 0 ? $", but {shards} does" : "")}"
+            );
         }
 
         var header = new ArrayBufferWriter<byte>();
@@ -82,7 +90,11 @@ internal static class PgArchive
     /// The stream is not an archive, or is corrupt or truncated. The partially imported PG is removed.
     /// </exception>
     public static async Task<PgId> ImportAsync(
-        ObjectStore store, Stream input, CancellationToken cancellationToken, Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null)
+        ObjectStore store,
+        Stream input,
+        CancellationToken cancellationToken,
+        Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null
+    )
     {
         byte[] header = new byte[32];
         await ArchiveFrameStream.ReadExactlyAsync(input, header, cancellationToken);
@@ -106,8 +118,8 @@ internal static class PgArchive
 
         try
         {
-            // Write the PG's metadata and log last. Otherwise an incomplete copy would look like a PG whose missing objects had been
-            // deleted.
+            // Write the PG's metadata and log last. Otherwise an incomplete copy would look like a PG whose missing
+            // objects had been deleted.
             var last = new StoreTransaction();
             await store.SubmitAsync(pg, new StoreTransaction().Add(new CreateCollection()), cancellationToken);
             while (await frames.ReadAsync(cancellationToken) is { } transaction)
@@ -145,7 +157,8 @@ internal static class PgArchive
     }
 
     /// <summary>
-    /// Validates an operation from an untrusted archive. It must not affect anything outside its PG or violate the store's invariants.
+    /// Validates an operation from an untrusted archive. It must not affect anything outside its PG or violate the
+    /// store's invariants.
     /// </summary>
     private static void ValidateOp(PgId pg, StoreOp op)
     {
@@ -154,15 +167,18 @@ internal static class PgArchive
             CreateCollection or SetMeta or SetLog => true,
             WriteData { Object.IsPending: true } write => write.Object.Pool == pg.Pool,
             PerObjectStoreOp { Object: var id } when id.Pool != pg.Pool || id.Snapshot != ObjectId.Head => false,
-            CloneObject clone => clone.Target.Snapshot is > 0 and < ObjectId.Head && !clone.Target.IsPending
+            CloneObject clone => clone.Target.Snapshot is > 0 and < ObjectId.Head
+                && !clone.Target.IsPending
                 && clone.Target.HeadId.Equals(clone.Object),
-            TouchObject or ClearXattrs or ClearOmap or SetXattr or SetOmap or ZeroData or WriteData or TruncateData => true,
+            TouchObject or ClearXattrs or ClearOmap or SetXattr or SetOmap or ZeroData or WriteData or TruncateData =>
+                true,
             _ => op is SetVersion or SetSnapshotInfo,
         };
         if (!isValid)
         {
             throw new MalformedDataException(
-                $"PG export is corrupt: it contains a {op.GetType().Name} operation that is not valid for pg {pg}");
+                $"PG export is corrupt: it contains a {op.GetType().Name} operation that is not valid for pg {pg}"
+            );
         }
     }
 
@@ -178,7 +194,9 @@ internal static class PgArchive
         // The last character of the magic is the format version.
         if (!header.StartsWith(Magic))
         {
-            throw new MalformedDataException("the PG export has an unsupported format version; import it with the build that wrote it");
+            throw new MalformedDataException(
+                "the PG export has an unsupported format version; import it with the build that wrote it"
+            );
         }
 
         var reader = new ByteReader(header[Magic.Length..]);
@@ -186,11 +204,16 @@ internal static class PgArchive
     }
 
     /// <summary>
-    /// Exports the oldest clone and then each later clone and the head as a delta, so that the imported clones share data like the
-    /// originals.
+    /// Exports the oldest clone and then each later clone and the head as a delta, so that the imported clones share
+    /// data like the originals.
     /// </summary>
     private static async Task ExportObjectAsync(
-        ObjectStore store, PgId pg, ObjectId id, ArchiveFrameStream output, CancellationToken cancellationToken)
+        ObjectStore store,
+        PgId pg,
+        ObjectId id,
+        ArchiveFrameStream output,
+        CancellationToken cancellationToken
+    )
     {
         (ObjectId Id, ObjectStat Stat)? before = null;
         foreach ((ObjectId Id, ObjectStat Stat) state in ObjectCloneQuery.ListHeadAndClones(store, pg, id).Reverse())
@@ -210,9 +233,13 @@ internal static class PgArchive
         (ObjectId Id, ObjectStat Stat) state,
         IReadOnlyList<StoredRange> ranges,
         ArchiveFrameStream output,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken
+    )
     {
-        var transaction = new StoreTransaction().Add(new TouchObject(id)).Add(new ClearXattrs(id)).Add(new ClearOmap(id));
+        var transaction = new StoreTransaction()
+            .Add(new TouchObject(id))
+            .Add(new ClearXattrs(id))
+            .Add(new ClearOmap(id));
         foreach ((string name, byte[] value) in store.GetXattrs(pg, state.Id))
         {
             transaction.Add(new SetXattr(id, name, value));
@@ -223,9 +250,11 @@ internal static class PgArchive
             transaction.Add(new ZeroData(id, range.Offset, range.Length)); // This preserves the holes.
         }
 
-        foreach (StoredRange range in ranges.SelectMany(r => store.ListAllocatedRanges(pg, state.Id, r.Offset, r.Length)))
+        foreach (
+            StoredRange range in ranges.SelectMany(r => store.ListAllocatedRanges(pg, state.Id, r.Offset, r.Length))
+        )
         {
-            for (ulong at = range.Offset; at < range.End;)
+            for (ulong at = range.Offset; at < range.End; )
             {
                 int length = (int)Math.Min(MaxDataBytes, range.End - at);
                 using StoreBuffer? data = await store.ReadAsync(pg, state.Id, at, length, cancellationToken);
@@ -249,7 +278,9 @@ internal static class PgArchive
             transaction = new StoreTransaction();
         }
 
-        transaction.Add(new TruncateData(id, state.Stat.Size)).Add(new SetVersion(id, state.Stat.Version, state.Stat.ModifiedUnixMs));
+        transaction
+            .Add(new TruncateData(id, state.Stat.Size))
+            .Add(new SetVersion(id, state.Stat.Version, state.Stat.ModifiedUnixMs));
         if (state.Stat.Since != 0 || state.Stat.IsWhiteout || state.Stat.OlderClone != 0)
         {
             transaction.Add(new SetSnapshotInfo(id, state.Stat.Since, state.Stat.IsWhiteout));
@@ -264,9 +295,18 @@ internal static class PgArchive
     }
 
     /// <summary>The metadata of a shard refers to this data, which may belong to acknowledged writes.</summary>
-    private static async Task ExportPendingDataAsync(ObjectStore store, PgId pg, ArchiveFrameStream output, CancellationToken token)
+    private static async Task ExportPendingDataAsync(
+        ObjectStore store,
+        PgId pg,
+        ArchiveFrameStream output,
+        CancellationToken token
+    )
     {
-        for (ObjectId? after = null; store.ListByNamespace(pg, after, 64, static id => !id.IsPending) is [.., var last] page; after = last)
+        for (
+            ObjectId? after = null;
+            store.ListByNamespace(pg, after, 64, static id => !id.IsPending) is [.., var last] page;
+            after = last
+        )
         {
             foreach (ObjectId id in page.Where(static id => id.IsPending))
             {
@@ -274,7 +314,13 @@ internal static class PgArchive
                 {
                     for (ulong at = range.Offset; at < range.End; at += 1 << 20)
                     {
-                        using var data = await store.ReadAsync(pg, id, at, (int)Math.Min(1 << 20, range.End - at), token);
+                        using var data = await store.ReadAsync(
+                            pg,
+                            id,
+                            at,
+                            (int)Math.Min(1 << 20, range.End - at),
+                            token
+                        );
                         await output.WriteAsync(new StoreTransaction().Add(new WriteData(id, at, data!.Memory)), token);
                     }
                 }

@@ -6,9 +6,18 @@ namespace Cairn.Store.Tools;
 
 /// <param name="Writers">The number of concurrent transactions.</param>
 /// <param name="Median">The median time from submission to commit.</param>
-public sealed record StoreBenchResult(long Writes, long Bytes, int Writers, TimeSpan Elapsed, TimeSpan Median, TimeSpan Percentile99);
+public sealed record StoreBenchResult(
+    long Writes,
+    long Bytes,
+    int Writers,
+    TimeSpan Elapsed,
+    TimeSpan Median,
+    TimeSpan Percentile99
+);
 
-/// <summary>Measures the disk's durable write performance through the store, using a temporary PG that is removed afterwards.</summary>
+/// <summary>
+/// Measures the disk's durable write performance through the store, using a temporary PG that is removed afterwards.
+/// </summary>
 internal static class StoreBench
 {
     private const int ObjectBytes = 4 << 20;
@@ -18,26 +27,48 @@ internal static class StoreBench
     private static readonly PgId Pg = new(0, 0);
 
     public static async Task<StoreBenchResult> RunAsync(
-        ObjectStore store, int writeBytes, int writers, TimeSpan duration, TimeProvider clock, CancellationToken cancellationToken)
+        ObjectStore store,
+        int writeBytes,
+        int writers,
+        TimeSpan duration,
+        TimeProvider clock,
+        CancellationToken cancellationToken
+    )
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(writers, 1);
         ArgumentOutOfRangeException.ThrowIfLessThan(writeBytes, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(writeBytes, ObjectBytes);
         if (store.CollectionExists(Pg))
         {
-            throw new ArgumentException($"pg {Pg} already exists in this store; it may be left over from an earlier benchmark");
+            throw new ArgumentException(
+                $"pg {Pg} already exists in this store; it may be left over from an earlier benchmark"
+            );
         }
 
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), cancellationToken);
         try
         {
             long started = clock.GetTimestamp();
-            TimeSpan[][] latencies = await Task.WhenAll(Enumerable.Range(0, writers).Select(writer =>
-                Task.Run(() => WriteAsync(store, writer, writeBytes, started, duration, clock, cancellationToken), cancellationToken)));
+            TimeSpan[][] latencies = await Task.WhenAll(
+                Enumerable
+                    .Range(0, writers)
+                    .Select(writer =>
+                        Task.Run(
+                            () => WriteAsync(store, writer, writeBytes, started, duration, clock, cancellationToken),
+                            cancellationToken
+                        )
+                    )
+            );
             TimeSpan elapsed = clock.GetElapsedTime(started);
             TimeSpan[] all = [.. latencies.SelectMany(static t => t).Order()];
             return new StoreBenchResult(
-                all.Length, (long)all.Length * writeBytes, writers, elapsed, all[all.Length / 2], all[all.Length * 99 / 100]);
+                all.Length,
+                (long)all.Length * writeBytes,
+                writers,
+                elapsed,
+                all[all.Length / 2],
+                all[all.Length * 99 / 100]
+            );
         }
         finally
         {
@@ -46,8 +77,14 @@ internal static class StoreBench
     }
 
     private static async Task<TimeSpan[]> WriteAsync(
-        ObjectStore store, int writer, int writeBytes, long started, TimeSpan duration, TimeProvider clock,
-        CancellationToken cancellationToken)
+        ObjectStore store,
+        int writer,
+        int writeBytes,
+        long started,
+        TimeSpan duration,
+        TimeProvider clock,
+        CancellationToken cancellationToken
+    )
     {
         var random = new Random(writer);
         byte[] data = new byte[writeBytes];
@@ -60,8 +97,7 @@ internal static class StoreBench
             long submitted = clock.GetTimestamp();
             await store.SubmitAsync(Pg, new StoreTransaction().Add(write), cancellationToken);
             latencies.Add(clock.GetElapsedTime(submitted));
-        }
-        while (clock.GetElapsedTime(started) < duration);
+        } while (clock.GetElapsedTime(started) < duration);
         return [.. latencies];
     }
 }

@@ -35,10 +35,14 @@ internal static class StoreDump
 
         json.WriteEndObject();
         json.WriteStartObject("omap");
-        foreach ((string key, byte[] value) in new StoreView(engine).ListOmap(pg, id, new OmapRange("", null), int.MaxValue))
+        foreach (
+            (string key, byte[] value) in new StoreView(engine).ListOmap(pg, id, new OmapRange("", null), int.MaxValue)
+        )
         {
             json.WriteBase64String(
-                OmapKeyEncoding.IsBinary(key) ? $"0x{Convert.ToHexStringLower(OmapKeyEncoding.GetBytes(key))}" : key, value);
+                OmapKeyEncoding.IsBinary(key) ? $"0x{Convert.ToHexStringLower(OmapKeyEncoding.GetBytes(key))}" : key,
+                value
+            );
         }
 
         json.WriteEndObject();
@@ -54,7 +58,12 @@ internal static class StoreDump
     }
 
     /// <summary>Writes a PG's object count, metadata and log, both raw and as the caller decodes them.</summary>
-    public static bool WritePg(IObjectCatalog catalog, PgId pg, Utf8JsonWriter json, Action<IObjectCatalog, PgId, Utf8JsonWriter> decode)
+    public static bool WritePg(
+        IObjectCatalog catalog,
+        PgId pg,
+        Utf8JsonWriter json,
+        Action<IObjectCatalog, PgId, Utf8JsonWriter> decode
+    )
     {
         if (!catalog.CollectionExists(pg))
         {
@@ -91,15 +100,17 @@ internal static class StoreDump
         json.WriteStartArray("ops");
         foreach (StoreOp op in transaction)
         {
-            json.WriteStringValue(op switch
-            {
-                WriteData write => $"WriteData {write.Object} {write.Offset}+{write.Data.Length}",
-                SetMeta set => $"SetMeta {set.Key} ({set.Value.Length} bytes)",
-                SetLog set => $"SetLog {set.Version} ({set.Value.Length} bytes)",
-                SetXattr set => $"SetXattr {set.Object} {set.Name} ({set.Value.Length} bytes)",
-                SetOmap set => $"SetOmap {set.Object} {set.Key} ({set.Value.Length} bytes)",
-                _ => op.ToString(),
-            });
+            json.WriteStringValue(
+                op switch
+                {
+                    WriteData write => $"WriteData {write.Object} {write.Offset}+{write.Data.Length}",
+                    SetMeta set => $"SetMeta {set.Key} ({set.Value.Length} bytes)",
+                    SetLog set => $"SetLog {set.Version} ({set.Value.Length} bytes)",
+                    SetXattr set => $"SetXattr {set.Object} {set.Name} ({set.Value.Length} bytes)",
+                    SetOmap set => $"SetOmap {set.Object} {set.Key} ({set.Value.Length} bytes)",
+                    _ => op.ToString(),
+                }
+            );
         }
 
         json.WriteEndArray();
@@ -119,7 +130,10 @@ internal static class StoreDump
             }
             else if (extent.IsStaged)
             {
-                json.WriteString("staged", $"transaction {extent.Write.Sequence}, write {extent.Write.WriteIndex}, byte {extent.Position}");
+                json.WriteString(
+                    "staged",
+                    $"transaction {extent.Write.Sequence}, write {extent.Write.WriteIndex}, byte {extent.Position}"
+                );
             }
             else
             {

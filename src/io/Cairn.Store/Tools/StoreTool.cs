@@ -15,7 +15,9 @@ public static class StoreTool
 {
     private static readonly StoreOptions Options = new();
 
-    /// <summary>Checks the entire store. It changes nothing except for deleting the orphaned files that every startup deletes.</summary>
+    /// <summary>
+    /// Checks the entire store. It changes nothing except for deleting the orphaned files that every startup deletes.
+    /// </summary>
     public static FsckReport Fsck(string directory)
     {
         using IBlockStorage storage = BlockStorageFactory.Open(directory);
@@ -30,7 +32,12 @@ public static class StoreTool
     /// <param name="decode">Adds the decoded metadata, which the store itself cannot interpret.</param>
     /// <returns>False if the store has no such PG.</returns>
     public static async Task<bool> DumpPgAsync(
-        string directory, PgId pg, Stream output, Action<IObjectCatalog, PgId, Utf8JsonWriter> decode, CancellationToken cancellationToken)
+        string directory,
+        PgId pg,
+        Stream output,
+        Action<IObjectCatalog, PgId, Utf8JsonWriter> decode,
+        CancellationToken cancellationToken
+    )
     {
         await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
         await using var json = new Utf8JsonWriter(output, new JsonWriterOptions { Indented = true });
@@ -45,8 +52,10 @@ public static class StoreTool
         Manifest manifest = Manifest.Read(storage);
         json.WriteStartArray();
         new WalReader(storage, Superblock.Read(storage).Salt) { TolerateCorruption = true }.Read(
-            manifest.WalFile, manifest.WalSequence,
-            record => StoreDump.WriteTransaction(record.Sequence, record.Pg, record.Transaction, json));
+            manifest.WalFile,
+            manifest.WalSequence,
+            record => StoreDump.WriteTransaction(record.Sequence, record.Pg, record.Transaction, json)
+        );
         json.WriteEndArray();
     }
 
@@ -60,7 +69,10 @@ public static class StoreTool
     /// <summary>Reads the non-PG data that a daemon keeps in the store.</summary>
     /// <param name="read">Reads and decodes the data, whose format is opaque to the store.</param>
     public static async Task<T> ReadDaemonMetadataAsync<T>(
-        string directory, Func<IObjectCatalog, T> read, CancellationToken cancellationToken)
+        string directory,
+        Func<IObjectCatalog, T> read,
+        CancellationToken cancellationToken
+    )
     {
         await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
         return read(store);
@@ -68,16 +80,27 @@ public static class StoreTool
 
     /// <summary>Exports a PG to a stream.</summary>
     /// <returns>The number of objects exported.</returns>
-    public static async Task<long> ExportPgAsync(string directory, PgId pg, Stream output, CancellationToken cancellationToken)
+    public static async Task<long> ExportPgAsync(
+        string directory,
+        PgId pg,
+        Stream output,
+        CancellationToken cancellationToken
+    )
     {
         await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
         return await PgArchive.ExportAsync(store, pg, output, cancellationToken);
     }
 
     /// <summary>Imports a PG that <see cref="ExportPgAsync"/> wrote. The PG must not exist in the store.</summary>
-    /// <param name="checkMeta">Sees each entry of the PG's metadata, which is opaque to the store, and throws to refuse the PG.</param>
+    /// <param name="checkMeta">
+    /// Sees each entry of the PG's metadata, which is opaque to the store, and throws to refuse the PG.
+    /// </param>
     public static async Task<PgId> ImportPgAsync(
-        string directory, Stream input, CancellationToken cancellationToken, Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null)
+        string directory,
+        Stream input,
+        CancellationToken cancellationToken,
+        Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null
+    )
     {
         await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
         return await PgArchive.ImportAsync(store, input, cancellationToken, checkMeta);
@@ -87,7 +110,11 @@ public static class StoreTool
     /// <param name="isIncomplete">Selects the PGs of the same pool that are removed before it.</param>
     /// <returns>False if the store has no such PG.</returns>
     public static async Task<bool> RemovePgAsync(
-        string directory, PgId pg, Func<IObjectCatalog, PgId, bool> isIncomplete, CancellationToken cancellationToken)
+        string directory,
+        PgId pg,
+        Func<IObjectCatalog, PgId, bool> isIncomplete,
+        CancellationToken cancellationToken
+    )
     {
         await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
         if (!store.CollectionExists(pg))
@@ -95,7 +122,11 @@ public static class StoreTool
             return false;
         }
 
-        PgId[] removed = [.. store.ListCollections().Where(c => c != pg && c.Pool == pg.Pool && isIncomplete(store, c)), pg];
+        PgId[] removed =
+        [
+            .. store.ListCollections().Where(c => c != pg && c.Pool == pg.Pool && isIncomplete(store, c)),
+            pg,
+        ];
         foreach (PgId next in removed)
         {
             await store.SubmitAsync(next, new StoreTransaction().Add(new RemoveCollection()), cancellationToken);
@@ -106,20 +137,29 @@ public static class StoreTool
 
     /// <summary>Measures durable writes in the store, without touching its existing data.</summary>
     public static async Task<StoreBenchResult> BenchAsync(
-        string directory, int writeBytes, int writers, TimeSpan duration, CancellationToken cancellationToken)
+        string directory,
+        int writeBytes,
+        int writers,
+        TimeSpan duration,
+        CancellationToken cancellationToken
+    )
     {
         await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
         return await StoreBench.RunAsync(store, writeBytes, writers, duration, TimeProvider.System, cancellationToken);
     }
 
-    /// <summary>Checks whether the WAL is corrupt before its end, and reports what truncating it would lose. Changes nothing.</summary>
+    /// <summary>
+    /// Checks whether the WAL is corrupt before its end, and reports what truncating it would lose. Changes nothing.
+    /// </summary>
     public static WalCorruption FindWalCorruption(string directory)
     {
         using IBlockStorage storage = BlockStorageFactory.Open(directory);
         return WalRepair.FindCorruption(storage);
     }
 
-    /// <summary>Truncates a corrupt WAL. The transactions that <see cref="FindWalCorruption"/> reported are lost.</summary>
+    /// <summary>
+    /// Truncates a corrupt WAL. The transactions that <see cref="FindWalCorruption"/> reported are lost.
+    /// </summary>
     public static WalCorruption TruncateWal(string directory)
     {
         using IBlockStorage storage = BlockStorageFactory.Open(directory);

@@ -6,11 +6,14 @@ namespace Cairn.Store.Tools;
 
 /// <summary>Describes a corruption in the WAL and the transactions that truncating it would lose.</summary>
 /// <param name="Description">A description of the corruption, or null if there is none.</param>
-/// <param name="FirstLost">The first lost transaction. All transactions up to and including <paramref name="LastLost"/> are lost.</param>
+/// <param name="FirstLost">
+/// The first lost transaction. All transactions up to and including <paramref name="LastLost"/> are lost.
+/// </param>
 public sealed record WalCorruption(string? Description, ulong FirstLost, ulong LastLost);
 
 /// <summary>
-/// Truncates a corrupt WAL at the point of corruption. Acknowledged transactions are lost, and the OSD must recover them from its peers.
+/// Truncates a corrupt WAL at the point of corruption. Acknowledged transactions are lost, and the OSD must recover
+/// them from its peers.
 /// </summary>
 internal static class WalRepair
 {
@@ -29,15 +32,17 @@ internal static class WalRepair
         {
             throw new StoreFailedException(
                 $"{corruption.Description}. The checkpoint needs transactions up to {manifest.Sequence}, "
-                + "so truncating the WAL would not help; rebuild this OSD from its peers");
+                    + "so truncating the WAL would not help; rebuild this OSD from its peers"
+            );
         }
 
-        // Everything after the corruption belongs to lost transactions, even in a file that would have become a segment. Files before the
-        // checkpoint's first file are already segments.
+        // Everything after the corruption belongs to lost transactions, even in a file that would have become a
+        // segment. Files before the checkpoint's first file are already segments.
         ulong firstLost = reader.End is var (end, _) ? end.Number + 1 : manifest.WalFile;
         foreach (WalFile file in WalFormat.List(storage).Where(f => f.Number >= firstLost))
         {
-            // Zero the file first: a new file may soon reuse its number and location, and a raw device does not clear freed space.
+            // Zero the file first: a new file may soon reuse its number and location, and a raw device does not clear
+            // freed space.
             ZeroToEndOfFile(storage, file.Name, 0);
             storage.Delete(file.Name);
         }
@@ -56,7 +61,11 @@ internal static class WalRepair
         Manifest manifest = Manifest.Read(storage);
         reader = new WalReader(storage, Superblock.Read(storage).Salt) { TolerateCorruption = true };
         reader.Read(manifest.WalFile, manifest.WalSequence, static _ => { });
-        return new WalCorruption(reader.Corruption, reader.NextSequence, Math.Max(reader.LastLostSequence, reader.NextSequence));
+        return new WalCorruption(
+            reader.Corruption,
+            reader.NextSequence,
+            Math.Max(reader.LastLostSequence, reader.NextSequence)
+        );
     }
 
     private static void ZeroToEndOfFile(IBlockStorage storage, string name, long from)

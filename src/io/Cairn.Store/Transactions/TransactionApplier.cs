@@ -9,13 +9,15 @@ using Cairn.Store.Index;
 namespace Cairn.Store.Transactions;
 
 /// <summary>
-/// Applies a transaction to the catalog. Submission and WAL replay use the same code, so both produce the same state. Nothing here may fail
-/// for a reason that <see cref="TransactionValidator"/> can detect in advance. The caller holds the store's lock.
+/// Applies a transaction to the catalog. Submission and WAL replay use the same code, so both produce the same state.
+/// Nothing here may fail for a reason that <see cref="TransactionValidator"/> can detect in advance. The caller holds
+/// the store's lock.
 /// </summary>
 internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
 {
     /// <summary>
-    /// How many times its own size a small overwrite allows defragmentation to rewrite. This bounds the additional wear of an SSD.
+    /// How many times its own size a small overwrite allows defragmentation to rewrite. This bounds the additional wear
+    /// of an SSD.
     /// </summary>
     private const int DefragmentationFactor = 32;
 
@@ -178,16 +180,21 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
         Onode onode = catalog.Find(collection, write.Object) ?? catalog.CreateOnode(collection, write.Object);
         if (placement.Staged is { } blob)
         {
-            catalog.DefragmentationCredit += onode.Size > ExtentLayout.ChunkBytes && write.Offset < onode.Size
-                ? (long)DefragmentationFactor * blob.BlockBytes
-                : 0;
+            catalog.DefragmentationCredit +=
+                onode.Size > ExtentLayout.ChunkBytes && write.Offset < onode.Size
+                    ? (long)DefragmentationFactor * blob.BlockBytes
+                    : 0;
             int done = 0;
             while (done < blob.Length)
             {
                 ulong at = write.Offset + (ulong)done;
                 int inChunk = (int)(at % ExtentLayout.ChunkBytes);
                 int length = Math.Min(blob.Length - done, ExtentLayout.ChunkBytes - inChunk);
-                blob.Chunk = PutExtent(onode, (uint)(at / ExtentLayout.ChunkBytes), Extent.CreateStaged(inChunk, length, blob.Id, done));
+                blob.Chunk = PutExtent(
+                    onode,
+                    (uint)(at / ExtentLayout.ChunkBytes),
+                    Extent.CreateStaged(inChunk, length, blob.Id, done)
+                );
                 done += length;
             }
         }
@@ -214,11 +221,18 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
         PunchHole(onode, move.Offset, end);
         if (move.Length > 0 && catalog.Find(onode.Collection, move.Source) is { } source)
         {
-            foreach (uint number in source.EnumerateChunks(
-                (uint)(move.Offset / ExtentLayout.ChunkBytes), (uint)((end - 1) / ExtentLayout.ChunkBytes)))
+            foreach (
+                uint number in source.EnumerateChunks(
+                    (uint)(move.Offset / ExtentLayout.ChunkBytes),
+                    (uint)((end - 1) / ExtentLayout.ChunkBytes)
+                )
+            )
             {
                 ulong start = (ulong)number * ExtentLayout.ChunkBytes;
-                (int from, int to) = ((int)(Math.Max(move.Offset, start) - start), (int)Math.Min(end - start, ExtentLayout.ChunkBytes));
+                (int from, int to) = (
+                    (int)(Math.Max(move.Offset, start) - start),
+                    (int)Math.Min(end - start, ExtentLayout.ChunkBytes)
+                );
                 foreach (ref readonly Extent extent in catalog.FindChunk(source, number)!.Extents)
                 {
                     if (extent.Offset < to && extent.End > from)

@@ -8,8 +8,9 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Transactions;
 
 /// <summary>
-/// Looks up the records that an operation will need, as a query of the <see cref="Index.IndexReader"/>. A transaction cannot release the
-/// lock while it is applied, so anything that is forgotten here is read from the disk under the lock.
+/// Looks up the records that an operation will need, as a query of the <see cref="Index.IndexReader"/>. A transaction
+/// cannot release the lock while it is applied, so anything that is forgotten here is read from the disk under the
+/// lock.
 /// </summary>
 internal static class TransactionPrefetcher
 {
@@ -41,7 +42,9 @@ internal static class TransactionPrefetcher
         return true;
     }
 
-    /// <summary>Looks up what a client's operation needs. It has not been validated yet, so only a bounded part is considered.</summary>
+    /// <summary>
+    /// Looks up what a client's operation needs. It has not been validated yet, so only a bounded part is considered.
+    /// </summary>
     public static bool Prefetch(StoreCatalog catalog, PgId pg, ObjectId id, IReadOnlyList<ObjectOp> steps)
     {
         Onode? onode = catalog.Find(pg) is { } collection ? catalog.Find(collection, id) : null;
@@ -143,7 +146,11 @@ internal static class TransactionPrefetcher
             return;
         }
 
-        for (; onode is not null; onode = onode.OlderSnapshot == 0 ? null : catalog.FindAdjacent(onode, onode.OlderSnapshot))
+        for (
+            ;
+            onode is not null;
+            onode = onode.OlderSnapshot == 0 ? null : catalog.FindAdjacent(onode, onode.OlderSnapshot)
+        )
         {
             PrefetchContent(catalog, onode);
         }
@@ -160,7 +167,10 @@ internal static class TransactionPrefetcher
         }
 
         static uint GetNumber(ulong at) => (uint)Math.Min(at / ExtentLayout.ChunkBytes, uint.MaxValue);
-        (uint first, uint last) = (GetNumber(offset), GetNumber(offset + Math.Min(length - 1, ulong.MaxValue - offset)));
+        (uint first, uint last) = (
+            GetNumber(offset),
+            GetNumber(offset + Math.Min(length - 1, ulong.MaxValue - offset))
+        );
         if (first == last)
         {
             catalog.FindChunk(onode, first);

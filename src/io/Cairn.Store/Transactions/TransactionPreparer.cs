@@ -9,11 +9,15 @@ using Cairn.Store.Staging;
 namespace Cairn.Store.Transactions;
 
 /// <summary>
-/// Performs the parts of a submission that need no lock: encodes the header, copies small writes, and checksums bulk data. Bulk data is
-/// copied only if it cannot be written from the submitter's memory.
+/// Performs the parts of a submission that need no lock: encodes the header, copies small writes, and checksums bulk
+/// data. Bulk data is copied only if it cannot be written from the submitter's memory.
 /// </summary>
 internal sealed class TransactionPreparer(
-    StoreOptions options, int maxRecordBytes, AlignedBufferPool buffers, StagedBlobPool stagedBlobPool)
+    StoreOptions options,
+    int maxRecordBytes,
+    AlignedBufferPool buffers,
+    StagedBlobPool stagedBlobPool
+)
 {
     public void Prepare(StoreTransaction transaction, PendingTransaction pending)
     {
@@ -32,7 +36,9 @@ internal sealed class TransactionPreparer(
         }
     }
 
-    /// <summary>Returns the submitter's memory if the bulk data is a single block-aligned write; otherwise, empty memory.</summary>
+    /// <summary>
+    /// Returns the submitter's memory if the bulk data is a single block-aligned write; otherwise, empty memory.
+    /// </summary>
     private static ReadOnlyMemory<byte> FindZeroCopyBuffer(PendingTransaction pending)
     {
         ReadOnlyMemory<byte> borrowed = default;
@@ -44,8 +50,12 @@ internal sealed class TransactionPreparer(
             }
 
             WriteData write = prepared.Write;
-            if (!borrowed.IsEmpty || write.Data.Length < IObjectStore.MinBorrowedBytes
-                || write.Offset % IBlockFile.BlockSize != 0 || !BulkData.IsAligned(write.Data.Span))
+            if (
+                !borrowed.IsEmpty
+                || write.Data.Length < IObjectStore.MinBorrowedBytes
+                || write.Offset % IBlockFile.BlockSize != 0
+                || !BulkData.IsAligned(write.Data.Span)
+            )
             {
                 return default;
             }
@@ -57,8 +67,8 @@ internal sealed class TransactionPreparer(
     }
 
     /// <summary>
-    /// Returns the size at which a write counts as bulk data. Many small writes in one transaction also count, because they would otherwise
-    /// fill an entire WAL record.
+    /// Returns the size at which a write counts as bulk data. Many small writes in one transaction also count, because
+    /// they would otherwise fill an entire WAL record.
     /// </summary>
     private int GetBulkThreshold(StoreTransaction transaction)
     {
@@ -68,8 +78,10 @@ internal sealed class TransactionPreparer(
             return options.MinBulkBytes;
         }
 
-        long small = transaction.Ops.OfType<WriteData>().Where(w => w.Data.Length < options.MinBulkBytes).Sum(
-            static w => (long)w.Data.Length);
+        long small = transaction
+            .Ops.OfType<WriteData>()
+            .Where(w => w.Data.Length < options.MinBulkBytes)
+            .Sum(static w => (long)w.Data.Length);
         return small > maxSmall ? 0 : options.MinBulkBytes;
     }
 
@@ -96,14 +108,20 @@ internal sealed class TransactionPreparer(
     private static List<PreparedExtent> SplitAtChunkBoundaries(WriteData write, PendingTransaction pending)
     {
         var pieces = new List<PreparedExtent>();
-        for (int done = 0; done < write.Data.Length;)
+        for (int done = 0; done < write.Data.Length; )
         {
             ulong at = write.Offset + (ulong)done;
             int inChunk = (int)(at % ExtentLayout.ChunkBytes);
             int length = Math.Min(write.Data.Length - done, ExtentLayout.ChunkBytes - inChunk);
-            pieces.Add(new PreparedExtent(
-                (uint)(at / ExtentLayout.ChunkBytes), inChunk, length, pending.BulkBytes,
-                new uint[ExtentLayout.GetChecksumUnitCount(length)]));
+            pieces.Add(
+                new PreparedExtent(
+                    (uint)(at / ExtentLayout.ChunkBytes),
+                    inChunk,
+                    length,
+                    pending.BulkBytes,
+                    new uint[ExtentLayout.GetChecksumUnitCount(length)]
+                )
+            );
             pending.BulkBytes += AlignedBuffer.RoundUp(length);
             done += length;
         }
@@ -133,7 +151,9 @@ internal sealed class TransactionPreparer(
                 for (int unit = precomputed.Length; unit < piece.Checksums.Length; unit++)
                 {
                     int at = unit * ExtentLayout.UnitBytes;
-                    piece.Checksums[unit] = Crc32C.Compute(bytes[at..Math.Min(at + ExtentLayout.UnitBytes, piece.Length)]);
+                    piece.Checksums[unit] = Crc32C.Compute(
+                        bytes[at..Math.Min(at + ExtentLayout.UnitBytes, piece.Length)]
+                    );
                 }
             }
         }

@@ -12,16 +12,19 @@ using Cairn.Store.Staging;
 namespace Cairn.Store.Transactions;
 
 /// <summary>
-/// Submits transactions: throttles the caller, allocates space for the data, applies the transaction in memory, and queues it for commit.
+/// Submits transactions: throttles the caller, allocates space for the data, applies the transaction in memory, and
+/// queues it for commit.
 /// </summary>
 internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue commits, Action needsMaintenance)
 {
-    /// <summary>The number of cleaning rounds without progress after which a waiting submitter fails because the store is full.</summary>
+    /// <summary>
+    /// The number of cleaning rounds without progress after which a waiting submitter fails because the store is full.
+    /// </summary>
     private const int MaxRoundsWithoutProgress = 3;
 
     /// <summary>
-    /// The maximum size of a transaction's metadata. This is several times the most that a PG may write in one transaction: its entire log
-    /// and as many missing objects, all with the longest names.
+    /// The maximum size of a transaction's metadata. This is several times the most that a PG may write in one
+    /// transaction: its entire log and as many missing objects, all with the longest names.
     /// </summary>
     private const int MaxHeaderBytes = 64 << 20;
 
@@ -29,12 +32,24 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
     private const int ChunkRecordBytes = 600;
 
     private readonly InPlaceDestager _inPlaceDestager = new(engine);
-    private readonly TransactionPreparer _preparer = new(engine.Options, commits.MaxRecordBytes, engine.Buffers, engine.StagedBlobPool);
+    private readonly TransactionPreparer _preparer = new(
+        engine.Options,
+        commits.MaxRecordBytes,
+        engine.Buffers,
+        engine.StagedBlobPool
+    );
 
     /// <summary>The number of completed maintenance rounds. Guarded by the store's lock.</summary>
     public long MaintenanceRounds { get; set; }
 
-    public void Submit(PgId pg, StoreTransaction transaction, ICommitSink sink, ulong token, bool shouldCache, bool more)
+    public void Submit(
+        PgId pg,
+        StoreTransaction transaction,
+        ICommitSink sink,
+        ulong token,
+        bool shouldCache,
+        bool more
+    )
     {
         engine.ThrowIfFailed();
         PendingTransaction pending = commits.Pool.Rent();
@@ -54,10 +69,11 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
                     commits.Enqueue(pending, more);
                     _inPlaceDestager.DestageDurableWrites();
                 }
-                catch (Exception e) when (isAdmitted || e is not (ArgumentException or StoreFullException or InvariantException))
+                catch (Exception e)
+                    when (isAdmitted || e is not (ArgumentException or StoreFullException or InvariantException))
                 {
-                    // This is not a clean rejection. The transaction may be partially applied, or a segment's name may not be durable, so
-                    // the store must fail before another thread acquires the lock.
+                    // This is not a clean rejection. The transaction may be partially applied, or a segment's name may
+                    // not be durable, so the store must fail before another thread acquires the lock.
                     engine.Fail(e);
                     throw;
                 }
@@ -72,8 +88,10 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         }
     }
 
-    private void Prefetch(StoreTransaction transaction, PendingTransaction pending) => engine.IndexReader.Query(
-        (engine.Catalog, pending.Pg, transaction), static s => TransactionPrefetcher.Prefetch(s.Catalog, s.Pg, s.transaction));
+    private void Prefetch(StoreTransaction transaction, PendingTransaction pending) =>
+        engine.IndexReader.Query((engine.Catalog, pending.Pg, transaction), static s =>
+            TransactionPrefetcher.Prefetch(s.Catalog, s.Pg, s.transaction)
+        );
 
     /// <summary>Waits until the transaction can be admitted, and allocates space for its bulk data.</summary>
     private void WaitForAdmission(StoreTransaction transaction, PendingTransaction pending)
@@ -89,7 +107,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         (long FreeBytes, long StagedBytes) before = default;
         while (!TryAdmit(transaction, pending))
         {
-            // Measure progress in bytes, since a cleaning round may reclaim only part of a segment when the store is nearly full.
+            // Measure progress in bytes, since a cleaning round may reclaim only part of a segment when the store is
+            // nearly full.
             if (before != (engine.Segments.FreeBytes, engine.Staging.Bytes) || commits.InFlight > 0)
             {
                 before = (engine.Segments.FreeBytes, engine.Staging.Bytes);
@@ -97,7 +116,9 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             }
             else if (MaintenanceRounds - lastProgressRound > MaxRoundsWithoutProgress)
             {
-                throw new StoreFullException("the store is full: no segment is free, and garbage collection cannot reclaim any space");
+                throw new StoreFullException(
+                    "the store is full: no segment is free, and garbage collection cannot reclaim any space"
+                );
             }
 
             needsMaintenance();
@@ -121,14 +142,18 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         engine.ThrowIfFailed();
         TransactionValidator.Validate(pending.Pg, transaction, engine.Catalog);
         ThrowIfInsufficientSpace(transaction, pending);
-        bool isThrottled = IsWalOutOfSpace
+        bool isThrottled =
+            IsWalOutOfSpace
             || commits.InFlight >= engine.Options.MaxInFlightTransactions
             || commits.InFlight > 0 && commits.InFlightBytes + pending.BulkBytes > engine.Options.MaxInFlightBytes
-            || pending.StagedBytes > 0 && engine.Staging.Count > 0
+            || pending.StagedBytes > 0
+                && engine.Staging.Count > 0
                 && engine.Staging.MemoryBytes + pending.StagedBytes > engine.MaxStagedBytes
             || commits.WalBytes > 2 * engine.MaxWalBytes
-            || engine.AreChangesAtLimit || engine.IsWaitingForIndexSpace
-            || engine.MergePacer.IsBlocking || (transaction.DataBytes > 0 && engine.CleanerPacer.IsBlocking);
+            || engine.AreChangesAtLimit
+            || engine.IsWaitingForIndexSpace
+            || engine.MergePacer.IsBlocking
+            || (transaction.DataBytes > 0 && engine.CleanerPacer.IsBlocking);
         return !isThrottled && TryAllocateExtents(pending);
     }
 
@@ -151,9 +176,20 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
                     return false;
                 }
 
-                pieces.Add(new AllocatedExtent(
-                    piece.Chunk,
-                    new Extent(piece.Offset, piece.Length, location.Segment.Slot, location.Position, 0, piece.Length, piece.Checksums)));
+                pieces.Add(
+                    new AllocatedExtent(
+                        piece.Chunk,
+                        new Extent(
+                            piece.Offset,
+                            piece.Length,
+                            location.Segment.Slot,
+                            location.Position,
+                            0,
+                            piece.Length,
+                            piece.Checksums
+                        )
+                    )
+                );
             }
 
             pending.Placements.Add(new WriteDataLocation(null, pieces));
@@ -179,7 +215,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         if (pending.Header.WrittenCount > MaxHeaderBytes)
         {
             throw new ArgumentException(
-                $"transaction has {pending.Header.WrittenCount} bytes of metadata, which exceeds the WAL limit of {MaxHeaderBytes} bytes");
+                $"transaction has {pending.Header.WrittenCount} bytes of metadata, which exceeds the WAL limit of {MaxHeaderBytes} bytes"
+            );
         }
 
         if (TransactionValidator.NeedsSpace(transaction))
@@ -192,19 +229,23 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             if (engine.Space.AvailableBytes < transaction.DataBytes)
             {
                 throw new StoreFullException(
-                    engine.Space.IndexUsage >= 1 ? $"the DB device is full: the index uses {engine.Manifest.RunBytes} bytes"
-                    : $"the store is full: {engine.Space.UsedBytes} of {engine.Space.TotalBytes} bytes are used, "
-                        + $"and the write needs {transaction.DataBytes} more");
+                    engine.Space.IndexUsage >= 1
+                        ? $"the DB device is full: the index uses {engine.Manifest.RunBytes} bytes"
+                        : $"the store is full: {engine.Space.UsedBytes} of {engine.Space.TotalBytes} bytes are used, "
+                            + $"and the write needs {transaction.DataBytes} more"
+                );
             }
         }
     }
 
     /// <summary>
-    /// Whether the WAL has no next file because other processes have filled the file system. A checkpoint will free one if writers wait for
-    /// it.
+    /// Whether the WAL has no next file because other processes have filled the file system. A checkpoint will free one
+    /// if writers wait for it.
     /// </summary>
     private bool IsWalOutOfSpace =>
-        !engine.WalFileManager.IsNextReady && engine.Segments is { IsLowOnSpace: true, HasNoSlotForWal: true } && commits.IsWalFileHalfFull;
+        !engine.WalFileManager.IsNextReady
+        && engine.Segments is { IsLowOnSpace: true, HasNoSlotForWal: true }
+        && commits.IsWalFileHalfFull;
 
     private void Apply(StoreTransaction transaction, PendingTransaction pending)
     {
@@ -232,7 +273,9 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         engine.Applier.Apply(pending.Pg, transaction, pending.Placements);
     }
 
-    /// <summary>Builds the segment appends, coalescing pieces that are adjacent both in memory and in the segment.</summary>
+    /// <summary>
+    /// Builds the segment appends, coalescing pieces that are adjacent both in memory and in the segment.
+    /// </summary>
     private void BuildSegmentAppends(PendingTransaction pending)
     {
         List<PendingAppend> appends = pending.Appends;
@@ -244,10 +287,13 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
                 Extent extent = pending.Placements[i].Pieces[p].Extent;
                 Segment segment = engine.Segments[extent.Slot];
                 int length = Devices.AlignedBuffer.RoundUp(piece.Length);
-                if (appends.Count > 0 && appends[^1] is var last
+                if (
+                    appends.Count > 0
+                    && appends[^1] is var last
                     && ReferenceEquals(last.Segment, segment)
                     && last.Position + last.Length == extent.Position
-                    && last.DataEnd == piece.DataOffset)
+                    && last.DataEnd == piece.DataOffset
+                )
                 {
                     last.Extend(length);
                 }

@@ -18,7 +18,9 @@ internal static class TransactionValidator
     /// <summary>A record is read and written in one piece, under the lock if it is cached.</summary>
     private const int MaxRecordBytes = (2 << 20) - 4096;
 
-    /// <summary>The limit for the length of names in a key, in UTF-16 code units, each of which takes up to three bytes.</summary>
+    /// <summary>
+    /// The limit for the length of names in a key, in UTF-16 code units, each of which takes up to three bytes.
+    /// </summary>
     private const int MaxNameLength = (IndexStore.MaxKeyBytes - 64) / 3;
 
     /// <summary>An onode and its xattrs are one index record.</summary>
@@ -51,7 +53,9 @@ internal static class TransactionValidator
                     (xattrSizes ??= [])[((PerObjectStoreOp)op).Object] = 0;
                     break;
                 case CloneObject clone:
-                    bool isValidClone = clone.Target.Snapshot is > 0 and < ObjectId.Head && !clone.Target.IsPending
+                    bool isValidClone =
+                        clone.Target.Snapshot is > 0 and < ObjectId.Head
+                        && !clone.Target.IsPending
                         && clone.Target.HeadId.Equals(clone.Object);
                     Invariant.Require(isValidClone, $"{clone.Target} is not a valid clone of {clone.Object}");
                     break;
@@ -63,7 +67,9 @@ internal static class TransactionValidator
                     break;
                 case MoveData move:
                     Invariant.Require(
-                        move.Source.Equals(move.Object.PendingId) && !move.Object.IsPending, $"cannot move data from {move.Source}");
+                        move.Source.Equals(move.Object.PendingId) && !move.Object.IsPending,
+                        $"cannot move data from {move.Source}"
+                    );
                     ValidateRange(move.Object, move.Offset, move.Length);
                     break;
                 case ZeroData zero:
@@ -74,46 +80,57 @@ internal static class TransactionValidator
                     break;
                 case SetXattr set:
                     long after = XattrSizes(set.Object) + OnodeCodec.GetXattrSize(set.Name, set.Value.Length);
-                    RequireArgument(after <= MaxXattrBytes,
-                        $"{set.Object} would have {after} bytes of xattrs, which exceeds the limit of {MaxXattrBytes}");
+                    RequireArgument(
+                        after <= MaxXattrBytes,
+                        $"{set.Object} would have {after} bytes of xattrs, which exceeds the limit of {MaxXattrBytes}"
+                    );
                     (xattrSizes ??= [])[set.Object] = after;
                     break;
                 case SetOmap set:
                     RequireArgument(
                         set.Value.Length + Encoding.UTF8.GetByteCount(set.Key) <= MaxEntryBytes,
-                        $"omap entry '{set.Key}' in object {set.Object} exceeds the limit of {MaxEntryBytes} bytes");
+                        $"omap entry '{set.Key}' in object {set.Object} exceeds the limit of {MaxEntryBytes} bytes"
+                    );
                     break;
                 case SetMeta set:
                     RequireArgument(
                         set.Value.Length + Encoding.UTF8.GetByteCount(set.Key) <= MaxEntryBytes,
-                        $"metadata entry '{set.Key}' in pg {pg} exceeds the limit of {MaxEntryBytes} bytes");
+                        $"metadata entry '{set.Key}' in pg {pg} exceeds the limit of {MaxEntryBytes} bytes"
+                    );
                     break;
                 case SetLog set:
-                    RequireArgument(set.Value.Length <= MaxEntryBytes,
-                        $"log entry {set.Version} in pg {pg} exceeds the limit of {MaxEntryBytes} bytes");
+                    RequireArgument(
+                        set.Value.Length <= MaxEntryBytes,
+                        $"log entry {set.Version} in pg {pg} exceeds the limit of {MaxEntryBytes} bytes"
+                    );
                     break;
             }
         }
 
         long XattrSizes(ObjectId id) =>
             xattrSizes is not null && xattrSizes.TryGetValue(id, out long bytes) ? bytes
-            : collection is null ? 0 : catalog.Find(collection, id)?.XattrBytes ?? 0;
+            : collection is null ? 0
+            : catalog.Find(collection, id)?.XattrBytes ?? 0;
     }
 
     /// <summary>Whether the transaction may consume space for more than metadata.</summary>
     public static bool NeedsSpace(StoreTransaction transaction) =>
         transaction.DataBytes > 0
         || transaction.Ops.Any(static op => op is SetOmap or SetXattr)
-            && !transaction.Ops.Any(
-                static op => op is RemoveObject or RemoveCollection or RemoveOmap or ClearOmap or TruncateData or ZeroData);
+            && !transaction.Ops.Any(static op =>
+                op is RemoveObject or RemoveCollection or RemoveOmap or ClearOmap or TruncateData or ZeroData
+            );
 
     private static void ValidateRange(ObjectId id, ulong offset, ulong length) =>
         RequireArgument(
             offset <= MaxObjectBytes && length <= MaxObjectBytes - offset,
-            $"{id}: range {offset}+{length} exceeds the maximum object size of {MaxObjectBytes} bytes");
+            $"{id}: range {offset}+{length} exceeds the maximum object size of {MaxObjectBytes} bytes"
+        );
 
     private static void RequireArgument(
-        bool condition, [InterpolatedStringHandlerArgument(nameof(condition))] ref AssertionMessageHandler message)
+        bool condition,
+        [InterpolatedStringHandlerArgument(nameof(condition))] ref AssertionMessageHandler message
+    )
     {
         if (!condition)
         {
@@ -129,7 +146,8 @@ internal static class TransactionValidator
             Invariant.Require(id.Pool == pg.Pool, $"{id} does not belong to the pool of pg {pg}");
             Invariant.Require(
                 id.Snapshot == ObjectId.Head || op is RemoveObject || (id.IsPending && op is WriteData),
-                $"{id} is a snapshot clone and cannot be modified");
+                $"{id} is a snapshot clone and cannot be modified"
+            );
             length = Math.Max(length, id.Namespace.Length + id.Name.Length);
         }
 

@@ -8,7 +8,8 @@ using Cairn.Store.Rings;
 namespace Cairn.Store.Wal;
 
 /// <summary>
-/// A WAL batch that is being built. The header and records are in one buffer and the data blocks in another, since both grow.
+/// A WAL batch that is being built. The header and records are in one buffer and the data blocks in another, since both
+/// grow.
 /// </summary>
 internal sealed class WalBatchBuffer : IDisposable
 {
@@ -53,7 +54,8 @@ internal sealed class WalBatchBuffer : IDisposable
     }
 
     /// <summary>
-    /// Reserves space for the next record. Its blocks, if any, must be added next. The span is valid until the next call.
+    /// Reserves space for the next record. Its blocks, if any, must be added next. The span is valid until the next
+    /// call.
     /// </summary>
     public Span<byte> AddRecord(int bytes)
     {
@@ -92,7 +94,10 @@ internal sealed class WalBatchBuffer : IDisposable
     public uint ComputeChecksum(int start)
     {
         int end = _blockBytes == 0 ? RecordBytes : BlocksOffset;
-        return Crc32CCombiner.Append(Crc32C.Compute(_records.Span[start..end]), CollectionsMarshal.AsSpan(_blockChecksums));
+        return Crc32CCombiner.Append(
+            Crc32C.Compute(_records.Span[start..end]),
+            CollectionsMarshal.AsSpan(_blockChecksums)
+        );
     }
 
     /// <summary>Fills the gap between the end of the records and the next block with zeroes.</summary>
@@ -115,7 +120,8 @@ internal sealed class WalBatchBuffer : IDisposable
         _blocks.Dispose();
     }
 
-    private ReadOnlySpan<IoBuffer> GetNonEmptyBuffers(ReadOnlySpan<IoBuffer> both) => _blockBytes == 0 ? both[..1] : both;
+    private ReadOnlySpan<IoBuffer> GetNonEmptyBuffers(ReadOnlySpan<IoBuffer> both) =>
+        _blockBytes == 0 ? both[..1] : both;
 
     private void AppendVarUInt(uint value)
     {

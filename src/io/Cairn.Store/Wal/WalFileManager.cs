@@ -4,19 +4,25 @@ using Cairn.Store.Segments;
 namespace Cairn.Store.Wal;
 
 /// <summary>
-/// Manages the WAL files: those in use, in ascending order, and the next one, which is prepared in advance. A file is a segment if one can
-/// be spared; small writes then stay in place, and the file becomes an ordinary segment once replay no longer needs it. Otherwise it is a
-/// dedicated file that is recycled as a spare. Both kinds are prewritten, since appending to fresh space costs a file system journal commit
-/// on every sync. Thread-safe.
+/// Manages the WAL files: those in use, in ascending order, and the next one, which is prepared in advance. A file is a
+/// segment if one can be spared; small writes then stay in place, and the file becomes an ordinary segment once replay
+/// no longer needs it. Otherwise it is a dedicated file that is recycled as a spare. Both kinds are prewritten, since
+/// appending to fresh space costs a file system journal commit on every sync. Thread-safe.
 /// </summary>
 /// <param name="fileBytes">The size of a dedicated WAL file.</param>
 /// <param name="maxRetainedFiles">
-/// The maximum number of files, in use and spare, up to which files are recycled. A checkpoint frees about as much as is written before the
-/// next one, so each deleted file means another one that must be written twice.
+/// The maximum number of files, in use and spare, up to which files are recycled. A checkpoint frees about as much as
+/// is written before the next one, so each deleted file means another one that must be written twice.
 /// </param>
 /// <param name="segments">The segments that the WAL may use as files, or null if it may not use any.</param>
 /// <param name="storeLock">The store's lock, which guards the segments. Callers must not hold it.</param>
-internal sealed class WalFileManager(IBlockStorage storage, int fileBytes, int maxRetainedFiles, SegmentTable? segments, object storeLock)
+internal sealed class WalFileManager(
+    IBlockStorage storage,
+    int fileBytes,
+    int maxRetainedFiles,
+    SegmentTable? segments,
+    object storeLock
+)
 {
     private readonly Lock _lock = new();
     private readonly Queue<(WalFile File, ulong FirstSequence)> _inUse = [];
@@ -54,8 +60,11 @@ internal sealed class WalFileManager(IBlockStorage storage, int fileBytes, int m
 
         Current = new WalFile(lastNumber, null);
         storage.Delete(WalFormat.LastResortName);
-        foreach (string name in storage.List(WalFormat.DirectoryName).Where(
-            n => n.StartsWith(WalFormat.SparePrefix, StringComparison.Ordinal)))
+        foreach (
+            string name in storage
+                .List(WalFormat.DirectoryName)
+                .Where(n => n.StartsWith(WalFormat.SparePrefix, StringComparison.Ordinal))
+        )
         {
             string full = $"{WalFormat.DirectoryName}/{name}";
             using IBlockFile file = storage.Open(full, create: false);
@@ -69,7 +78,9 @@ internal sealed class WalFileManager(IBlockStorage storage, int fileBytes, int m
             }
 
             _nextSpare = Math.Max(
-                _nextSpare, int.Parse(name[WalFormat.SparePrefix.Length..], System.Globalization.CultureInfo.InvariantCulture) + 1);
+                _nextSpare,
+                int.Parse(name[WalFormat.SparePrefix.Length..], System.Globalization.CultureInfo.InvariantCulture) + 1
+            );
         }
 
         foreach (WalFile unused in WalFormat.List(storage).Except(inUse.Select(static f => f.File)))
@@ -82,7 +93,9 @@ internal sealed class WalFileManager(IBlockStorage storage, int fileBytes, int m
     public bool IsNextReady => Volatile.Read(ref _ready) == Current.Number + 1;
 
     /// <summary>Opens the next file, whose first batch will start with the given sequence number.</summary>
-    /// <param name="bytes">The size of that batch. A batch that is too large for a standard file gets a file of its own size.</param>
+    /// <param name="bytes">
+    /// The size of that batch. A batch that is too large for a standard file gets a file of its own size.
+    /// </param>
     public IBlockFile OpenNext(ulong firstSequence, int bytes)
     {
         PrepareNextFile();
@@ -101,7 +114,8 @@ internal sealed class WalFileManager(IBlockStorage storage, int fileBytes, int m
     }
 
     /// <summary>
-    /// Prepares and names the next file before the current one is full, because the rename blocks on the file system's journal.
+    /// Prepares and names the next file before the current one is full, because the rename blocks on the file system's
+    /// journal.
     /// </summary>
     public void PrepareNextFile()
     {
@@ -132,7 +146,9 @@ internal sealed class WalFileManager(IBlockStorage storage, int fileBytes, int m
         }
     }
 
-    /// <summary>Returns the newest file from which replay finds all transactions starting at <paramref name="sequence"/>.</summary>
+    /// <summary>
+    /// Returns the newest file from which replay finds all transactions starting at <paramref name="sequence"/>.
+    /// </summary>
     public (ulong File, ulong FirstSequence) FindReplayStart(ulong sequence)
     {
         lock (_lock)
@@ -166,8 +182,11 @@ internal sealed class WalFileManager(IBlockStorage storage, int fileBytes, int m
             WalFile file;
             lock (_lock)
             {
-                if (!_inUse.TryPeek(out (WalFile File, ulong FirstSequence) oldest)
-                    || oldest.File.Number >= before || oldest.File == Current)
+                if (
+                    !_inUse.TryPeek(out (WalFile File, ulong FirstSequence) oldest)
+                    || oldest.File.Number >= before
+                    || oldest.File == Current
+                )
                 {
                     return;
                 }
@@ -201,8 +220,11 @@ internal sealed class WalFileManager(IBlockStorage storage, int fileBytes, int m
         string spare;
         lock (_lock)
         {
-            if (!isStandardSize || segments?.IsLowOnSpace == true
-                || _spares.Count + _inUse.Count(static f => f.File.Slot is null) >= maxRetainedFiles)
+            if (
+                !isStandardSize
+                || segments?.IsLowOnSpace == true
+                || _spares.Count + _inUse.Count(static f => f.File.Slot is null) >= maxRetainedFiles
+            )
             {
                 storage.Delete(file.Name);
                 return;
@@ -232,7 +254,8 @@ internal sealed class WalFileManager(IBlockStorage storage, int fileBytes, int m
         catch (DiskFullException)
         {
             // Other processes have filled the file system. Without a WAL, objects could not even be removed.
-            return AcquireSegment(isLastResort: true) is { } last ? (last, SegmentTable.GetFileName(last))
+            return AcquireSegment(isLastResort: true) is { } last
+                ? (last, SegmentTable.GetFileName(last))
                 : (null, CreateZeroedFile(WalFormat.LastResortName, fileBytes));
         }
     }

@@ -10,10 +10,15 @@ using Cairn.Store.Transactions;
 namespace Cairn.Store.Wal;
 
 /// <summary>
-/// One transaction in the WAL: the PG, the location of each write's data (inline, in the batch's blocks, or in pieces in segments), the
-/// transaction's header, and then the inline data.
+/// One transaction in the WAL: the PG, the location of each write's data (inline, in the batch's blocks, or in pieces
+/// in segments), the transaction's header, and then the inline data.
 /// </summary>
-internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Transaction, IReadOnlyList<WriteDataLocation> Placements)
+internal sealed record WalRecord(
+    ulong Sequence,
+    PgId Pg,
+    StoreTransaction Transaction,
+    IReadOnlyList<WriteDataLocation> Placements
+)
 {
     private const byte Inline = 0;
     private const byte Stored = 1;
@@ -47,7 +52,9 @@ internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Trans
         }
     }
 
-    /// <exception cref="MalformedDataException">The record is invalid, although its batch's checksum is correct.</exception>
+    /// <exception cref="MalformedDataException">
+    /// The record is invalid, although its batch's checksum is correct.
+    /// </exception>
     public static WalRecord Decode(WalEntry entry, StagedBlobPool buffers)
     {
         var reader = new ByteReader(entry.Record.Span);
@@ -76,7 +83,8 @@ internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Trans
                 return PlaceholderMemory.Create(length);
             }
 
-            ReadOnlyMemory<byte> source = kind == Inline ? rest : entry.Blocks[Math.Min(inBlocks, entry.Blocks.Length)..];
+            ReadOnlyMemory<byte> source =
+                kind == Inline ? rest : entry.Blocks[Math.Min(inBlocks, entry.Blocks.Length)..];
             if (length > source.Length)
             {
                 throw new MalformedDataException("write data is truncated");
@@ -152,12 +160,8 @@ internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Trans
         public override MemoryHandle Pin(int elementIndex = 0) =>
             throw new InvariantException("cannot access the data of this write: it is stored in a segment");
 
-        public override void Unpin()
-        {
-        }
+        public override void Unpin() { }
 
-        protected override void Dispose(bool disposing)
-        {
-        }
+        protected override void Dispose(bool disposing) { }
     }
 }

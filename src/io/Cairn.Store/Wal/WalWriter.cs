@@ -16,11 +16,14 @@ internal sealed class WalWriter(ulong salt, int minFileBytes, WalFileManager fil
     /// <summary>Whether the current file is more than half full. Any thread may read this.</summary>
     public bool IsHalfFull => Volatile.Read(ref _position) > Volatile.Read(ref _fileBytes) / 2;
 
-    /// <summary>The location of the last batch's data blocks: the file's segment, if any, and the offset of the first block.</summary>
+    /// <summary>
+    /// The location of the last batch's data blocks: the file's segment, if any, and the offset of the first block.
+    /// </summary>
     public (int? Slot, int Position) BlocksLocation { get; private set; }
 
     /// <summary>
-    /// Adds the batch to the write group. It is durable once the group has completed and <see cref="Sync"/> has returned.
+    /// Adds the batch to the write group. It is durable once the group has completed and <see cref="Sync"/> has
+    /// returned.
     /// </summary>
     /// <returns>The number of bytes written.</returns>
     public int Write(WalBatchBuffer batch, ulong firstSequence, WriteGroup group)
@@ -41,7 +44,8 @@ internal sealed class WalWriter(ulong salt, int minFileBytes, WalFileManager fil
     }
 
     /// <summary>
-    /// Returns the location at which this batch would be written, or null if it does not fit in the current file or a ring cannot write it.
+    /// Returns the location at which this batch would be written, or null if it does not fit in the current file or a
+    /// ring cannot write it.
     /// </summary>
     public FileLocation? FindNextLocation(WalBatchBuffer batch)
     {
@@ -50,7 +54,8 @@ internal sealed class WalWriter(ulong salt, int minFileBytes, WalFileManager fil
     }
 
     /// <summary>
-    /// Reserves the next position in the current file for the batch and fills in its header. The caller must write it there.
+    /// Reserves the next position in the current file for the batch and fills in its header. The caller must write it
+    /// there.
     /// </summary>
     /// <returns>The number of bytes to write.</returns>
     public int Reserve(WalBatchBuffer batch, ulong firstSequence)

@@ -12,7 +12,10 @@ public sealed class FreezeSessionTests : IDisposable
 
     public FreezeSessionTests()
     {
-        Assert.SkipUnless(Environment.UserName == "root" && File.Exists("/dev/loop-control"), "requires root and loop devices");
+        Assert.SkipUnless(
+            Environment.UserName == "root" && File.Exists("/dev/loop-control"),
+            "requires root and loop devices"
+        );
         _directory = Directory.CreateTempSubdirectory("cairn-freeze-");
         Directory.CreateDirectory(Mount);
         using (FileStream image = File.Create(Path.Combine(_directory.FullName, "image")))
@@ -33,7 +36,9 @@ public sealed class FreezeSessionTests : IDisposable
     {
         using FreezeSession frozen = FreezeSession.Freeze([Mount], Record, _time);
         using Process writing = StartBlockedWrite();
-        Assert.Throws<IOException>(() => FreezeSession.Freeze([Mount], Record + "2", _time)); // This shows that it is frozen.
+
+        // This shows that it is frozen.
+        Assert.Throws<IOException>(() => FreezeSession.Freeze([Mount], Record + "2", _time));
         Assert.False(writing.HasExited);
         _time.Advance(TimeSpan.FromSeconds(10));
         await writing.WaitForExitAsync().WaitAsync(Hang.Limit);
@@ -75,10 +80,20 @@ public sealed class FreezeSessionTests : IDisposable
     private Process StartBlockedWrite()
     {
         Process writer = Process.Start(
-            new ProcessStartInfo("/bin/sh", ["-c", "echo started; echo x >\"$0/file\"", Mount]) { RedirectStandardOutput = true })!;
+            new ProcessStartInfo("/bin/sh", ["-c", "echo started; echo x >\"$0/file\"", Mount])
+            {
+                RedirectStandardOutput = true,
+            }
+        )!;
         writer.StandardOutput.ReadLine();
-        Assert.True(SpinWait.SpinUntil(
-            () => writer.HasExited || File.ReadAllText($"/proc/{writer.Id}/stat").Contains(") D ", StringComparison.Ordinal), Hang.Limit));
+        Assert.True(
+            SpinWait.SpinUntil(
+                () =>
+                    writer.HasExited
+                    || File.ReadAllText($"/proc/{writer.Id}/stat").Contains(") D ", StringComparison.Ordinal),
+                Hang.Limit
+            )
+        );
         Assert.False(writer.HasExited);
         return writer;
     }

@@ -25,7 +25,8 @@ public sealed class MountTableTests
                     "42 22 254:3 / /srv/safe rw shared:6 master:1 - xfs /dev/mapper/safe rw",
                     "43 22 0:50 / /srv/tree rw - btrfs /dev/nbd2 rw",
                 ],
-                blocks.FullName);
+                blocks.FullName
+            );
             Assert.Equal(["/srv/my disk", "/srv/safe"], table.FindMounts("nbd1"));
             Assert.Equal(["/srv/tree"], table.FindMounts("nbd2"));
             Assert.Empty(table.FindMounts("nbd3"));

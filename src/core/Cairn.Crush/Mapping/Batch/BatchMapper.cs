@@ -3,8 +3,9 @@ using System.Runtime.CompilerServices;
 namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>
-/// Runs one rule over many inputs, sixteen at a time. Each lane holds one input at some point of its descent. Every round makes one straw2
-/// choice for all lanes, and then each lane advances independently. A lane that finishes takes the next input, so the vectors stay full.
+/// Runs one rule over many inputs, sixteen at a time. Each lane holds one input at some point of its descent. Every
+/// round makes one straw2 choice for all lanes, and then each lane advances independently. A lane that finishes takes
+/// the next input, so the vectors stay full.
 /// </summary>
 internal ref struct BatchMapper
 {
@@ -35,7 +36,8 @@ internal ref struct BatchMapper
         Span<int> results,
         Span<int> counts,
         ReadOnlySpan<uint> reweights,
-        Span<int> hosts)
+        Span<int> hosts
+    )
     {
         _buckets = buckets;
         _plan = plan;
@@ -92,8 +94,12 @@ internal ref struct BatchMapper
                 if (!Straw2Kernel.HasClearWinner(block.BestDraw[i], block.SecondDraw[i]))
                 {
                     index = _buckets.ChooseStraw2(
-                        _buckets.Nodes[lane.Node], lane.X, lane.R, _tables.Ids,
-                        _tables.Weights[Math.Min(lane.Position, _tables.Weights.Length - 1)]);
+                        _buckets.Nodes[lane.Node],
+                        lane.X,
+                        lane.R,
+                        _tables.Ids,
+                        _tables.Weights[Math.Min(lane.Position, _tables.Weights.Length - 1)]
+                    );
                 }
 
                 Advance(ref lane, i, index);
@@ -113,7 +119,8 @@ internal ref struct BatchMapper
 
             // An empty bucket has no item to gather, so use a dummy index. The result is ignored.
             block.IdOffset[i] = node.Size > 0 ? node.Offset : 1;
-            block.WeightOffset[i] = block.IdOffset[i] + (Math.Min(lane.Position, _tables.Weights.Length - 1) * _tables.Stride);
+            block.WeightOffset[i] =
+                block.IdOffset[i] + (Math.Min(lane.Position, _tables.Weights.Length - 1) * _tables.Stride);
             block.Size[i] = node.Size;
             maxSize = Math.Max(maxSize, node.Size);
         }

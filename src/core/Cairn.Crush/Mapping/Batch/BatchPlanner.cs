@@ -27,9 +27,15 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
             context.ApplySetStep(rule.Steps[at]);
         }
 
-        if (rule.Steps.Length != at + 3 || rule.Steps[at].Op != CrushOp.Take || !rule.Steps[at + 1].IsChoose
+        if (
+            rule.Steps.Length != at + 3
+            || rule.Steps[at].Op != CrushOp.Take
+            || !rule.Steps[at + 1].IsChoose
             || rule.Steps[at + 2].Op != CrushOp.Emit
-                || context.Tries <= 0 || context.LocalTries > 0 || context.FallbackTries > 0)
+            || context.Tries <= 0
+            || context.LocalTries > 0
+            || context.FallbackTries > 0
+        )
         {
             return null;
         }
@@ -45,18 +51,34 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
         bool toLeaf = choose.Op is CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;
         if (!firstN && toLeaf && choose.Arg2 == 0)
         {
-            // As in Ceph, "chooseleaf indep 0 type osd" leaves rejected devices in the result. Only the scalar code implements that quirk.
+            // As in Ceph, "chooseleaf indep 0 type osd" leaves rejected devices in the result. Only the scalar code
+            // implements that quirk.
             return null;
         }
 
-        int leafTries = context.LeafTries > 0 ? context.LeafTries : !firstN || tunables.ChooseLeafDescendOnce != 0 ? 1 : context.Tries;
-        if (choose.Arg1 > MaxCount || (long)context.Tries * (toLeaf ? leafTries : 1) > CrushMapper.MaxWork / GetLargestBucketSize(start))
+        int leafTries =
+            context.LeafTries > 0 ? context.LeafTries
+            : !firstN || tunables.ChooseLeafDescendOnce != 0 ? 1
+            : context.Tries;
+        if (
+            choose.Arg1 > MaxCount
+            || (long)context.Tries * (toLeaf ? leafTries : 1) > CrushMapper.MaxWork / GetLargestBucketSize(start)
+        )
         {
             return null; // Only the scalar code enforces the work limit.
         }
 
         return new BatchPlan(
-            start, choose.Arg2, choose.Arg1, firstN, toLeaf && choose.Arg2 != 0, context.Tries, leafTries, context.VaryR, context.Stable);
+            start,
+            choose.Arg2,
+            choose.Arg1,
+            firstN,
+            toLeaf && choose.Arg2 != 0,
+            context.Tries,
+            leafTries,
+            context.VaryR,
+            context.Stable
+        );
     }
 
     private int GetLargestBucketSize(int start)
@@ -71,8 +93,12 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
     }
 
     private bool IsAllStraw2(int start) =>
-        GetSubtreeNodes(start).All(at => buckets.Nodes[at].Algorithm == BucketAlgorithm.Straw2 && buckets.Nodes[at].Hash == 0
-            && buckets.Nodes[at].Type != 0);
+        GetSubtreeNodes(start)
+            .All(at =>
+                buckets.Nodes[at].Algorithm == BucketAlgorithm.Straw2
+                && buckets.Nodes[at].Hash == 0
+                && buckets.Nodes[at].Type != 0
+            );
 
     /// <summary>Returns a node and all its descendants, each once.</summary>
     private List<int> GetSubtreeNodes(int start)

@@ -1,7 +1,8 @@
 namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>
-/// The tables that the vector kernel gathers from: the ids to hash, and the reciprocal weights of all positions, concatenated.
+/// The tables that the vector kernel gathers from: the ids to hash, and the reciprocal weights of all positions,
+/// concatenated.
 /// </summary>
 internal sealed class BatchTables
 {

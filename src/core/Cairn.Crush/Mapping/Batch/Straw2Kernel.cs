@@ -5,12 +5,13 @@ using System.Runtime.Intrinsics.X86;
 namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>
-/// Makes the sixteen straw2 choices of a <see cref="Straw2Batch"/> in parallel, in vectors of 16 (AVX-512) or 8 (AVX2) lanes.
+/// Makes the sixteen straw2 choices of a <see cref="Straw2Batch"/> in parallel, in vectors of 16 (AVX-512) or 8 (AVX2)
+/// lanes.
 /// </summary>
 /// <remarks>
-/// A draw is (2^48 - ln(u)) / weight, and the smallest wins. Here it is a float, accurate to about 2^-22. The exact integer division may
-/// also make draws equal that differ by 1. If the runner-up is within these errors, the caller repeats the choice exactly. That is rare,
-/// and keeps the vectorized result exact.
+/// A draw is (2^48 - ln(u)) / weight, and the smallest wins. Here it is a float, accurate to about 2^-22. The exact
+/// integer division may also make draws equal that differ by 1. If the runner-up is within these errors, the caller
+/// repeats the choice exactly. That is rare, and keeps the vectorized result exact.
 /// </remarks>
 internal static unsafe class Straw2Kernel
 {
@@ -18,7 +19,9 @@ internal static unsafe class Straw2Kernel
 
     public static bool IsSupported => Avx2.IsSupported || CrushMapper.NativeKernel != null;
 
-    /// <summary>Whether the winner is certain, because its margin over the runner-up exceeds any rounding error.</summary>
+    /// <summary>
+    /// Whether the winner is certain, because its margin over the runner-up exceeds any rounding error.
+    /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static bool HasClearWinner(float best, float second) => second - best > (best * 1e-6f) + 2f;
 
@@ -65,7 +68,9 @@ internal static unsafe class Straw2Kernel
         for (int i = 0; i < maxSize; i++)
         {
             Vector512<int> index = Vector512.Create(i);
-            Vector512<int> clamped = Vector512.Min(index, last); // For smaller buckets, use any valid item; it is masked out below.
+
+            // For smaller buckets, use any valid item; it is masked out below.
+            Vector512<int> clamped = Vector512.Min(index, last);
             Vector512<uint> id = Gather(ids, idOffset + clamped).AsUInt32();
             Vector512<uint> u = Hash(x, id, r, seed ^ id) & Vector512.Create(0xffffu);
             Vector512<float> draw = Gather(distances, u.AsInt32()) * Gather(reciprocals, weightOffset + clamped);
@@ -81,7 +86,14 @@ internal static unsafe class Straw2Kernel
         secondDraw.Store((float*)&b->SecondDraw);
     }
 
-    private static void ComputeDistances256(Straw2Batch* b, int lane, int maxSize, int* ids, float* reciprocals, float* distances)
+    private static void ComputeDistances256(
+        Straw2Batch* b,
+        int lane,
+        int maxSize,
+        int* ids,
+        float* reciprocals,
+        float* distances
+    )
     {
         Vector256<uint> x = Vector256.Load((uint*)&b->X + lane);
         Vector256<uint> r = Vector256.Load((uint*)&b->R + lane);
@@ -100,7 +112,8 @@ internal static unsafe class Straw2Kernel
             Vector256<int> clamped = Vector256.Min(index, last);
             Vector256<uint> id = Avx2.GatherVector256(ids, idOffset + clamped, sizeof(int)).AsUInt32();
             Vector256<uint> u = Hash(x, id, r, seed ^ id) & Vector256.Create(0xffffu);
-            Vector256<float> draw = Avx2.GatherVector256(distances, u.AsInt32(), sizeof(float))
+            Vector256<float> draw =
+                Avx2.GatherVector256(distances, u.AsInt32(), sizeof(float))
                 * Avx2.GatherVector256(reciprocals, weightOffset + clamped, sizeof(float));
             draw = Vector256.ConditionalSelect(Vector256.LessThan(index, size).AsSingle(), draw, none);
             Vector256<float> wins = Vector256.LessThan(draw, bestDraw);
@@ -115,12 +128,18 @@ internal static unsafe class Straw2Kernel
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static Vector512<int> Gather(int* table, Vector512<int> index) => Vector512.Create(
-        Avx2.GatherVector256(table, index.GetLower(), sizeof(int)), Avx2.GatherVector256(table, index.GetUpper(), sizeof(int)));
+    private static Vector512<int> Gather(int* table, Vector512<int> index) =>
+        Vector512.Create(
+            Avx2.GatherVector256(table, index.GetLower(), sizeof(int)),
+            Avx2.GatherVector256(table, index.GetUpper(), sizeof(int))
+        );
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static Vector512<float> Gather(float* table, Vector512<int> index) => Vector512.Create(
-        Avx2.GatherVector256(table, index.GetLower(), sizeof(float)), Avx2.GatherVector256(table, index.GetUpper(), sizeof(float)));
+    private static Vector512<float> Gather(float* table, Vector512<int> index) =>
+        Vector512.Create(
+            Avx2.GatherVector256(table, index.GetLower(), sizeof(float)),
+            Avx2.GatherVector256(table, index.GetUpper(), sizeof(float))
+        );
 
     // CrushHash.Hash(a, b, c), lane by lane.
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

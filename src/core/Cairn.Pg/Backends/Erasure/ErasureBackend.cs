@@ -27,17 +27,23 @@ internal sealed class ErasureBackend : PoolBackend
     private readonly ShardServer _server;
     private readonly ShardPushBuilder _pushes;
 
-    /// <summary>The messages that wait for the next input, in which the writes that have just been applied are visible.</summary>
+    /// <summary>
+    /// The messages that wait for the next input, in which the writes that have just been applied are visible.
+    /// </summary>
     private readonly List<(PeerId From, Owned<PgMessage> Message)> _deferred = [];
     private readonly List<(WaitingOp Op, Action<string?> Resume)> _waitingForMemory = [];
 
-    /// <summary>The version up to which all shards of this interval have the log. It is null until they have all been activated.</summary>
+    /// <summary>
+    /// The version up to which all shards of this interval have the log. It is null until they have all been activated.
+    /// </summary>
     private Eversion? _committed;
 
     /// <summary>The newest write that another shard has reported as applied.</summary>
     private Eversion _appliedElsewhere;
 
-    /// <summary>The commit point of the latest interval that this shard has led, or that another shard has reported.</summary>
+    /// <summary>
+    /// The commit point of the latest interval that this shard has led, or that another shard has reported.
+    /// </summary>
     private CommitPoint? _lastCommitPoint;
     private ulong _appliedInInput;
     private long _polledAtMs;
@@ -70,10 +76,10 @@ internal sealed class ErasureBackend : PoolBackend
     public override IReadOnlyCollection<Eversion> PendingVersions => _pending.Versions;
 
     /// <remarks>
-    /// Below min_size, applying the last writes can leave too few shards of either version if another one fails. Recovery needs it, though.
+    /// Below min_size, applying the last writes can leave too few shards of either version if another one fails.
+    /// Recovery needs it, though.
     /// </remarks>
-    public override bool IsActivationBinding =>
-        _pg.HasMinSize || !_pg.BackfillTargets.IsEmpty || Locator.Missing.Any();
+    public override bool IsActivationBinding => _pg.HasMinSize || !_pg.BackfillTargets.IsEmpty || Locator.Missing.Any();
 
     public override IEnumerable<MissingItem> Unfound =>
         Locator.Missing.Where(m => Locator.FindRecoverySources(m.Object, m.Need).Count == 0);
@@ -96,7 +102,11 @@ internal sealed class ErasureBackend : PoolBackend
     }
 
     public override void SplitOut(
-        PoolBackend child, Func<ObjectId, bool> belongsToChild, StoreTransaction childTransaction, StoreTransaction parentTransaction)
+        PoolBackend child,
+        Func<ObjectId, bool> belongsToChild,
+        StoreTransaction childTransaction,
+        StoreTransaction parentTransaction
+    )
     {
         var childBackend = (ErasureBackend)child;
         childBackend._lastCommitPoint = _lastCommitPoint;
@@ -126,8 +136,11 @@ internal sealed class ErasureBackend : PoolBackend
                 _pg.WakeAt(_pg.NowMs);
             }
         }
-        else if (_pg.State is ReplicaActive && _pending.OldestStoredAtMs is { } storedAtMs
-            && _pg.NowMs - Math.Max(_polledAtMs, storedAtMs) >= _pg.Options.ResendMs)
+        else if (
+            _pg.State is ReplicaActive
+            && _pending.OldestStoredAtMs is { } storedAtMs
+            && _pg.NowMs - Math.Max(_polledAtMs, storedAtMs) >= _pg.Options.ResendMs
+        )
         {
             _polledAtMs = _pg.NowMs;
             _pg.Send(_pg.Interval.Primary, new CommitPoll { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
@@ -136,8 +149,9 @@ internal sealed class ErasureBackend : PoolBackend
         Reader.OnTick();
         if (_waitingForMemory.Count > 0)
         {
-            int next = _waitingForMemory.FindIndex(
-                w => _pg.Environment.TryReserve(w.Op.ConnectionToken, ((ShardedOp)w.Op.BackendState!).AwaitedBytes));
+            int next = _waitingForMemory.FindIndex(w =>
+                _pg.Environment.TryReserve(w.Op.ConnectionToken, ((ShardedOp)w.Op.BackendState!).AwaitedBytes)
+            );
             _pg.WakeAt(_pg.NowMs + (next < 0 ? MemoryRetryMs : 0));
             if (next >= 0)
             {
@@ -162,7 +176,12 @@ internal sealed class ErasureBackend : PoolBackend
             };
         }
 
-        return message with { Pg = receiver, FromShard = _pg.Id.Shard, CommittedThrough = _pg.IsActive ? _committed : null };
+        return message with
+        {
+            Pg = receiver,
+            FromShard = _pg.Id.Shard,
+            CommittedThrough = _pg.IsActive ? _committed : null,
+        };
     }
 
     public override bool TryIntercept(PeerId from, PgMessage message)
@@ -197,36 +216,57 @@ internal sealed class ErasureBackend : PoolBackend
         return true;
     }
 
-    /// <remarks>An omap is stored whole on every shard. That is affordable for the monitors' backup of the pool's volume catalog.</remarks>
+    /// <remarks>
+    /// An omap is stored whole on every shard. That is affordable for the monitors' backup of the pool's volume
+    /// catalog.
+    /// </remarks>
     public override string? GetUnsupportedReason(WaitingOp op) =>
-        op.Op.Steps.Any(static s => s is OmapSetOp or OmapRemoveKeysOp or OmapClearOp or OmapGetKeysOp or OmapGetRangeOp or OmapCompareOp
-            or OmapAddOp or OmapRemoveRangeOp)
-        && !op.Client.IsMonitor
+        op.Op.Steps.Any(static s =>
+            s
+                is OmapSetOp
+                    or OmapRemoveKeysOp
+                    or OmapClearOp
+                    or OmapGetKeysOp
+                    or OmapGetRangeOp
+                    or OmapCompareOp
+                    or OmapAddOp
+                    or OmapRemoveRangeOp
+        ) && !op.Client.IsMonitor
             ? $"pool '{_pg.Pool.Name}' is erasure-coded and does not support omap; use xattrs, or an object in a replicated pool"
             : null;
 
-    public override bool IsReadable(ObjectId id) => !Locator.IsMissingAnywhere(id) || !_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat)
+    public override bool IsReadable(ObjectId id) =>
+        !Locator.IsMissingAnywhere(id)
+        || !_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat)
         || Locator.HasEnoughShards(Locator.FindCopies(id, stat.Version));
 
     public override bool IsRecoverable(ObjectId id) =>
-        !_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) || Locator.FindRecoverySources(id, stat.Version).Count > 0;
+        !_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat)
+        || Locator.FindRecoverySources(id, stat.Version).Count > 0;
 
     public override bool CanWriteDegraded(ObjectId id) => !Locator.IsMissingAnywhere(id);
 
     public override void BeginExecution(WaitingOp op, ObjectId id)
     {
         ObjectStat? head = _pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) ? stat : null;
-        op.BackendState = _executing = op.BackendState is ShardedOp earlier && earlier.Head == head ? earlier
-            : new ShardedOp(this, id, head, length => _pg.Environment.Allocate(op.ConnectionToken, length));
+        op.BackendState = _executing =
+            op.BackendState is ShardedOp earlier && earlier.Head == head
+                ? earlier
+                : new ShardedOp(this, id, head, length => _pg.Environment.Allocate(op.ConnectionToken, length));
         _executing.BeginExecution();
     }
 
-    /// <remarks>A write also waits for memory in this way. What it reads, as in a rollback, it usually encodes again.</remarks>
+    /// <remarks>
+    /// A write also waits for memory in this way. What it reads, as in a rollback, it usually encodes again.
+    /// </remarks>
     public override bool NeedsGather(WaitingOp op, OpOutcome outcome, StoreTransaction changes)
     {
         ShardedOp state = (ShardedOp)op.BackendState!;
         bool needsShards = state.NeedsGather(outcome.NeedsData ? null : changes);
-        long bytes = !op.IsWrite ? 0 : outcome.NeedsData ? 3 * outcome.RequiredExtents.Sum(static e => (long)e.Length) : state.BufferBytes;
+        long bytes =
+            !op.IsWrite ? 0
+            : outcome.NeedsData ? 3 * outcome.RequiredExtents.Sum(static e => (long)e.Length)
+            : state.BufferBytes;
         state.AwaitedBytes = bytes == 0 || _pg.Environment.TryReserve(op.ConnectionToken, bytes) ? 0 : bytes;
         return needsShards || state.AwaitedBytes > 0;
     }
@@ -246,15 +286,19 @@ internal sealed class ErasureBackend : PoolBackend
 
     [Borrows(Until.RequestEnds)]
     public override void Read(
-        WaitingOp op, ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
+        WaitingOp op,
+        ObjectId state,
+        IReadOnlyList<DataExtent> extents,
+        Action<string?, ReadOnlyMemory<byte>[]> callback
+    )
     {
         Func<int, Memory<byte>> allocate = ((ShardedOp)op.BackendState!).Allocate;
         ByteRange[] wanted = [.. extents.Select(static e => new ByteRange(e.Offset, e.Offset + e.Length))];
         ShardRange[] ranges =
         [
             .. from shard in Enumerable.Range(0, DataShards)
-               from range in ByteRange.Merge(wanted.Select(r => Layout.ToShard(shard, r)))
-               select new ShardRange(shard, range),
+            from range in ByteRange.Merge(wanted.Select(r => Layout.ToShard(shard, r)))
+            select new ShardRange(shard, range),
         ];
         Memory<byte>[] buffers = Array.ConvertAll(wanted, r => allocate(r.Length));
         void Scatter(ShardRange read, ReadOnlySpan<byte> data)
@@ -264,7 +308,12 @@ internal sealed class ErasureBackend : PoolBackend
                 if (Layout.ToShard(read.Shard, extent).Intersect(read.Range) is { IsEmpty: false } part)
                 {
                     Layout.CopyToObject(
-                        read.Shard, part.From, data.Slice((int)(part.From - read.Range.From), part.Length), extent.From, buffer.Span);
+                        read.Shard,
+                        part.From,
+                        data.Slice((int)(part.From - read.Range.From), part.Length),
+                        extent.From,
+                        buffer.Span
+                    );
                 }
             }
         }
@@ -272,7 +321,12 @@ internal sealed class ErasureBackend : PoolBackend
         _pg.Catalog.TryStat(_pg.Id, state.HeadId, out ObjectStat head);
         Reader.Gather(
             new GatherRequest(state, head.Version, ranges, []) { Allocate = allocate, Sink = Scatter },
-            result => callback(result.Error, result.Error is null ? [.. buffers.Select(static b => (ReadOnlyMemory<byte>)b)] : []));
+            result =>
+                callback(
+                    result.Error,
+                    result.Error is null ? [.. buffers.Select(static b => (ReadOnlyMemory<byte>)b)] : []
+                )
+        );
     }
 
     public override StoreTransaction[]? Encode(WaitingOp op, StoreTransaction changes) =>
@@ -291,7 +345,8 @@ internal sealed class ErasureBackend : PoolBackend
         }
     }
 
-    public override void BeginWrite(StoreTransaction transaction) => _ = _committed is { } version && _pending.Commit(transaction, version);
+    public override void BeginWrite(StoreTransaction transaction) =>
+        _ = _committed is { } version && _pending.Commit(transaction, version);
 
     public override bool TryCommit(Eversion version)
     {
@@ -312,8 +367,13 @@ internal sealed class ErasureBackend : PoolBackend
         Locator.FindRecoverySources(id, need).Where(copy => copy != _pg.Whoami).Cast<PeerId?>().FirstOrDefault();
 
     public override void BuildPush(
-        ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback) =>
-        callback(_pushes.Outline(id, version, since, from), $"version {version} of {id} is not on {_pg.Whoami}");
+        ObjectId id,
+        Eversion version,
+        Eversion since,
+        ReadAhead? ahead,
+        TransferCursor from,
+        Action<Push?, string> callback
+    ) => callback(_pushes.Outline(id, version, since, from), $"version {version} of {id} is not on {_pg.Whoami}");
 
     public override void CompletePush(Push push, PeerId target, Action<Push?, string> callback) =>
         _pushes.Fill(push, target.Shard.Value, without: null, callback);
@@ -333,13 +393,21 @@ internal sealed class ErasureBackend : PoolBackend
         return entry;
     }
 
-    /// <summary>With two parity shards or more, a single shard that does not fit is the only one without which the others do.</summary>
-    public override InconsistentObject? FindInconsistency(ObjectId id, SortedDictionary<PeerId, ScrubEntry> copies, IEnumerable<PeerId> all)
+    /// <summary>
+    /// With two parity shards or more, a single shard that does not fit is the only one without which the others do.
+    /// </summary>
+    public override InconsistentObject? FindInconsistency(
+        ObjectId id,
+        SortedDictionary<PeerId, ScrubEntry> copies,
+        IEnumerable<PeerId> all
+    )
     {
-        SortedDictionary<PeerId, ScrubEntry> metadata =
-            new(copies.ToDictionary(static c => c.Key, static c => c.Value with { Signature = null }));
+        SortedDictionary<PeerId, ScrubEntry> metadata = new(
+            copies.ToDictionary(static c => c.Key, static c => c.Value with { Signature = null })
+        );
         InconsistentObject? found = ScrubMapComparer.CompareCopies(id, _pg.Whoami, metadata, all);
-        ImmutableSortedDictionary<PeerId, ScrubErrors> errors = found?.ErrorsByOsd ?? ImmutableSortedDictionary<PeerId, ScrubErrors>.Empty;
+        ImmutableSortedDictionary<PeerId, ScrubErrors> errors = found?.ErrorsByOsd
+            ?? ImmutableSortedDictionary<PeerId, ScrubErrors>.Empty;
         List<PeerId> good = [.. copies.Keys.Where(copy => !errors.ContainsKey(copy))];
         bool Fit(IEnumerable<PeerId> some) =>
             ShardSignature.AreConsistent(Code, [.. some.Select(copy => (copy.Shard.Value, copies[copy].Signature))]);
@@ -347,7 +415,9 @@ internal sealed class ErasureBackend : PoolBackend
         {
             List<PeerId> suspects = good.FindAll(suspect => Fit(good.Where(copy => copy != suspect)));
             suspects = suspects.Count == 1 ? suspects : good;
-            errors = errors.AddRange(suspects.Select(static copy => KeyValuePair.Create(copy, ScrubErrors.DataMismatch)));
+            errors = errors.AddRange(
+                suspects.Select(static copy => KeyValuePair.Create(copy, ScrubErrors.DataMismatch))
+            );
             good = [.. good.Except(suspects)];
         }
 
@@ -356,9 +426,15 @@ internal sealed class ErasureBackend : PoolBackend
             return null;
         }
 
-        // The primary must not break a tie. Rebuilt shards get their attributes from it, so its damage is the most likely to spread.
+        // The primary must not break a tie. Rebuilt shards get their attributes from it, so its damage is the most
+        // likely to spread.
         bool canRepair = Locator.HasEnoughShards(good) && !ScrubMapComparer.IsTied(metadata.Values);
-        return new InconsistentObject(id, canRepair ? good[0] : (PeerId?)null, found?.Version ?? copies.First().Value.Version, errors);
+        return new InconsistentObject(
+            id,
+            canRepair ? good[0] : (PeerId?)null,
+            found?.Version ?? copies.First().Value.Version,
+            errors
+        );
     }
 
     private void LearnCommitPoint(CommitPoint? reported)
@@ -375,7 +451,8 @@ internal sealed class ErasureBackend : PoolBackend
     }
 
     /// <summary>
-    /// Applies the writes that a message from the primary shows to be committed. A write does that in its own transaction.
+    /// Applies the writes that a message from the primary shows to be committed. A write does that in its own
+    /// transaction.
     /// </summary>
     /// <returns>Whether there were any.</returns>
     private bool ApplyWritesBefore(PgMessage message)
@@ -389,10 +466,12 @@ internal sealed class ErasureBackend : PoolBackend
         bool hasApplied = message switch
         {
             RepOp or LeaseRequest => false,
-            _ => _committed is { } version && _pending.Commit(transaction, version, isScanning: message is BackfillScan),
+            _ => _committed is { } version
+                && _pending.Commit(transaction, version, isScanning: message is BackfillScan),
         };
 
-        // A stray, or a backfill target whose log does not reach back to a write, learns that it is committed only from a request for it.
+        // A stray, or a backfill target whose log does not reach back to a write, learns that it is committed only from
+        // a request for it.
         hasApplied |= message switch
         {
             ShardRead read => _pending.Commit(transaction, read.State.HeadId, v => v == read.Version),

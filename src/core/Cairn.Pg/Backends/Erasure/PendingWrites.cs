@@ -10,15 +10,16 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Backends.Erasure;
 
 /// <summary>
-/// The writes that a shard has stored but not applied. If an overwrite replaced the old data at once, a crash could leave fewer than k
-/// shards of both the old and the new version, which is the write hole. A shard therefore applies a write only when the primary reports
-/// that all shards have it. Until then, undoing the write means discarding it.
+/// The writes that a shard has stored but not applied. If an overwrite replaced the old data at once, a crash could
+/// leave fewer than k shards of both the old and the new version, which is the write hole. A shard therefore applies a
+/// write only when the primary reports that all shards have it. Until then, undoing the write means discarding it.
 /// </summary>
 /// <remarks>
-/// A write is stored in the PG's metadata. Large data goes to a hidden object instead, from which the store moves it without copying. An
-/// object has at most one pending write. A write that peering removes from the log is kept until that peering has completed, because
-/// another one may bring it back. A write that is older than the log with which a backfill starts may or may not have been committed, and
-/// recovery may need either version. It is kept until the primary reads that version or starts to scan, which it does after recovery.
+/// A write is stored in the PG's metadata. Large data goes to a hidden object instead, from which the store moves it
+/// without copying. An object has at most one pending write. A write that peering removes from the log is kept until
+/// that peering has completed, because another one may bring it back. A write that is older than the log with which a
+/// backfill starts may or may not have been committed, and recovery may need either version. It is kept until the
+/// primary reads that version or starts to scan, which it does after recovery.
 /// </remarks>
 internal sealed class PendingWrites
 {
@@ -49,7 +50,9 @@ internal sealed class PendingWrites
         }
     }
 
-    /// <summary>The newest write that was applied because its version was committed. Peering must keep the log up to it.</summary>
+    /// <summary>
+    /// The newest write that was applied because its version was committed. Peering must keep the log up to it.
+    /// </summary>
     public Eversion LastApplied { get; private set; }
 
     public IReadOnlyCollection<Eversion> Versions => _writes.ConvertAll(static w => w.Version);
@@ -84,8 +87,12 @@ internal sealed class PendingWrites
         transaction.Add(Encode(_writes[^1]));
     }
 
-    /// <summary>Applies the writes up to a committed version, and discards those that are no longer in the log.</summary>
-    /// <param name="isScanning">Whether backfill is about to list the objects, after which no write older than the log may apply.</param>
+    /// <summary>
+    /// Applies the writes up to a committed version, and discards those that are no longer in the log.
+    /// </summary>
+    /// <param name="isScanning">
+    /// Whether backfill is about to list the objects, after which no write older than the log may apply.
+    /// </param>
     /// <returns>Whether there were any.</returns>
     public bool Commit(StoreTransaction transaction, Eversion committed, bool isScanning = false)
     {
@@ -131,7 +138,11 @@ internal sealed class PendingWrites
     /// <summary>The hidden objects have the hashes of their objects, so the store's split moves them along.</summary>
     [Borrows(Until.InputEnds)]
     public void SplitOut(
-        PendingWrites child, Func<ObjectId, bool> belongsToChild, StoreTransaction childTransaction, StoreTransaction parentTransaction)
+        PendingWrites child,
+        Func<ObjectId, bool> belongsToChild,
+        StoreTransaction childTransaction,
+        StoreTransaction parentTransaction
+    )
     {
         child._writes.AddRange(_writes.Where(w => belongsToChild(w.Object)));
         _writes.RemoveAll(w => belongsToChild(w.Object));
@@ -143,8 +154,11 @@ internal sealed class PendingWrites
     private int CountOlderThanLog() => _writes.Count(w => w.Version <= _pg.Log.Tail);
 
     private static void Finish(StoreTransaction transaction, Write write, bool isApplied) =>
-        (isApplied ? transaction.Append(write.Changes.Value) : transaction.Add(new RemoveObject(write.Object.PendingId)))
-        .Add(new RemoveMeta(GetKey(write.Version)));
+        (
+            isApplied
+                ? transaction.Append(write.Changes.Value)
+                : transaction.Add(new RemoveObject(write.Object.PendingId))
+        ).Add(new RemoveMeta(GetKey(write.Version)));
 
     private static string GetKey(Eversion version) =>
         string.Create(CultureInfo.InvariantCulture, $"{KeyPrefix}{version.Epoch.Value:x8}.{version.Version:x16}");

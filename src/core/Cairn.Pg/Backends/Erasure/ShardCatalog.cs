@@ -5,11 +5,16 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Pg.Backends.Erasure;
 
 /// <summary>
-/// A shard's catalog without the objects that hold pending data. Every shard has each object's full size and attributes, but only its own
-/// part of the data, at offsets within the shard.
+/// A shard's catalog without the objects that hold pending data. Every shard has each object's full size and
+/// attributes, but only its own part of the data, at offsets within the shard.
 /// </summary>
-/// <param name="listExtents">Lists extents at offsets within the object, for clients. If null, those of the shard are listed.</param>
-internal sealed class ShardCatalog(IObjectCatalog store, Func<ExtentQuery, IEnumerable<StoredRange>>? listExtents = null) : IObjectCatalog
+/// <param name="listExtents">
+/// Lists extents at offsets within the object, for clients. If null, those of the shard are listed.
+/// </param>
+internal sealed class ShardCatalog(
+    IObjectCatalog store,
+    Func<ExtentQuery, IEnumerable<StoredRange>>? listExtents = null
+) : IObjectCatalog
 {
     public IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length)
     {
@@ -19,12 +24,20 @@ internal sealed class ShardCatalog(IObjectCatalog store, Func<ExtentQuery, IEnum
         }
 
         ulong end = offset + Math.Min(length, stat.Size - offset);
-        return [.. listExtents(new ExtentQuery(id.Snapshot, ExtentKind.Allocated)).Where(r => r.Offset < end && r.End > offset)
-            .Select(r => new StoredRange(Math.Max(r.Offset, offset), Math.Min(r.End, end) - Math.Max(r.Offset, offset)))];
+        return
+        [
+            .. listExtents(new ExtentQuery(id.Snapshot, ExtentKind.Allocated))
+                .Where(r => r.Offset < end && r.End > offset)
+                .Select(r => new StoredRange(
+                    Math.Max(r.Offset, offset),
+                    Math.Min(r.End, end) - Math.Max(r.Offset, offset)
+                )),
+        ];
     }
 
     public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone) =>
-        listExtents is null ? store.ListChangedRanges(pg, clone)
+        listExtents is null
+            ? store.ListChangedRanges(pg, clone)
             : [.. listExtents(new ExtentQuery(clone.Snapshot, ExtentKind.ChangedAfter))];
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) =>
@@ -35,7 +48,8 @@ internal sealed class ShardCatalog(IObjectCatalog store, Func<ExtentQuery, IEnum
     {
         IReadOnlyList<ObjectId> page = store.ListByNamespace(pg, after, max, isSkipped);
         ObjectId[] visible = [.. page.Where(static id => !id.IsPending)];
-        return page.Count < max || visible.Length == max ? visible
+        return page.Count < max || visible.Length == max
+            ? visible
             : [.. visible, .. ListByNamespace(pg, page[^1], max - visible.Length, isSkipped)];
     }
 
@@ -58,7 +72,8 @@ internal sealed class ShardCatalog(IObjectCatalog store, Func<ExtentQuery, IEnum
 
     public byte[]? GetMeta(PgId pg, string key) => store.GetMeta(pg, key);
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> ListMeta(PgId pg, string from, string to) => store.ListMeta(pg, from, to);
+    public IReadOnlyList<KeyValuePair<string, byte[]>> ListMeta(PgId pg, string from, string to) =>
+        store.ListMeta(pg, from, to);
 
     public IReadOnlyList<KeyValuePair<Eversion, byte[]>> ListLog(PgId pg) => store.ListLog(pg);
 }

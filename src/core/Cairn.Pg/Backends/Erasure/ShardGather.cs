@@ -11,15 +11,23 @@ namespace Cairn.Pg.Backends.Erasure;
 /// <param name="Ranges">The ranges to read. Those of one shard are in order, and do not overlap.</param>
 /// <param name="Queries">The extents to list on every data shard.</param>
 internal sealed record GatherRequest(
-    ObjectId State, Eversion Version, IReadOnlyList<ShardRange> Ranges, IReadOnlyList<ExtentQuery> Queries, bool IsRecovery = false)
+    ObjectId State,
+    Eversion Version,
+    IReadOnlyList<ShardRange> Ranges,
+    IReadOnlyList<ExtentQuery> Queries,
+    bool IsRecovery = false
+)
 {
     /// <summary>A copy that must not be read.</summary>
     public PeerId? Without { get; init; }
 
     /// <summary>Provides the buffers for the result.</summary>
-    public Func<int, Memory<byte>> Allocate { get; init; } = static length => GC.AllocateUninitializedArray<byte>(length);
+    public Func<int, Memory<byte>> Allocate { get; init; } =
+        static length => GC.AllocateUninitializedArray<byte>(length);
 
-    /// <summary>If set, it receives each range instead of the result, at least once. That saves a copy unless data is decoded.</summary>
+    /// <summary>
+    /// If set, it receives each range instead of the result, at least once. That saves a copy unless data is decoded.
+    /// </summary>
     public Action<ShardRange, ReadOnlySpan<byte>>? Sink { get; init; }
 }
 
@@ -29,24 +37,31 @@ internal sealed record GatherRequest(
 internal sealed record GatherResult(string? Error, ReadOnlyMemory<byte>[] Data, List<ByteRange>[][] Extents);
 
 /// <summary>
-/// Reads exactly the requested ranges from their shards. If one of those is missing, fails or is slow, it reads the same offsets from any k
-/// shards and decodes. Whichever completes first provides the result.
+/// Reads exactly the requested ranges from their shards. If one of those is missing, fails or is slow, it reads the
+/// same offsets from any k shards and decodes. Whichever completes first provides the result.
 /// </summary>
 /// <param name="failures">Receives the copies that failed, with their errors.</param>
 internal sealed class ShardGather(
-    ErasureBackend backend, PgContext pg, GatherRequest request, List<PeerId> candidates, Dictionary<PeerId, string> failures,
-    Action<GatherResult> callback)
+    ErasureBackend backend,
+    PgContext pg,
+    GatherRequest request,
+    List<PeerId> candidates,
+    Dictionary<PeerId, string> failures,
+    Action<GatherResult> callback
+)
 {
     /// <summary>
-    /// A shard that has not replied after this long is replaced by another. Hard disks under load take tens of milliseconds.
+    /// A shard that has not replied after this long is replaced by another. Hard disks under load take tens of
+    /// milliseconds.
     /// </summary>
     private const long HedgeMs = 100;
 
     [Borrows(Until.RequestEnds)]
     private readonly List<Read> _reads = [];
-    private readonly int[] _wanted = request.Queries.Count > 0
-        ? [.. Enumerable.Range(0, backend.DataShards)]
-        : [.. request.Ranges.Select(static r => r.Shard).Distinct()];
+    private readonly int[] _wanted =
+        request.Queries.Count > 0
+            ? [.. Enumerable.Range(0, backend.DataShards)]
+            : [.. request.Ranges.Select(static r => r.Shard).Distinct()];
 
     private List<ByteRange>? _decodedRanges;
 
@@ -57,9 +72,13 @@ internal sealed class ShardGather(
     {
         if (Array.TrueForAll(_wanted, shard => candidates.Exists(copy => copy.Shard.Value == shard)))
         {
-            Array.ForEach(_wanted, shard => Send(
-                candidates.Find(copy => copy.Shard.Value == shard),
-                [.. request.Ranges.Where(r => r.Shard == shard).Select(static r => r.Range)], isForDecoding: false));
+            Array.ForEach(_wanted, shard =>
+                Send(
+                    candidates.Find(copy => copy.Shard.Value == shard),
+                    [.. request.Ranges.Where(r => r.Shard == shard).Select(static r => r.Range)],
+                    isForDecoding: false
+                )
+            );
         }
         else
         {
@@ -98,7 +117,8 @@ internal sealed class ShardGather(
             return;
         }
 
-        bool isComplete = reply.Data.Length == read.Ranges.Sum(static r => r.Length) && reply.Extents.Count == request.Queries.Count;
+        bool isComplete =
+            reply.Data.Length == read.Ranges.Sum(static r => r.Length) && reply.Extents.Count == request.Queries.Count;
         if (reply.Error.Length > 0 || !isComplete)
         {
             failures[read.Copy] = reply.Error.Length > 0 ? reply.Error : $"{read.Copy} sent an incomplete reply";
@@ -124,7 +144,9 @@ internal sealed class ShardGather(
         Advance();
     }
 
-    /// <param name="data">The content of <paramref name="ranges"/>, concatenated. One of them includes the wanted range.</param>
+    /// <param name="data">
+    /// The content of <paramref name="ranges"/>, concatenated. One of them includes the wanted range.
+    /// </param>
     private static ReadOnlyMemory<byte> Slice(List<ByteRange> ranges, ReadOnlyMemory<byte> data, ByteRange wanted) =>
         data.Slice(ranges.Sum(r => r.Intersect(new ByteRange(0, wanted.From)).Length), wanted.Length);
 
@@ -136,8 +158,13 @@ internal sealed class ShardGather(
             Complete(direct);
         }
         else if (
-            _reads.Where(static r => r is { IsForDecoding: true, Reply: not null }).DistinctBy(static r => r.Shard).ToList() is var sources
-            && sources.Count >= backend.DataShards)
+            _reads
+                .Where(static r => r is { IsForDecoding: true, Reply: not null })
+                .DistinctBy(static r => r.Shard)
+                .ToList()
+                is var sources
+            && sources.Count >= backend.DataShards
+        )
         {
             Complete(sources[..backend.DataShards]);
         }
@@ -152,18 +179,27 @@ internal sealed class ShardGather(
         }
     }
 
-    private bool IsSlow(Read read) => read.Reply is null && pg.NowMs - read.StartedAtMs >= HedgeMs * (request.IsRecovery ? 50 : 1);
+    private bool IsSlow(Read read) =>
+        read.Reply is null && pg.NowMs - read.StartedAtMs >= HedgeMs * (request.IsRecovery ? 50 : 1);
 
     /// <summary>Keeps k reads of different shards under way that are not slow, if possible.</summary>
     private void RequestForDecoding()
     {
         _decodedRanges ??= ByteRange.Merge(request.Ranges.Select(static r => r.Range));
         bool IsCovered(int shard) => _reads.Exists(r => r.IsForDecoding && r.Shard == shard && !IsSlow(r));
-        foreach (PeerId copy in candidates.OrderBy(c => _reads.Exists(r => r.Copy == c && IsSlow(r)))
-            .ThenBy(c => c != pg.Whoami && !pg.Replicas.Contains(c)).ThenBy(c => !_wanted.Contains(c.Shard.Value)).ToList())
+        foreach (
+            PeerId copy in candidates
+                .OrderBy(c => _reads.Exists(r => r.Copy == c && IsSlow(r)))
+                .ThenBy(c => c != pg.Whoami && !pg.Replicas.Contains(c))
+                .ThenBy(c => !_wanted.Contains(c.Shard.Value))
+                .ToList()
+        )
         {
-            if (Enumerable.Range(0, pg.Pool.Size).Count(IsCovered) < backend.DataShards && !IsCovered(copy.Shard.Value)
-                && !_reads.Exists(r => r.IsForDecoding && r.Copy == copy))
+            if (
+                Enumerable.Range(0, pg.Pool.Size).Count(IsCovered) < backend.DataShards
+                && !IsCovered(copy.Shard.Value)
+                && !_reads.Exists(r => r.IsForDecoding && r.Copy == copy)
+            )
             {
                 Send(copy, _decodedRanges, isForDecoding: true);
             }
@@ -173,8 +209,17 @@ internal sealed class ShardGather(
     private void Send(PeerId copy, List<ByteRange> ranges, bool isForDecoding)
     {
         ShardRead message = new(
-            backend.Reader.NextSequence(), request.State, request.Version, ranges.ConvertAll(static r => new DataRange(r.From, r.To)),
-            request.Queries, request.IsRecovery) { Pg = pg.Id, Epoch = pg.Map.Epoch };
+            backend.Reader.NextSequence(),
+            request.State,
+            request.Version,
+            ranges.ConvertAll(static r => new DataRange(r.From, r.To)),
+            request.Queries,
+            request.IsRecovery
+        )
+        {
+            Pg = pg.Id,
+            Epoch = pg.Map.Epoch,
+        };
         _reads.Add(new Read(copy, message, ranges, isForDecoding, pg.NowMs) { SentAtMs = pg.NowMs });
         backend.Reader.SendRead(copy, message, this);
         pg.WakeAt(pg.NowMs + HedgeMs);
@@ -182,29 +227,44 @@ internal sealed class ShardGather(
 
     private void Complete(List<Read> reads)
     {
-        List<(int Shard, List<ByteRange> Ranges, ReadOnlyMemory<byte> Data)> shards =
-            reads.ConvertAll(static r => (r.Shard, r.Ranges, r.Reply!.Data));
+        List<(int Shard, List<ByteRange> Ranges, ReadOnlyMemory<byte> Data)> shards = reads.ConvertAll(static r =>
+            (r.Shard, r.Ranges, r.Reply!.Data)
+        );
         int[] absent = Array.FindAll(_wanted, shard => !reads.Exists(r => r.Shard == shard));
         if (absent.Length > 0 && request.Ranges.Count > 0)
         {
             Memory<byte>[] decoded = [.. absent.Select(_ => request.Allocate(shards[0].Data.Length))];
-            backend.Code.GetDecoder([.. shards.Select(static s => s.Shard)], absent).Apply([.. shards.Select(static s => s.Data)], decoded);
+            backend
+                .Code.GetDecoder([.. shards.Select(static s => s.Shard)], absent)
+                .Apply([.. shards.Select(static s => s.Data)], decoded);
             shards.AddRange(absent.Select((shard, i) => (shard, _decodedRanges!, (ReadOnlyMemory<byte>)decoded[i])));
         }
 
         ReadOnlyMemory<byte> GetData(ShardRange wanted) =>
             shards.Where(s => s.Shard == wanted.Shard).Select(s => Slice(s.Ranges, s.Data, wanted.Range)).First();
-        foreach (ShardRange range in request.Sink is not null && reads is [{ IsForDecoding: true }, ..] ? request.Ranges : [])
+        foreach (
+            ShardRange range in request.Sink is not null && reads is [{ IsForDecoding: true }, ..] ? request.Ranges : []
+        )
         {
             request.Sink!(range, GetData(range).Span);
         }
 
-        // Where k shards are empty or unchanged, all are. Their union therefore includes the extents of any other shard.
-        List<ByteRange> GetExtents(int query, int shard) => ByteRange.Merge(reads.Where(r => r.Shard == shard || absent.Contains(shard))
-            .SelectMany(r => r.Reply!.Extents[query]).Select(static r => new ByteRange(r.From, r.To)));
-        Finish(new GatherResult(
-            null, request.Sink is null ? [.. request.Ranges.Select(GetData)] : [],
-            [.. request.Queries.Select((_, query) => Array.ConvertAll(_wanted, shard => GetExtents(query, shard)))]));
+        // Where k shards are empty or unchanged, all are. Their union therefore includes the extents of any other
+        // shard.
+        List<ByteRange> GetExtents(int query, int shard) =>
+            ByteRange.Merge(
+                reads
+                    .Where(r => r.Shard == shard || absent.Contains(shard))
+                    .SelectMany(r => r.Reply!.Extents[query])
+                    .Select(static r => new ByteRange(r.From, r.To))
+            );
+        Finish(
+            new GatherResult(
+                null,
+                request.Sink is null ? [.. request.Ranges.Select(GetData)] : [],
+                [.. request.Queries.Select((_, query) => Array.ConvertAll(_wanted, shard => GetExtents(query, shard)))]
+            )
+        );
     }
 
     private void Finish(GatherResult result)
@@ -213,7 +273,13 @@ internal sealed class ShardGather(
         callback(result);
     }
 
-    private sealed record Read(PeerId Copy, ShardRead Message, List<ByteRange> Ranges, bool IsForDecoding, long StartedAtMs)
+    private sealed record Read(
+        PeerId Copy,
+        ShardRead Message,
+        List<ByteRange> Ranges,
+        bool IsForDecoding,
+        long StartedAtMs
+    )
     {
         public int Shard => Copy.Shard.Value;
 

@@ -4,18 +4,25 @@ using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Backends.Erasure;
 
-/// <summary>Knows which copies have which shards of an object. An object is readable if k different shards have the same version.</summary>
+/// <summary>
+/// Knows which copies have which shards of an object. An object is readable if k different shards have the same
+/// version.
+/// </summary>
 internal sealed class ShardLocator(PgCore pg)
 {
     /// <summary>
-    /// The shards that failed a read for which too few others were found. They are not declared missing, because they cannot be rebuilt.
+    /// The shards that failed a read for which too few others were found. They are not declared missing, because they
+    /// cannot be rebuilt.
     /// </summary>
     private readonly HashSet<(PeerId Copy, ObjectId Object, Eversion Version)> _unusable = [];
 
     /// <summary>The objects that are missing on a copy that takes part in writes, each listed once.</summary>
-    public IEnumerable<MissingItem> Missing => pg.Missing.Items
-        .Concat(pg.Replicas.SelectMany(copy => pg.Peers.TryGet(copy, out Peer? peer) ? peer.Missing?.Items ?? [] : []))
-        .DistinctBy(static item => item.Object);
+    public IEnumerable<MissingItem> Missing =>
+        pg
+            .Missing.Items.Concat(
+                pg.Replicas.SelectMany(copy => pg.Peers.TryGet(copy, out Peer? peer) ? peer.Missing?.Items ?? [] : [])
+            )
+            .DistinctBy(static item => item.Object);
 
     public void EndInterval() => _unusable.Clear();
 
@@ -37,8 +44,12 @@ internal sealed class ShardLocator(PgCore pg)
         copies.AddRange(pg.Replicas.Where(copy => pg.Peers[copy].HasObject(id, version)));
         if (copies.Count < pg.Pool.Size || !pg.BackfillTargets.IsEmpty)
         {
-            copies.AddRange(pg.Peers.All.Where(p => !copies.Contains(p.Id) && p.HasObject(id, version)).Select(static p => p.Id));
-            copies.AddRange(pg.Peers.All.Where(p => pg.MissingLocator.MightHaveObject(p, id, version)).Select(static p => p.Id));
+            copies.AddRange(
+                pg.Peers.All.Where(p => !copies.Contains(p.Id) && p.HasObject(id, version)).Select(static p => p.Id)
+            );
+            copies.AddRange(
+                pg.Peers.All.Where(p => pg.MissingLocator.MightHaveObject(p, id, version)).Select(static p => p.Id)
+            );
         }
 
         return copies;
@@ -52,7 +63,8 @@ internal sealed class ShardLocator(PgCore pg)
         return HasEnoughShards(copies) ? copies : [];
     }
 
-    public bool HasEnoughShards(List<PeerId> copies) => copies.DistinctBy(static copy => copy.Shard).Count() >= pg.Backend.DataShards;
+    public bool HasEnoughShards(List<PeerId> copies) =>
+        copies.DistinctBy(static copy => copy.Shard).Count() >= pg.Backend.DataShards;
 
     public void RecordUnusable(PeerId copy, ObjectId id, Eversion version) => _unusable.Add((copy, id, version));
 

@@ -77,21 +77,42 @@ internal static class ShardMessageCodec
     }
 
     /// <returns>Null if replicated PGs have this message too.</returns>
-    public static PgMessage? TryDecode(PgMessageTag tag, PgId pg, Epoch epoch, ref ByteReader reader, ReadOnlyMemory<byte> payload) =>
+    public static PgMessage? TryDecode(
+        PgMessageTag tag,
+        PgId pg,
+        Epoch epoch,
+        ref ByteReader reader,
+        ReadOnlyMemory<byte> payload
+    ) =>
         tag switch
-    {
-        PgMessageTag.ShardRead => new ShardRead(
-            reader.ReadVarUInt(), PgCodec.ReadObjectId(ref reader), PgCodec.ReadEversion(ref reader),
-            ObjectChangesCodec.ReadRanges(ref reader),
-            ReadList(
-                ref reader, static (ref r) => new ExtentQuery(r.ReadVarUInt(), (ExtentKind)r.ReadCount((int)ExtentKind.ChangedBefore))),
-            reader.ReadCount(1) == 1) { Pg = pg, Epoch = epoch },
-        PgMessageTag.ShardReadReply => new ShardReadReply(
-            reader.ReadVarUInt(), reader.ReadString(), payload, ReadList(ref reader, ObjectChangesCodec.ReadRanges))
-        { Pg = pg, Epoch = epoch },
-        PgMessageTag.CommitPoll => new CommitPoll { Pg = pg, Epoch = epoch },
-        _ => null,
-    };
+        {
+            PgMessageTag.ShardRead => new ShardRead(
+                reader.ReadVarUInt(),
+                PgCodec.ReadObjectId(ref reader),
+                PgCodec.ReadEversion(ref reader),
+                ObjectChangesCodec.ReadRanges(ref reader),
+                ReadList(ref reader, static (ref r) =>
+                    new ExtentQuery(r.ReadVarUInt(), (ExtentKind)r.ReadCount((int)ExtentKind.ChangedBefore))
+                ),
+                reader.ReadCount(1) == 1
+            )
+            {
+                Pg = pg,
+                Epoch = epoch,
+            },
+            PgMessageTag.ShardReadReply => new ShardReadReply(
+                reader.ReadVarUInt(),
+                reader.ReadString(),
+                payload,
+                ReadList(ref reader, ObjectChangesCodec.ReadRanges)
+            )
+            {
+                Pg = pg,
+                Epoch = epoch,
+            },
+            PgMessageTag.CommitPoll => new CommitPoll { Pg = pg, Epoch = epoch },
+            _ => null,
+        };
 
     private static void WriteCommitPoint(ByteWriter writer, CommitPoint? commitPoint)
     {
@@ -139,15 +160,32 @@ internal static class ShardMessageCodec
     }
 
     public sealed record Header(
-        ShardId From, Eversion? Committed, List<Eversion> Pending, List<byte[]> Signatures, CommitPoint? CommitPoint)
+        ShardId From,
+        Eversion? Committed,
+        List<Eversion> Pending,
+        List<byte[]> Signatures,
+        CommitPoint? CommitPoint
+    )
     {
-        public PgMessage ApplyTo(PgMessage message) => (message switch
-        {
-            PgLogReply reply => reply with { Pending = Pending },
-            PgNotify notify => notify with { LastCommitPoint = CommitPoint },
-            ScrubMap map =>
-                map with { Entries = [.. map.Entries.Zip(Signatures, static (entry, bytes) => entry with { Signature = bytes })] },
-            _ => message,
-        }) with { FromShard = From, CommittedThrough = Committed };
+        public PgMessage ApplyTo(PgMessage message) =>
+            (
+                message switch
+                {
+                    PgLogReply reply => reply with { Pending = Pending },
+                    PgNotify notify => notify with { LastCommitPoint = CommitPoint },
+                    ScrubMap map => map with
+                    {
+                        Entries =
+                        [
+                            .. map.Entries.Zip(Signatures, static (entry, bytes) => entry with { Signature = bytes }),
+                        ],
+                    },
+                    _ => message,
+                }
+            ) with
+            {
+                FromShard = From,
+                CommittedThrough = Committed,
+            };
     }
 }

@@ -13,7 +13,9 @@ public enum ExtentKind : byte
     /// <summary>The ranges in which a clone may differ from the next newer clone or the head.</summary>
     ChangedAfter,
 
-    /// <summary>The ranges that may differ from the next older clone, or from an empty object if there is none.</summary>
+    /// <summary>
+    /// The ranges that may differ from the next older clone, or from an empty object if there is none.
+    /// </summary>
     ChangedBefore,
 }
 
@@ -27,17 +29,26 @@ public readonly record struct ExtentQuery(ulong Snapshot, ExtentKind Kind);
 /// <param name="Ranges">The ranges of the shard to read.</param>
 /// <param name="IsRecovery">Whether the read is charged to recovery instead of to a client.</param>
 public sealed record ShardRead(
-    ulong Sequence, ObjectId State, Eversion Version, IReadOnlyList<DataRange> Ranges, IReadOnlyList<ExtentQuery> Queries, bool IsRecovery)
-    : PgMessage;
+    ulong Sequence,
+    ObjectId State,
+    Eversion Version,
+    IReadOnlyList<DataRange> Ranges,
+    IReadOnlyList<ExtentQuery> Queries,
+    bool IsRecovery
+) : PgMessage;
 
 /// <param name="Error">Why the shard cannot provide this version, or an empty string.</param>
 /// <param name="Data">The content of the requested ranges, concatenated.</param>
 /// <param name="Extents">The answer to each query.</param>
 public sealed record ShardReadReply(
-    ulong Sequence, string Error, ReadOnlyMemory<byte> Data, IReadOnlyList<IReadOnlyList<DataRange>> Extents)
-    : PgMessage;
+    ulong Sequence,
+    string Error,
+    ReadOnlyMemory<byte> Data,
+    IReadOnlyList<IReadOnlyList<DataRange>> Extents
+) : PgMessage;
 
 /// <summary>
-/// Sent by a shard that has had pending writes for a while, and sent back by the primary for its <see cref="PgMessage.CommittedThrough"/>.
+/// Sent by a shard that has had pending writes for a while, and sent back by the primary for its
+/// <see cref="PgMessage.CommittedThrough"/>.
 /// </summary>
 public sealed record CommitPoll : PgMessage;

@@ -8,8 +8,8 @@ using Cairn.Pg.Recovery;
 namespace Cairn.Pg.Backends.Erasure;
 
 /// <summary>
-/// Runs the primary's gathers, and deals with the shards that fail in them. Damage is local: a shard with a bad block still serves its
-/// other blocks, and may be needed for them.
+/// Runs the primary's gathers, and deals with the shards that fail in them. Damage is local: a shard with a bad block
+/// still serves its other blocks, and may be needed for them.
 /// </summary>
 internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardServer server, ShardPushBuilder pushes)
 {
@@ -18,7 +18,9 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
 
     private readonly SortedDictionary<ulong, ShardGather> _gathers = [];
 
-    /// <summary>The damaged shards that are being checked or cannot be rebuilt. Further reads do not check them again.</summary>
+    /// <summary>
+    /// The damaged shards that are being checked or cannot be rebuilt. Further reads do not check them again.
+    /// </summary>
     private readonly HashSet<(PeerId Copy, ObjectId Object, Eversion Version)> _damaged = [];
     private ulong _sequence;
 
@@ -28,13 +30,16 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
         _damaged.Clear();
     }
 
-    public void OnTick() => _gathers.Values.Distinct().ToList().ForEach(static gather => (gather.IsDone ? null : gather)?.OnTick());
+    public void OnTick() =>
+        _gathers.Values.Distinct().ToList().ForEach(static gather => (gather.IsDone ? null : gather)?.OnTick());
 
     public void OnReply(ShardReadReply reply) => _gathers.GetValueOrDefault(reply.Sequence)?.OnReply(reply);
 
     public ulong NextSequence() => ++_sequence;
 
-    /// <param name="callback">Not called within this call. The caller must keep the object from being written until then.</param>
+    /// <param name="callback">
+    /// Not called within this call. The caller must keep the object from being written until then.
+    /// </param>
     [Borrows(Until.RequestEnds)]
     public void Gather(GatherRequest request, Action<GatherResult> callback)
     {
@@ -44,7 +49,9 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
             foreach ((PeerId copy, string error) in request.Without is null ? failures : [])
             {
                 pg.LogEvent(
-                    pg.Interval.Acting.Contains(copy) ? PgEventLevel.Error : PgEventLevel.Debug, $"cannot read {request.State}: {error}");
+                    pg.Interval.Acting.Contains(copy) ? PgEventLevel.Error : PgEventLevel.Debug,
+                    $"cannot read {request.State}: {error}"
+                );
                 if (result.Error is not null)
                 {
                     backend.Locator.RecordUnusable(copy, request.State.HeadId, request.Version);
@@ -69,24 +76,37 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
         }
     }
 
-    /// <summary>If too many shards fail, they may do so in different stripes, so each half is then gathered by itself.</summary>
+    /// <summary>
+    /// If too many shards fail, they may do so in different stripes, so each half is then gathered by itself.
+    /// </summary>
     [Borrows(Until.RequestEnds)]
-    private void GatherInParts(GatherRequest request, Dictionary<PeerId, string> failures, Action<GatherResult> callback)
+    private void GatherInParts(
+        GatherRequest request,
+        Dictionary<PeerId, string> failures,
+        Action<GatherResult> callback
+    )
     {
         ObjectId id = request.State.HeadId;
-        List<PeerId> copies = request.IsRecovery ? backend.Locator.FindRecoverySources(id, request.Version)
+        List<PeerId> copies = request.IsRecovery
+            ? backend.Locator.FindRecoverySources(id, request.Version)
             : backend.Locator.FindCopies(id, request.Version);
         copies.RemoveAll(copy => copy == request.Without);
         ShardGather gather = new(backend, pg, request, copies, failures, result =>
         {
             _gathers.Where(static g => g.Value.IsDone).ToList().ForEach(g => _gathers.Remove(g.Key));
-            if (result.Error is null || failures.Count == 0 || request.Queries.Count > 0 || FindMiddle(request.Ranges) is not { } middle)
+            if (
+                result.Error is null
+                || failures.Count == 0
+                || request.Queries.Count > 0
+                || FindMiddle(request.Ranges) is not { } middle
+            )
             {
                 callback(result);
                 return;
             }
 
-            ByteRange low = new(0, middle), high = new(middle, ulong.MaxValue);
+            ByteRange low = new(0, middle),
+                high = new(middle, ulong.MaxValue);
             GatherInParts(Clip(request, low), failures, first =>
             {
                 if (first.Error is not null)
@@ -95,8 +115,16 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
                     return;
                 }
 
-                GatherInParts(Clip(request, high), failures, second => callback(
-                    second.Error is null && request.Sink is null ? second with { Data = Join(request, middle, first, second) } : second));
+                GatherInParts(Clip(request, high), failures, second =>
+                    callback(
+                        second.Error is null && request.Sink is null
+                            ? second with
+                            {
+                                Data = Join(request, middle, first, second),
+                            }
+                            : second
+                    )
+                );
             });
         });
         _gathers.Add(NextSequence(), gather); // If it has too few copies, it fails on the next tick.
@@ -105,22 +133,46 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
 
     /// <returns>A block boundary with data on both sides, or null if there is none.</returns>
     private static ulong? FindMiddle(IReadOnlyList<ShardRange> ranges) =>
-        ranges.Count > 0 && (ranges.Min(static r => r.Range.From) / BlockBytes, (ranges.Max(static r => r.Range.To) - 1) / BlockBytes)
-            is var (first, last) && first < last ? (first + last + 1) / 2 * BlockBytes : null;
+        ranges.Count > 0
+        && (ranges.Min(static r => r.Range.From) / BlockBytes, (ranges.Max(static r => r.Range.To) - 1) / BlockBytes)
+            is var (first, last)
+        && first < last
+            ? (first + last + 1) / 2 * BlockBytes
+            : null;
 
-    private static GatherRequest Clip(GatherRequest request, ByteRange half) => request with
-    {
-        Ranges = [.. request.Ranges.Select(r => r with { Range = r.Range.Intersect(half) }).Where(static r => !r.Range.IsEmpty)],
-    };
+    private static GatherRequest Clip(GatherRequest request, ByteRange half) =>
+        request with
+        {
+            Ranges =
+            [
+                .. request
+                    .Ranges.Select(r => r with { Range = r.Range.Intersect(half) })
+                    .Where(static r => !r.Range.IsEmpty),
+            ],
+        };
 
-    private static ReadOnlyMemory<byte>[] Join(GatherRequest request, ulong middle, GatherResult first, GatherResult second)
+    private static ReadOnlyMemory<byte>[] Join(
+        GatherRequest request,
+        ulong middle,
+        GatherResult first,
+        GatherResult second
+    )
     {
-        Queue<ReadOnlyMemory<byte>> low = new(first.Data), high = new(second.Data);
-        return [.. request.Ranges.Select(r => r.Range.To <= middle ? low.Dequeue() : r.Range.From >= middle ? high.Dequeue()
-            : (byte[])[.. low.Dequeue().Span, .. high.Dequeue().Span])];
+        Queue<ReadOnlyMemory<byte>> low = new(first.Data),
+            high = new(second.Data);
+        return
+        [
+            .. request.Ranges.Select(r =>
+                r.Range.To <= middle ? low.Dequeue()
+                : r.Range.From >= middle ? high.Dequeue()
+                : (byte[])[.. low.Dequeue().Span, .. high.Dequeue().Span]
+            ),
+        ];
     }
 
-    /// <summary>Rebuilding a shard discards its good blocks too, so it is only started once it is known to succeed.</summary>
+    /// <summary>
+    /// Rebuilding a shard discards its good blocks too, so it is only started once it is known to succeed.
+    /// </summary>
     private void Repair(ObjectId id, Eversion version, Queue<PeerId> copies, Action callback)
     {
         while (copies.TryDequeue(out PeerId copy))

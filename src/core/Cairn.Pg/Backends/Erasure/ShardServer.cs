@@ -13,10 +13,14 @@ internal sealed class ShardServer(PgContext pg)
 
     public void EndInterval() => _running.Clear();
 
-    /// <summary>Abandons the reads of an object, which could return a part of either content. Their requests will be repeated.</summary>
+    /// <summary>
+    /// Abandons the reads of an object, which could return a part of either content. Their requests will be repeated.
+    /// </summary>
     public void OnOverwrite(ObjectId id)
     {
-        foreach (ulong sequence in _running.Where(r => r.Value.State.HeadId.Equals(id)).Select(static r => r.Key).ToList())
+        foreach (
+            ulong sequence in _running.Where(r => r.Value.State.HeadId.Equals(id)).Select(static r => r.Key).ToList()
+        )
         {
             _running.Remove(sequence);
         }
@@ -32,12 +36,20 @@ internal sealed class ShardServer(PgContext pg)
             return;
         }
 
-        bool hasVersion = !pg.Missing.Contains(head) && pg.Catalog.TryStat(pg.Id, head, out ObjectStat stat)
+        bool hasVersion =
+            !pg.Missing.Contains(head)
+            && pg.Catalog.TryStat(pg.Id, head, out ObjectStat stat)
             && stat.Version == request.Version;
         string error = hasVersion ? "" : $"version {request.Version} of {head} is not on {pg.Whoami}";
-        IReadOnlyList<DataRange>[] extents = hasVersion ? [.. request.Queries.Select(query => ListExtents(head, query))] : [];
+        IReadOnlyList<DataRange>[] extents = hasVersion
+            ? [.. request.Queries.Select(query => ListExtents(head, query))]
+            : [];
         IReadOnlyList<DataRange> ranges = hasVersion && request.Ranges.Count > 0 ? request.Ranges : [default];
-        (byte[]? joined, int left, int next) = (ranges.Count > 1 ? new byte[ranges.Sum(static r => (int)r.Length)] : null, ranges.Count, 0);
+        (byte[]? joined, int left, int next) = (
+            ranges.Count > 1 ? new byte[ranges.Sum(static r => (int)r.Length)] : null,
+            ranges.Count,
+            0
+        );
         ReadPurpose purpose = request.IsRecovery ? ReadPurpose.Recovery : ReadPurpose.Client;
         foreach (DataRange range in ranges)
         {
@@ -57,8 +69,13 @@ internal sealed class ShardServer(PgContext pg)
                 if (--left == 0 && ReferenceEquals(_running.GetValueOrDefault(request.Sequence), request))
                 {
                     _running.Remove(request.Sequence);
-                    ReadOnlyMemory<byte> data = error.Length > 0 ? default : joined is null ? read.Data.GetValueOrDefault() : joined;
-                    send(new ShardReadReply(request.Sequence, error, data, extents) { Pg = pg.Id, Epoch = pg.Map.Epoch });
+                    ReadOnlyMemory<byte> data =
+                        error.Length > 0 ? default
+                        : joined is null ? read.Data.GetValueOrDefault()
+                        : joined;
+                    send(
+                        new ShardReadReply(request.Sequence, error, data, extents) { Pg = pg.Id, Epoch = pg.Map.Epoch }
+                    );
                 }
             });
         }
@@ -69,8 +86,11 @@ internal sealed class ShardServer(PgContext pg)
         ObjectId id = head.AtSnapshot(query.Snapshot);
         pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat);
         ObjectId olderId = head.AtSnapshot(stat.OlderClone);
-        IReadOnlyList<StoredRange> ranges = query.Kind == ExtentKind.ChangedAfter ? pg.Catalog.ListChangedRanges(pg.Id, id)
-            : query.Kind == ExtentKind.ChangedBefore && stat.OlderClone != 0 && pg.Catalog.TryStat(pg.Id, olderId, out ObjectStat older)
+        IReadOnlyList<StoredRange> ranges =
+            query.Kind == ExtentKind.ChangedAfter ? pg.Catalog.ListChangedRanges(pg.Id, id)
+            : query.Kind == ExtentKind.ChangedBefore
+            && stat.OlderClone != 0
+            && pg.Catalog.TryStat(pg.Id, olderId, out ObjectStat older)
                 ? ObjectCloneQuery.ListChangesSinceClone(pg.Catalog, pg.Id, (olderId, older), stat)
             : pg.Catalog.ListAllocatedRanges(pg.Id, id, 0, stat.Size);
         return [.. ranges.Select(static r => new DataRange(r.Offset, r.End))];

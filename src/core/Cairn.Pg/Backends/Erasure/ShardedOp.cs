@@ -6,8 +6,9 @@ using Cairn.Pg.Buffers;
 namespace Cairn.Pg.Backends.Erasure;
 
 /// <summary>
-/// What one client operation has gathered from the shards. Executing it reveals what is still needed, so it is executed until nothing is:
-/// first for extents, then for the data that its steps read, and last for the old data that the new parity depends on.
+/// What one client operation has gathered from the shards. Executing it reveals what is still needed, so it is executed
+/// until nothing is: first for extents, then for the data that its steps read, and last for the old data that the new
+/// parity depends on.
 /// </summary>
 /// <param name="head">The object's head, which is the same for all executions.</param>
 [Borrows(Until.RequestEnds)]
@@ -48,7 +49,10 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
     /// <param name="changes">The result of a complete execution, or null if the steps still need data.</param>
     public bool NeedsGather(StoreTransaction? changes)
     {
-        (_plan, _old) = _unanswered.Count > 0 || changes is not { IsEmpty: false } ? (null, null) : (_plan ?? CreatePlan(changes), _old);
+        (_plan, _old) =
+            _unanswered.Count > 0 || changes is not { IsEmpty: false }
+                ? (null, null)
+                : (_plan ?? CreatePlan(changes), _old);
         return _unanswered.Count > 0 || (_plan is { Reads.Count: > 0 } && _old is null);
     }
 
@@ -61,9 +65,21 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
             _old = result.Error is null && queries.Length == 0 ? result.Data : null;
             foreach ((ExtentQuery query, List<ByteRange>[] shards) in queries.Zip(result.Extents))
             {
-                IEnumerable<ByteRange> ranges = shards.SelectMany((own, shard) => own.SelectMany(r => backend.Layout.ToObject(
-                    shard, r.Intersect(new ByteRange(0, backend.GetStoredBytes(id.AtSnapshot(query.Snapshot), shard))))));
-                _extents[query] = [.. ByteRange.Merge(ranges).Select(static r => new StoredRange(r.From, r.To - r.From))];
+                IEnumerable<ByteRange> ranges = shards.SelectMany(
+                    (own, shard) =>
+                        own.SelectMany(r =>
+                            backend.Layout.ToObject(
+                                shard,
+                                r.Intersect(
+                                    new ByteRange(0, backend.GetStoredBytes(id.AtSnapshot(query.Snapshot), shard))
+                                )
+                            )
+                        )
+                );
+                _extents[query] =
+                [
+                    .. ByteRange.Merge(ranges).Select(static r => new StoredRange(r.From, r.To - r.From)),
+                ];
             }
 
             callback(result.Error);
@@ -77,14 +93,25 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
         return Array.ConvertAll(_plan!.Encode(_old ?? [], allocate), writes =>
         {
             StoreTransaction shard = new();
-            foreach (StoreOp op in changes.Ops.Where(static op => op is not (WriteData or ZeroData or TruncateData { Size: > 0 })))
+            foreach (
+                StoreOp op in changes.Ops.Where(static op =>
+                    op is not (WriteData or ZeroData or TruncateData { Size: > 0 })
+                )
+            )
             {
                 if (op is SetVersion) // It follows all other changes to the object.
                 {
-                    writes.ForEach(w => shard.Add(
-                        w.Bytes.IsEmpty ? new ZeroData(id, w.Range.From, w.Range.To - w.Range.From)
-                            : new WriteData(id, w.Range.From, w.Bytes)));
-                    _ = size != oldSize || writes.Exists(w => w.Range.To > size) ? shard.Add(new TruncateData(id, size)) : shard;
+                    writes.ForEach(w =>
+                        shard.Add(
+                            w.Bytes.IsEmpty
+                                ? new ZeroData(id, w.Range.From, w.Range.To - w.Range.From)
+                                : new WriteData(id, w.Range.From, w.Bytes)
+                        )
+                    );
+                    _ =
+                        size != oldSize || writes.Exists(w => w.Range.To > size)
+                            ? shard.Add(new TruncateData(id, size))
+                            : shard;
                 }
 
                 shard.Add(op);
@@ -98,7 +125,9 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
     {
         (ulong oldSize, _, List<RangeWrite> writes) = ListWrites(changes);
         List<PeerId> copies = oldSize == 0 ? [] : backend.Locator.FindCopies(id, head!.Value.Version);
-        return new WritePlan(backend.Code, backend.Layout, oldSize, writes, shard => copies.Exists(copy => copy.Shard.Value == shard));
+        return new WritePlan(backend.Code, backend.Layout, oldSize, writes, shard =>
+            copies.Exists(copy => copy.Shard.Value == shard)
+        );
     }
 
     /// <returns>The changes since the object was last emptied, and its size before and after them.</returns>
@@ -109,8 +138,10 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
         {
             (RangeWrite write, size) = op switch
             {
-                WriteData w =>
-                    (new(new(w.Offset, w.Offset + (ulong)w.Data.Length), w.Data), Math.Max(size, w.Offset + (ulong)w.Data.Length)),
+                WriteData w => (
+                    new(new(w.Offset, w.Offset + (ulong)w.Data.Length), w.Data),
+                    Math.Max(size, w.Offset + (ulong)w.Data.Length)
+                ),
                 ZeroData z => (new(new(z.Offset, z.Offset + z.Length), default), Math.Max(size, z.Offset + z.Length)),
                 TruncateData t => (new(new(Math.Min(t.Size, size), size), default), t.Size),
                 _ => (default(RangeWrite), op is RemoveObject ? 0 : size),

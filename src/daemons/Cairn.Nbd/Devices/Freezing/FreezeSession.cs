@@ -3,8 +3,8 @@ using Cairn.Volumes.Freezing;
 namespace Cairn.Nbd.Devices.Freezing;
 
 /// <summary>
-/// A set of file systems that are frozen for a snapshot. They are thawed when this is disposed, or after ten seconds at the latest. A file
-/// lists them, so that the next process can thaw them if this one is killed.
+/// A set of file systems that are frozen for a snapshot. They are thawed when this is disposed, or after ten seconds at
+/// the latest. A file lists them, so that the next process can thaw them if this one is killed.
 /// </summary>
 internal sealed class FreezeSession : IDisposable
 {
@@ -19,7 +19,12 @@ internal sealed class FreezeSession : IDisposable
     private FreezeSession(string recordPath, TimeProvider time)
     {
         _recordPath = recordPath;
-        _timer = time.CreateTimer(static state => ((FreezeSession)state!).Thaw(), this, FreezeTimeout, Timeout.InfiniteTimeSpan);
+        _timer = time.CreateTimer(
+            static state => ((FreezeSession)state!).Thaw(),
+            this,
+            FreezeTimeout,
+            Timeout.InfiniteTimeSpan
+        );
     }
 
     /// <summary>Freezes the file systems, and returns when all are frozen.</summary>

@@ -1,10 +1,12 @@
 namespace Cairn.Nbd.Devices.Freezing;
 
 /// <summary>
-/// Finds the mount points of the file systems on a block device, including its partitions and devices stacked on it, such as LVM or
-/// encrypted devices.
+/// Finds the mount points of the file systems on a block device, including its partitions and devices stacked on it,
+/// such as LVM or encrypted devices.
 /// </summary>
-/// <param name="mountInfo">Lines in the format of <c>/proc/self/mountinfo</c>; see <c>proc_pid_mountinfo(5)</c>.</param>
+/// <param name="mountInfo">
+/// Lines in the format of <c>/proc/self/mountinfo</c>; see <c>proc_pid_mountinfo(5)</c>.
+/// </param>
 /// <param name="sysBlockPath">The path of <c>/sys/class/block</c>.</param>
 internal sealed class MountTable(IEnumerable<string> mountInfo, string sysBlockPath)
 {
@@ -28,8 +30,10 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string sysBlockP
             int separator = Array.IndexOf(fields, "-");
             string source = separator >= 0 ? fields.ElementAtOrDefault(separator + SourceAfterSeparator) ?? "" : "";
             // Some file systems, such as btrfs, have their own device number, so match by name too.
-            if (numbers.Contains(fields[NumberField])
-                || (source.StartsWith("/dev/", StringComparison.Ordinal) && names.Contains(Path.GetFileName(source))))
+            if (
+                numbers.Contains(fields[NumberField])
+                || (source.StartsWith("/dev/", StringComparison.Ordinal) && names.Contains(Path.GetFileName(source)))
+            )
             {
                 mounts.TryAdd(fields[NumberField], Unescape(fields[PathField]));
             }
@@ -46,8 +50,12 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string sysBlockP
             ? Directory.EnumerateDirectories(directory).Where(static f => File.Exists(Path.Combine(f, "partition")))
             : [];
         string holders = Path.Combine(directory, "holders");
-        foreach (string stacked in partitions.Concat(Directory.Exists(holders) ? Directory.EnumerateFileSystemEntries(holders) : [])
-            .Select(static f => Path.GetFileName(f)).SelectMany(ListStackedDevices))
+        foreach (
+            string stacked in partitions
+                .Concat(Directory.Exists(holders) ? Directory.EnumerateFileSystemEntries(holders) : [])
+                .Select(static f => Path.GetFileName(f))
+                .SelectMany(ListStackedDevices)
+        )
         {
             yield return stacked;
         }
@@ -63,7 +71,11 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string sysBlockP
     private static string Unescape(string path)
     {
         string[] parts = path.Split('\\');
-        return parts[0] + string.Concat(parts.Skip(1).Select(
-            static part => (char)Convert.ToInt32(part[..OctalDigits], Octal) + part[OctalDigits..]));
+        return parts[0]
+            + string.Concat(
+                parts
+                    .Skip(1)
+                    .Select(static part => (char)Convert.ToInt32(part[..OctalDigits], Octal) + part[OctalDigits..])
+            );
     }
 }

@@ -17,8 +17,8 @@ internal static class NbdNetlinkCodec
     private const ushort SocketDescriptor = 1;
 
     /// <summary>
-    /// How long requests wait for a new socket after the previous one died. It is long because an administrator may have to repair
-    /// something first.
+    /// How long requests wait for a new socket after the previous one died. It is long because an administrator may
+    /// have to repair something first.
     /// </summary>
     private static readonly TimeSpan DeadConnectionTimeout = TimeSpan.FromHours(24);
 
@@ -46,7 +46,9 @@ internal static class NbdNetlinkCodec
 
     public static ushort? ReadFamilyId(NetlinkReply reply) => reply.GetUInt16(FamilyId);
 
-    /// <summary>Builds a request to create a device that is served through the socket. The reply contains the device number.</summary>
+    /// <summary>
+    /// Builds a request to create a device that is served through the socket. The reply contains the device number.
+    /// </summary>
     public static NetlinkRequest BuildConnectRequest(ushort family, uint sequence, NbdDeviceConfig setup, int socket) =>
         new NetlinkRequest(family, (byte)Command.Connect, sequence)
             .Add((ushort)Attribute.Size, (ulong)setup.Size)
@@ -59,12 +61,26 @@ internal static class NbdNetlinkCodec
 
     public static int? ReadDeviceIndex(NetlinkReply reply) => (int?)reply.GetUInt32((ushort)Attribute.Index);
 
-    /// <summary>Builds a request to replace a device's dead socket. If no socket is dead, the kernel silently drops the new one.</summary>
-    public static NetlinkRequest BuildReconnectRequest(ushort family, uint sequence, int device, string backend, int socket) =>
-        BuildReconfigureRequest(family, sequence, device, backend).Add((ushort)Attribute.Sockets, sockets => AddSocket(sockets, socket));
+    /// <summary>
+    /// Builds a request to replace a device's dead socket. If no socket is dead, the kernel silently drops the new one.
+    /// </summary>
+    public static NetlinkRequest BuildReconnectRequest(
+        ushort family,
+        uint sequence,
+        int device,
+        string backend,
+        int socket
+    ) =>
+        BuildReconfigureRequest(family, sequence, device, backend)
+            .Add((ushort)Attribute.Sockets, sockets => AddSocket(sockets, socket));
 
-    public static NetlinkRequest BuildResizeRequest(ushort family, uint sequence, int device, string backend, long size) =>
-        BuildReconfigureRequest(family, sequence, device, backend).Add((ushort)Attribute.Size, (ulong)size);
+    public static NetlinkRequest BuildResizeRequest(
+        ushort family,
+        uint sequence,
+        int device,
+        string backend,
+        long size
+    ) => BuildReconfigureRequest(family, sequence, device, backend).Add((ushort)Attribute.Size, (ulong)size);
 
     public static NetlinkRequest BuildDisconnectRequest(ushort family, uint sequence, int device) =>
         new NetlinkRequest(family, (byte)Command.Disconnect, sequence).Add((ushort)Attribute.Index, (uint)device);

@@ -14,11 +14,18 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
     /// <param name="sequence">The request's sequence number. Replies to other requests are skipped.</param>
     /// <returns>The reply, or null if more data is expected.</returns>
     /// <exception cref="InvalidDataException">The data is not a netlink message.</exception>
-    public static NetlinkReply? Read(ReadOnlyMemory<byte> received, uint sequence, Dictionary<ushort, ReadOnlyMemory<byte>> attributes)
+    public static NetlinkReply? Read(
+        ReadOnlyMemory<byte> received,
+        uint sequence,
+        Dictionary<ushort, ReadOnlyMemory<byte>> attributes
+    )
     {
         while (!received.IsEmpty)
         {
-            uint length = received.Length < NetlinkRequest.HeaderBytes ? 0 : BinaryPrimitives.ReadUInt32LittleEndian(received.Span);
+            uint length =
+                received.Length < NetlinkRequest.HeaderBytes
+                    ? 0
+                    : BinaryPrimitives.ReadUInt32LittleEndian(received.Span);
             ReadOnlyMemory<byte> message = ReadAligned(ref received, length, NetlinkRequest.HeaderBytes);
             ushort type = BinaryPrimitives.ReadUInt16LittleEndian(message.Span[4..]);
             if (BinaryPrimitives.ReadUInt32LittleEndian(message.Span[8..]) != sequence)
@@ -44,10 +51,14 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
     }
 
     public uint? GetUInt32(ushort attribute) =>
-        GetValue(attribute, sizeof(uint)) is { IsEmpty: false } value ? BinaryPrimitives.ReadUInt32LittleEndian(value.Span) : null;
+        GetValue(attribute, sizeof(uint)) is { IsEmpty: false } value
+            ? BinaryPrimitives.ReadUInt32LittleEndian(value.Span)
+            : null;
 
     public ushort? GetUInt16(ushort attribute) =>
-        GetValue(attribute, sizeof(ushort)) is { IsEmpty: false } value ? BinaryPrimitives.ReadUInt16LittleEndian(value.Span) : null;
+        GetValue(attribute, sizeof(ushort)) is { IsEmpty: false } value
+            ? BinaryPrimitives.ReadUInt16LittleEndian(value.Span)
+            : null;
 
     private ReadOnlyMemory<byte> GetValue(ushort attribute, int length) =>
         Attributes.TryGetValue(attribute, out ReadOnlyMemory<byte> value) && value.Length == length ? value : default;
@@ -56,7 +67,10 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
     {
         while (!bytes.IsEmpty)
         {
-            uint length = bytes.Length < NetlinkRequest.AttributeHeaderBytes ? 0u : BinaryPrimitives.ReadUInt16LittleEndian(bytes.Span);
+            uint length =
+                bytes.Length < NetlinkRequest.AttributeHeaderBytes
+                    ? 0u
+                    : BinaryPrimitives.ReadUInt16LittleEndian(bytes.Span);
             ReadOnlyMemory<byte> attribute = ReadAligned(ref bytes, length, NetlinkRequest.AttributeHeaderBytes);
             int type = BinaryPrimitives.ReadUInt16LittleEndian(attribute.Span[2..]) & TypeMask;
             attributes[(ushort)type] = attribute[NetlinkRequest.AttributeHeaderBytes..];
@@ -68,7 +82,9 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
     {
         if (length < minLength || length > from.Length)
         {
-            throw new InvalidDataException($"invalid length {length} in a netlink reply with {from.Length} bytes remaining");
+            throw new InvalidDataException(
+                $"invalid length {length} in a netlink reply with {from.Length} bytes remaining"
+            );
         }
 
         ReadOnlyMemory<byte> taken = from[..(int)length];

@@ -5,8 +5,8 @@ namespace Cairn.Nbd.Devices.Netlink;
 
 /// <summary>A generic netlink message to the kernel: a command with attributes, which may be nested.</summary>
 /// <remarks>
-/// Source: Linux, <c>Documentation/userspace-api/netlink/intro.rst</c>. Integers are in host byte order, and everything is aligned to 4
-/// bytes.
+/// Source: Linux, <c>Documentation/userspace-api/netlink/intro.rst</c>. Integers are in host byte order, and everything
+/// is aligned to 4 bytes.
 /// </remarks>
 internal sealed class NetlinkRequest
 {

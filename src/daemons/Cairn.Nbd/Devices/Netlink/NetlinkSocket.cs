@@ -5,8 +5,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Nbd.Devices.Netlink;
 
 /// <summary>
-/// A generic netlink socket, which .NET sockets do not support. The kernel executes a request before the call returns, which may take a
-/// long time.
+/// A generic netlink socket, which .NET sockets do not support. The kernel executes a request before the call returns,
+/// which may take a long time.
 /// </summary>
 internal sealed class NetlinkSocket : IDisposable
 {
@@ -22,9 +22,10 @@ internal sealed class NetlinkSocket : IDisposable
     public NetlinkSocket()
     {
         int descriptor = Libc.socket(Netlink, Raw | CloseOnExec, Netlink);
-        _socket = descriptor >= 0
-            ? new SafeFileHandle(descriptor, ownsHandle: true)
-            : throw CreateException("cannot open a netlink socket");
+        _socket =
+            descriptor >= 0
+                ? new SafeFileHandle(descriptor, ownsHandle: true)
+                : throw CreateException("cannot open a netlink socket");
     }
 
     /// <exception cref="IOException">The kernel did not accept the message.</exception>

@@ -5,8 +5,8 @@ using Cairn.Objects;
 namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>
-/// A placeholder for a client request that was too large or whose client has no capabilities. Its payload was discarded, and the request
-/// must be rejected.
+/// A placeholder for a client request that was too large or whose client has no capabilities. Its payload was
+/// discarded, and the request must be rejected.
 /// </summary>
 /// <param name="mapEpoch">The epoch of the client's map.</param>
 /// <param name="payloadLength">The length of the discarded payload in bytes.</param>

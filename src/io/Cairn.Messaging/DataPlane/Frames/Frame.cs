@@ -2,7 +2,9 @@ using Cairn.Messaging.DataPlane.Wire;
 
 namespace Cairn.Messaging.DataPlane.Frames;
 
-/// <summary>A data-plane message. It is immutable, and the data it references is borrowed until it has been sent.</summary>
+/// <summary>
+/// A data-plane message. It is immutable, and the data it references is borrowed until it has been sent.
+/// </summary>
 public abstract class Frame
 {
     /// <summary>The length of the payload in bytes.</summary>

@@ -11,5 +11,6 @@ internal sealed class HandshakeFrame(FrameHeader header) : Frame
 
     public override int PayloadLength => 0;
 
-    internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload) => header.WriteRawBytes(Header.ToByteArray());
+    internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload) =>
+        header.WriteRawBytes(Header.ToByteArray());
 }

@@ -9,12 +9,14 @@ public sealed class OsdOpFrame(OsdOp op) : Frame
     public OsdOp Op { get; } = op;
 
     /// <summary>
-    /// The time at which a resent request was first sent. Its <see cref="OsdOp.AgeMs"/> is computed when the frame is sent, not when it is
-    /// queued.
+    /// The time at which a resent request was first sent. Its <see cref="OsdOp.AgeMs"/> is computed when the frame is
+    /// sent, not when it is queued.
     /// </summary>
     public FirstSendTime? FirstSent { get; init; }
 
-    /// <summary>The connection's age, by the sender's clock, when the frame was sent. It is 0 if the sender omits it.</summary>
+    /// <summary>
+    /// The connection's age, by the sender's clock, when the frame was sent. It is 0 if the sender omits it.
+    /// </summary>
     public long ConnectedMs { get; init; }
 
     /// <summary>If this owner withdraws the payload before the frame is encoded, the frame is not sent.</summary>
@@ -43,7 +45,8 @@ public sealed class OsdOpFrame(OsdOp op) : Frame
             Op,
             FirstSent?.AgeMs ?? Op.AgeMs,
             Connection is { } connection ? Math.Max(1, connection.ConnectedMs) : ConnectedMs,
-            payload);
+            payload
+        );
 
     internal OsdOpFrame WithTransitDelay(long delayMs)
     {

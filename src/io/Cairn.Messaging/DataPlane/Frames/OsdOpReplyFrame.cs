@@ -10,5 +10,6 @@ public sealed class OsdOpReplyFrame(OsdOpReply reply) : Frame
 
     public override int PayloadLength => OsdOpReplyCodec.GetPayloadLength(Reply);
 
-    internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload) => OsdOpReplyCodec.Write(header, Reply, payload);
+    internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload) =>
+        OsdOpReplyCodec.Write(header, Reply, payload);
 }

@@ -7,9 +7,16 @@ namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>A message between instances of a PG on different OSDs.</summary>
 /// <param name="body">The encoded message.</param>
-/// <param name="data">The bulk data. A received frame has at most one part, which begins at the start of its page-aligned buffer.</param>
+/// <param name="data">
+/// The bulk data. A received frame has at most one part, which begins at the start of its page-aligned buffer.
+/// </param>
 public sealed class PgMessageFrame(
-    PgId pg, OsdId from, Epoch epoch, ReadOnlyMemory<byte> body, IReadOnlyList<ReadOnlyMemory<byte>> data) : Frame
+    PgId pg,
+    OsdId from,
+    Epoch epoch,
+    ReadOnlyMemory<byte> body,
+    IReadOnlyList<ReadOnlyMemory<byte>> data
+) : Frame
 {
     public PgId Pg { get; } = pg;
 

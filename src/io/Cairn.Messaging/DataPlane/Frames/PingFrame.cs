@@ -5,7 +5,9 @@ namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>A heartbeat.</summary>
 /// <param name="stamp">The sender's monotonic clock, in nanoseconds.</param>
-/// <param name="dialBack">Whether the reply should state if the receiver can connect to the sender's address in the map.</param>
+/// <param name="dialBack">
+/// Whether the reply should state if the receiver can connect to the sender's address in the map.
+/// </param>
 public sealed class PingFrame(OsdId from, Epoch epoch, ulong stamp, bool dialBack = false) : Frame
 {
     public OsdId From { get; } = from;

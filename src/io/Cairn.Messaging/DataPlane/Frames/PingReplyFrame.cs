@@ -8,8 +8,13 @@ namespace Cairn.Messaging.DataPlane.Frames;
 /// <param name="stamp">The timestamp from the ping.</param>
 /// <param name="replyStamp">The responder's monotonic clock, in nanoseconds.</param>
 /// <param name="reach">The result of the dial-back attempt.</param>
-public sealed class PingReplyFrame(OsdId from, Epoch epoch, ulong stamp, ulong replyStamp, DialBackResult reach = DialBackResult.NotTried)
-    : Frame
+public sealed class PingReplyFrame(
+    OsdId from,
+    Epoch epoch,
+    ulong stamp,
+    ulong replyStamp,
+    DialBackResult reach = DialBackResult.NotTried
+) : Frame
 {
     public OsdId From { get; } = from;
 

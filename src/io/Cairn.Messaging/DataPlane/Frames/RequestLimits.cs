@@ -4,12 +4,15 @@ using Cairn.Objects.Operations;
 namespace Cairn.Messaging.DataPlane.Frames;
 
 /// <summary>
-/// The limits that every OSD applies to a request, regardless of its configuration. Exceeding some of them would make the OSD close the
-/// connection, and the request would be resent forever. Exceeding the others would only waste a round trip.
+/// The limits that every OSD applies to a request, regardless of its configuration. Exceeding some of them would make
+/// the OSD close the connection, and the request would be resent forever. Exceeding the others would only waste a round
+/// trip.
 /// </summary>
 public static class RequestLimits
 {
-    /// <summary>An upper bound on the header bytes used by a step's non-text fields, or by a key's tag and length.</summary>
+    /// <summary>
+    /// An upper bound on the header bytes used by a step's non-text fields, or by a key's tag and length.
+    /// </summary>
     private const int StepOverhead = 64;
 
     /// <summary>The allowance for the request's other fields, including the object name.</summary>
@@ -33,7 +36,10 @@ public static class RequestLimits
         }
 
         return header > ObjectLimits.MaxMessageHeaderBytes
-            ? (OpStatus.TooLarge, $"the operation has {header} bytes of names and keys; the limit is {ObjectLimits.MaxMessageHeaderBytes}")
+            ? (
+                OpStatus.TooLarge,
+                $"the operation has {header} bytes of names and keys; the limit is {ObjectLimits.MaxMessageHeaderBytes}"
+            )
             : null;
     }
 

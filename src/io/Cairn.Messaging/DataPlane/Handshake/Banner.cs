@@ -1,6 +1,8 @@
 namespace Cairn.Messaging.DataPlane.Handshake;
 
-/// <summary>The first 8 bytes that each end sends. A peer that sends anything else does not speak the protocol.</summary>
+/// <summary>
+/// The first 8 bytes that each end sends. A peer that sends anything else does not speak the protocol.
+/// </summary>
 internal static class Banner
 {
     public const int Bytes = 8;
@@ -14,14 +16,18 @@ internal static class Banner
     {
         if (!banner.StartsWith("CAIRN"u8) || !Enum.IsDefined((DataPlaneMode)banner[6]) || banner[7] != (byte)'\n')
         {
-            throw new HandshakeException(HandshakeFailure.NotCairn, "the peer does not speak Cairn's data-plane protocol");
+            throw new HandshakeException(
+                HandshakeFailure.NotCairn,
+                "the peer does not speak Cairn's data-plane protocol"
+            );
         }
 
         if (banner[5] != ProtocolVersion)
         {
             throw new HandshakeException(
                 HandshakeFailure.WrongVersion,
-                $"protocol version mismatch: the peer uses version {banner[5]}, but this process uses version {ProtocolVersion}");
+                $"protocol version mismatch: the peer uses version {banner[5]}, but this process uses version {ProtocolVersion}"
+            );
         }
 
         return (DataPlaneMode)banner[6];

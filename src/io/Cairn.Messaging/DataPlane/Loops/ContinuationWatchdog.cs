@@ -1,10 +1,12 @@
 namespace Cairn.Messaging.DataPlane.Loops;
 
 /// <summary>
-/// A thread that detects when a continuation blocks its event loop's thread. It sleeps while no loop is running continuations.
+/// A thread that detects when a continuation blocks its event loop's thread. It sleeps while no loop is running
+/// continuations.
 /// </summary>
 /// <remarks>
-/// A timer would not work: timers need the thread pool, and all pool threads may be waiting for data that the blocked loop should receive.
+/// A timer would not work: timers need the thread pool, and all pool threads may be waiting for data that the blocked
+/// loop should receive.
 /// </remarks>
 internal static class ContinuationWatchdog
 {
@@ -57,8 +59,8 @@ internal static class ContinuationWatchdog
             else if (idleChecks > MaxIdleChecks)
             {
                 Interlocked.Exchange(ref IsSleeping, 1);
-                // A loop increments the run count before it checks whether this thread is sleeping, so at least one of the two sees the
-                // other.
+                // A loop increments the run count before it checks whether this thread is sleeping, so at least one of
+                // the two sees the other.
                 if (InlineContinuationRunner.Runs == seen)
                 {
                     WakeEvent.WaitOne();

@@ -5,13 +5,15 @@ using Cairn.Linux;
 namespace Cairn.Messaging.DataPlane.Loops;
 
 /// <summary>
-/// A thread that waits on many sockets with epoll and handles what they receive. Each iteration is a <see cref="LoopIteration"/> with three
-/// steps: receive and handle everything that is readable; run the resulting work, such as that of an OSD's shards; and send, once per peer.
-/// Other threads submit work with <see cref="Queue"/> and wake the loop only if it is sleeping. A loop lives as long as the process.
+/// A thread that waits on many sockets with epoll and handles what they receive. Each iteration is a
+/// <see cref="LoopIteration"/> with three steps: receive and handle everything that is readable; run the resulting
+/// work, such as that of an OSD's shards; and send, once per peer. Other threads submit work with <see cref="Queue"/>
+/// and wake the loop only if it is sleeping. A loop lives as long as the process.
 /// </summary>
 /// <remarks>
-/// Blocking this thread blocks all of its sockets. With .NET sockets, delivering one packet takes two threads and about ten futex calls,
-/// because the epoll thread wakes a pool thread through a semaphore. Here it takes one return from epoll_wait.
+/// Blocking this thread blocks all of its sockets. With .NET sockets, delivering one packet takes two threads and about
+/// ten futex calls, because the epoll thread wakes a pool thread through a semaphore. Here it takes one return from
+/// epoll_wait.
 /// </remarks>
 public sealed class EventLoop
 {
@@ -19,8 +21,8 @@ public sealed class EventLoop
     private const int WorkPerIteration = 1024;
 
     /// <summary>
-    /// The maximum number of times the loop polls again before sending. Requests that arrived in the meantime can be answered in the same
-    /// send, but replies must not be delayed indefinitely.
+    /// The maximum number of times the loop polls again before sending. Requests that arrived in the meantime can be
+    /// answered in the same send, but replies must not be delayed indefinitely.
     /// </summary>
     private const int MaxPolls = 4;
     private const ulong WakerSlot = ulong.MaxValue;
@@ -29,8 +31,11 @@ public sealed class EventLoop
 
     private static readonly Lazy<EventLoop>[] ClientLoops =
     [
-        .. Enumerable.Range(0, Math.Clamp(Environment.ProcessorCount / 2, 1, MaxClientLoops))
-            .Select(static i => new Lazy<EventLoop>(() => new EventLoop(string.Create(CultureInfo.InvariantCulture, $"data-out-{i}")))),
+        .. Enumerable
+            .Range(0, Math.Clamp(Environment.ProcessorCount / 2, 1, MaxClientLoops))
+            .Select(static i => new Lazy<EventLoop>(() =>
+                new EventLoop(string.Create(CultureInfo.InvariantCulture, $"data-out-{i}"))
+            )),
     ];
 
     private static readonly Lazy<EventLoop> LazyAcceptLoop = new(static () => new EventLoop("data-in"));
@@ -57,9 +62,7 @@ public sealed class EventLoop
     /// <param name="name">The name of the loop's thread.</param>
     /// <param name="device">A device that the loop serves in addition to its sockets.</param>
     public EventLoop(string name, ILoopEventSource? device = null)
-        : this(name, device, testClock: null)
-    {
-    }
+        : this(name, device, testClock: null) { }
 
     internal EventLoop(string name, ILoopEventSource? device, TimeProvider? testClock)
     {
@@ -75,8 +78,12 @@ public sealed class EventLoop
         StartThread();
     }
 
-    /// <summary>Returns the loop for the connections of a new client in this process. Clients are distributed across a few loops.</summary>
-    public static EventLoop GetNextClientLoop() => ClientLoops[Interlocked.Increment(ref Clients) % (uint)ClientLoops.Length].Value;
+    /// <summary>
+    /// Returns the loop for the connections of a new client in this process. Clients are distributed across a few
+    /// loops.
+    /// </summary>
+    public static EventLoop GetNextClientLoop() =>
+        ClientLoops[Interlocked.Increment(ref Clients) % (uint)ClientLoops.Length].Value;
 
     /// <summary>The loop that serves each accepted connection until its owner moves it to another loop.</summary>
     public static EventLoop AcceptLoop => LazyAcceptLoop.Value;
@@ -96,8 +103,9 @@ public sealed class EventLoop
     }
 
     /// <summary>
-    /// Runs the continuation of an <c>await</c> on the loop's thread, at the end of the iteration that received the reply. The continuation
-    /// may send, block or compute freely. If the calling thread does not belong to a loop, the continuation runs on the thread pool.
+    /// Runs the continuation of an <c>await</c> on the loop's thread, at the end of the iteration that received the
+    /// reply. The continuation may send, block or compute freely. If the calling thread does not belong to a loop, the
+    /// continuation runs on the thread pool.
     /// </summary>
     public static void RunInline(IThreadPoolWorkItem continuation)
     {
@@ -110,14 +118,20 @@ public sealed class EventLoop
     /// <summary>Whether this is a loop's thread and it is running a continuation.</summary>
     public static bool IsRunningContinuation => InlineContinuationRunner.IsRunning;
 
-    /// <summary>Defers sends until the loop has run all continuations. After that, the loop offers to send after each iteration.</summary>
-    /// <returns>False if the loop is not running a continuation, in which case the caller must send immediately.</returns>
+    /// <summary>
+    /// Defers sends until the loop has run all continuations. After that, the loop offers to send after each iteration.
+    /// </summary>
+    /// <returns>
+    /// False if the loop is not running a continuation, in which case the caller must send immediately.
+    /// </returns>
     internal bool TryDeferSends(IDeferredSender sends) => _continuations.TryDeferSends(sends);
 
     /// <summary>For tests that take the place of <see cref="ContinuationWatchdog"/>.</summary>
     internal void CheckForStalledContinuation() => _continuations.CheckForStall();
 
-    /// <summary>Starts a thread for the loop, either initially or to replace one that is blocked in a continuation.</summary>
+    /// <summary>
+    /// Starts a thread for the loop, either initially or to replace one that is blocked in a continuation.
+    /// </summary>
     internal void StartThread() => new Thread(Run) { IsBackground = true, Name = _name }.Start();
 
     /// <returns>The slot handle, which is needed to remove the channel.</returns>
@@ -131,7 +145,8 @@ public sealed class EventLoop
                 slot = _slotsUsed++;
                 if (slot == _channels.Length)
                 {
-                    // Grow the generations first. A thread that finds a channel in the new array must also find its generation.
+                    // Grow the generations first. A thread that finds a channel in the new array must also find its
+                    // generation.
                     Array.Resize(ref _generations, slot * 2);
                     LoopChannel?[] larger = new LoopChannel?[slot * 2];
                     _channels.CopyTo(larger, 0);
@@ -147,7 +162,8 @@ public sealed class EventLoop
         return data;
     }
 
-    internal void ModifyChannelEvents(ulong data, int descriptor, uint events) => Epoll.Update(_epoll, descriptor, events, data);
+    internal void ModifyChannelEvents(ulong data, int descriptor, uint events) =>
+        Epoll.Update(_epoll, descriptor, events, data);
 
     internal void UnregisterChannel(ulong data, int descriptor)
     {
@@ -173,9 +189,13 @@ public sealed class EventLoop
             DataPlaneCounters.RecordLoopIteration();
             LoopIteration.Begin();
             ProcessEvents(events, count);
-            // A send wakes the receiver, which costs more than anything else here. So first handle the requests that arrived in the
-            // meantime, and reply to them in the same send.
-            for (int polls = 0; polls < MaxPolls && !_continuations.HasPending && (count = Epoll.Wait(_epoll, events, 0)) > 0; polls++)
+            // A send wakes the receiver, which costs more than anything else here. So first handle the requests that
+            // arrived in the meantime, and reply to them in the same send.
+            for (
+                int polls = 0;
+                polls < MaxPolls && !_continuations.HasPending && (count = Epoll.Wait(_epoll, events, 0)) > 0;
+                polls++
+            )
             {
                 _device?.Submit();
                 ProcessEvents(events, count);
@@ -183,8 +203,7 @@ public sealed class EventLoop
 
             LoopIteration.End();
             _device?.Submit(); // After the sends: a write waits longer for its replicas than for this disk.
-        }
-        while (_continuations.Run());
+        } while (_continuations.Run());
     }
 
     private int WaitForEvents(Span<byte> events)
@@ -203,7 +222,10 @@ public sealed class EventLoop
         }
 
         Interlocked.Exchange(ref _mayBeSleeping, 1);
-        int timeoutMs = !_work.IsEmpty ? 0 : _continuations.HasDeferredSends ? InlineContinuationRunner.MaxDeferMs : Timeout.Infinite;
+        int timeoutMs =
+            !_work.IsEmpty ? 0
+            : _continuations.HasDeferredSends ? InlineContinuationRunner.MaxDeferMs
+            : Timeout.Infinite;
         return Epoll.Wait(_epoll, events, timeoutMs);
     }
 
@@ -223,7 +245,11 @@ public sealed class EventLoop
         _device?.ProcessCompletions();
 
         // Work queued from now on waits for the next iteration, so that sockets are not starved.
-        for (int left = Math.Min(_work.Count, WorkPerIteration); left > 0 && _work.TryDequeue(out ILoopWorkItem? work); left--)
+        for (
+            int left = Math.Min(_work.Count, WorkPerIteration);
+            left > 0 && _work.TryDequeue(out ILoopWorkItem? work);
+            left--
+        )
         {
             work.RunOnLoop();
         }
@@ -231,7 +257,8 @@ public sealed class EventLoop
         LoopIteration.RunDeferredWork();
     }
 
-    // The event may belong to a channel that has since been closed. If the slot has been reused, its generation differs.
+    // The event may belong to a channel that has since been closed. If the slot has been reused, its generation
+    // differs.
     private LoopChannel? FindChannel(ulong data)
     {
         int slot = (int)(uint)data;

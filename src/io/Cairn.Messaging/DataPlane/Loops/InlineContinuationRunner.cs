@@ -3,9 +3,9 @@ using System.Diagnostics;
 namespace Cairn.Messaging.DataPlane.Loops;
 
 /// <summary>
-/// Runs <c>await</c> continuations on the loop's own thread at the end of an iteration. Most take less time than waking another thread.
-/// They are application code, however, and may block or run for a long time. If one does, another thread takes over the loop, and
-/// continuations run on the thread pool for a while.
+/// Runs <c>await</c> continuations on the loop's own thread at the end of an iteration. Most take less time than waking
+/// another thread. They are application code, however, and may block or run for a long time. If one does, another
+/// thread takes over the loop, and continuations run on the thread pool for a while.
 /// </summary>
 internal sealed class InlineContinuationRunner
 {
@@ -16,25 +16,28 @@ internal sealed class InlineContinuationRunner
     private const int PoolFallbackMs = 2000;
 
     /// <summary>
-    /// The watchdog checks every 10 ms. After it has seen the same run this many more times, that is, after 20 to 30 ms, it moves the loop
-    /// to another thread.
+    /// The watchdog checks every 10 ms. After it has seen the same run this many more times, that is, after 20 to 30
+    /// ms, it moves the loop to another thread.
     /// </summary>
     private const int MaxChecks = 2;
 
     /// <summary>
-    /// A single blocked continuation may be an application's main code waiting for everything else, which happens only once. Two within
-    /// this window mean that the application's continuations block regularly and should run on the thread pool.
+    /// A single blocked continuation may be an application's main code waiting for everything else, which happens only
+    /// once. Two within this window mean that the application's continuations block regularly and should run on the
+    /// thread pool.
     /// </summary>
     private const int BlockedWindowMs = 1000;
 
     /// <summary>
-    /// A slow iteration adds this to the weight and a fast one subtracts 1, so the weight grows if more than one in four is slow. On a busy
-    /// host, any iteration may occasionally be preempted.
+    /// A slow iteration adds this to the weight and a fast one subtracts 1, so the weight grows if more than one in
+    /// four is slow. On a busy host, any iteration may occasionally be preempted.
     /// </summary>
     private const int SlowWeight = 3;
     private const int MaxWeight = 48;
 
-    /// <summary>50 us, in <see cref="Stopwatch"/> ticks. Continuations that take longer on average are considered slow.</summary>
+    /// <summary>
+    /// 50 us, in <see cref="Stopwatch"/> ticks. Continuations that take longer on average are considered slow.
+    /// </summary>
     private static readonly long SlowThreshold = Stopwatch.Frequency / 20_000;
 
     private static long TotalRuns;
@@ -81,8 +84,12 @@ internal sealed class InlineContinuationRunner
 
     private long NowMs => _testClock?.GetMonotonicMs() ?? Environment.TickCount64;
 
-    /// <summary>Adds a continuation, to be run at the end of the iteration. Only the loop's thread may call this.</summary>
-    /// <returns>False if continuations have recently been slow on this loop, in which case the caller must use the thread pool.</returns>
+    /// <summary>
+    /// Adds a continuation, to be run at the end of the iteration. Only the loop's thread may call this.
+    /// </summary>
+    /// <returns>
+    /// False if continuations have recently been slow on this loop, in which case the caller must use the thread pool.
+    /// </returns>
     public bool TryAdd(IThreadPoolWorkItem continuation)
     {
         if (_useThreadPoolUntilMs != 0)
@@ -101,7 +108,8 @@ internal sealed class InlineContinuationRunner
 
     /// <summary>Runs all pending continuations. The loop's thread calls this between iterations.</summary>
     /// <returns>
-    /// False if this took so long that another thread has taken over the loop, in which case the calling thread must exit.
+    /// False if this took so long that another thread has taken over the loop, in which case the calling thread must
+    /// exit.
     /// </returns>
     public bool Run()
     {
@@ -153,7 +161,8 @@ internal sealed class InlineContinuationRunner
     }
 
     /// <summary>
-    /// Defers sends until the running continuations have returned. After that, the loop offers to send after each iteration. Thread-safe.
+    /// Defers sends until the running continuations have returned. After that, the loop offers to send after each
+    /// iteration. Thread-safe.
     /// </summary>
     /// <returns>False if no continuation is running, so the loop may sleep for a long time.</returns>
     public bool TryDeferSends(IDeferredSender sends)
@@ -175,7 +184,9 @@ internal sealed class InlineContinuationRunner
         }
     }
 
-    /// <summary>Gives the owners of deferred sends an opportunity to send. The loop's thread calls this between iterations.</summary>
+    /// <summary>
+    /// Gives the owners of deferred sends an opportunity to send. The loop's thread calls this between iterations.
+    /// </summary>
     public void FlushDeferredSends()
     {
         bool isDue = Stopwatch.GetElapsedTime(_deferredSince, Timestamp).TotalMilliseconds >= MaxDeferMs;
@@ -189,7 +200,8 @@ internal sealed class InlineContinuationRunner
     }
 
     /// <summary>
-    /// Moves the loop to another thread if a continuation does not return. <see cref="ContinuationWatchdog"/> calls this every 10 ms.
+    /// Moves the loop to another thread if a continuation does not return. <see cref="ContinuationWatchdog"/> calls
+    /// this every 10 ms.
     /// </summary>
     public void CheckForStall()
     {

@@ -7,16 +7,18 @@ using Cairn.Objects;
 namespace Cairn.Messaging.DataPlane.Loops;
 
 /// <summary>
-/// A TCP or Unix socket driven by an <see cref="EventLoop"/>. Each call is attempted immediately and waits only if the socket is not ready.
-/// A pending receive continues on the loop's thread, or on the thread pool until <see cref="MarkEstablished"/> is called, because the
-/// handshake is CPU-intensive.
+/// A TCP or Unix socket driven by an <see cref="EventLoop"/>. Each call is attempted immediately and waits only if the
+/// socket is not ready. A pending receive continues on the loop's thread, or on the thread pool until
+/// <see cref="MarkEstablished"/> is called, because the handshake is CPU-intensive.
 /// </summary>
-/// <remarks>The work is done by <see cref="SocketReceiver"/> and <see cref="SocketSender"/>, on one <see cref="LoopSocket"/>.</remarks>
+/// <remarks>
+/// The work is done by <see cref="SocketReceiver"/> and <see cref="SocketSender"/>, on one <see cref="LoopSocket"/>.
+/// </remarks>
 internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
 {
     /// <summary>
-    /// While a large payload is arriving, the loop is woken once per this many bytes. Otherwise the kernel would wake it every 64 KiB,
-    /// eight times as often.
+    /// While a large payload is arriving, the loop is woken once per this many bytes. Otherwise the kernel would wake
+    /// it every 64 KiB, eight times as often.
     /// </summary>
     private const int MaxLowWater = 512 << 10;
 
@@ -27,9 +29,7 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
 
     /// <param name="socket">The socket. The channel takes ownership of it.</param>
     public LoopChannel(Socket socket, EventLoop loop)
-        : this(socket, loop, Readiness.Ready)
-    {
-    }
+        : this(socket, loop, Readiness.Ready) { }
 
     private LoopChannel(Socket socket, EventLoop loop, Readiness sendReadiness)
     {
@@ -40,7 +40,9 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
         _socket.Register(loop, watchWritable: false);
     }
 
-    /// <summary>The time after which a local peer that accepts no data is disconnected. For TCP, the kernel enforces this.</summary>
+    /// <summary>
+    /// The time after which a local peer that accepts no data is disconnected. For TCP, the kernel enforces this.
+    /// </summary>
     public TimeSpan StallTimeout
     {
         set => _sending.StallTimeout = value;
@@ -48,7 +50,9 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
 
     public bool HasHungUp => _socket.HasHungUp;
 
-    /// <summary>True only for Unix sockets. Over TCP to a receiver on this host, sendfile costs more than copying.</summary>
+    /// <summary>
+    /// True only for Unix sockets. Over TCP to a receiver on this host, sendfile costs more than copying.
+    /// </summary>
     public bool SupportsSendFile => _socket.IsLocal;
 
     private bool IsEstablished => !_receiving.Waiter.ContinuesOnThreadPool;
@@ -56,7 +60,11 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
     /// <param name="socket">The socket. This method takes ownership of it, even if it fails.</param>
     /// <exception cref="SocketException">The connection attempt failed.</exception>
     public static async ValueTask<LoopChannel> ConnectAsync(
-        Socket socket, EndPoint endPoint, EventLoop loop, CancellationToken cancellationToken)
+        Socket socket,
+        EndPoint endPoint,
+        EventLoop loop,
+        CancellationToken cancellationToken
+    )
     {
         socket.Blocking = false;
         SocketAddress address = endPoint.Serialize();
@@ -100,11 +108,15 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
             : ReceiveCancellableAsync(buffer, cancellationToken);
 
     public ValueTask<int> ReceiveBulkAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>
-        IsEstablished ? ReceiveAsync(buffer, Math.Min(buffer.Length, MaxLowWater)) : ReceiveAsync(buffer, cancellationToken);
+        IsEstablished
+            ? ReceiveAsync(buffer, Math.Min(buffer.Length, MaxLowWater))
+            : ReceiveAsync(buffer, cancellationToken);
 
-    public ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken) => _sending.SendAsync(bytes);
+    public ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken) =>
+        _sending.SendAsync(bytes);
 
-    public ValueTask SendAsync(List<ArraySegment<byte>> parts, CancellationToken cancellationToken) => _sending.SendAsync(parts);
+    public ValueTask SendAsync(List<ArraySegment<byte>> parts, CancellationToken cancellationToken) =>
+        _sending.SendAsync(parts);
 
     public ValueTask SendAsync(FileRange range) => _sending.SendAsync(range);
 
@@ -116,14 +128,16 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
         _sending.Dispose();
     }
 
-    void ILoopWorkItem.RunOnLoop() => OnReady(_socket.IsOpen ? Epoll.Readable : Epoll.Readable | Epoll.Writable | Epoll.HungUp);
+    void ILoopWorkItem.RunOnLoop() =>
+        OnReady(_socket.IsOpen ? Epoll.Readable : Epoll.Readable | Epoll.Writable | Epoll.HungUp);
 
     void IThreadPoolWorkItem.Execute() => ((ILoopWorkItem)this).RunOnLoop();
 
     /// <summary>Handles the events reported by epoll. Called on the loop's thread.</summary>
     internal void OnReady(uint events)
     {
-        bool receives, sends;
+        bool receives,
+            sends;
         lock (_socket.Lock)
         {
             receives = _receiving.OnEvents(events);

@@ -5,7 +5,8 @@ using Cairn.Messaging.DataPlane.Transport;
 namespace Cairn.Messaging.DataPlane.Loops;
 
 /// <summary>
-/// The state shared by both sides of a <see cref="LoopChannel"/>: the socket, its slot in a loop, and its lifecycle state.
+/// The state shared by both sides of a <see cref="LoopChannel"/>: the socket, its slot in a loop, and its lifecycle
+/// state.
 /// </summary>
 internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel channel)
 {
@@ -47,7 +48,8 @@ internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel chan
     }
 
     /// <summary>
-    /// Registers the socket with a loop. epoll then reports everything that is already ready, so no earlier event is lost.
+    /// Registers the socket with a loop. epoll then reports everything that is already ready, so no earlier event is
+    /// lost.
     /// </summary>
     public void Register(EventLoop next, bool watchWritable)
     {
@@ -57,8 +59,11 @@ internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel chan
 
     public void Unregister() => Loop.UnregisterChannel(_slot, Descriptor);
 
-    /// <summary>Sets whether the loop is notified when the socket becomes writable. Used only for Unix sockets.</summary>
-    public void SetWriteInterest(bool watchWritable) => Loop.ModifyChannelEvents(_slot, Descriptor, GetEventMask(watchWritable));
+    /// <summary>
+    /// Sets whether the loop is notified when the socket becomes writable. Used only for Unix sockets.
+    /// </summary>
+    public void SetWriteInterest(bool watchWritable) =>
+        Loop.ModifyChannelEvents(_slot, Descriptor, GetEventMask(watchWritable));
 
     /// <summary>Schedules the channel for the loop's next iteration.</summary>
     public void Reschedule() => Loop.Queue(channel);
@@ -98,8 +103,8 @@ internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel chan
     }
 
     /// <summary>
-    /// Returns the events to monitor. A Unix socket becomes writable each time its peer reads some data, which would wake the sender
-    /// needlessly, so writability is monitored only while a sender is waiting.
+    /// Returns the events to monitor. A Unix socket becomes writable each time its peer reads some data, which would
+    /// wake the sender needlessly, so writability is monitored only while a sender is waiting.
     /// </summary>
     private uint GetEventMask(bool watchWritable) =>
         Epoll.Readable | Epoll.PeerHungUp | Epoll.EdgeTriggered | (IsLocal && !watchWritable ? 0 : Epoll.Writable);

@@ -3,7 +3,9 @@ using Cairn.Linux;
 namespace Cairn.Messaging.DataPlane.Loops;
 
 /// <summary>The receiving half of a <see cref="LoopChannel"/>. It supports one caller at a time.</summary>
-/// <remarks>A receive that does not fill its buffer has drained the socket, so no second call is needed to find that out.</remarks>
+/// <remarks>
+/// A receive that does not fill its buffer has drained the socket, so no second call is needed to find that out.
+/// </remarks>
 internal sealed class SocketReceiver(LoopSocket socket)
 {
     /// <summary>After this many consecutive receives, the loop serves its other sockets.</summary>
@@ -18,7 +20,9 @@ internal sealed class SocketReceiver(LoopSocket socket)
     public SocketWaiter Waiter { get; } = new() { ContinuesOnThreadPool = true };
 
     /// <param name="buffer">The destination buffer.</param>
-    /// <param name="wanted">The number of bytes that must arrive before the loop is woken, if the call has to wait.</param>
+    /// <param name="wanted">
+    /// The number of bytes that must arrive before the loop is woken, if the call has to wait.
+    /// </param>
     public ValueTask<int> ReceiveAsync(Memory<byte> buffer, int wanted)
     {
         _wanted = wanted;
@@ -28,7 +32,8 @@ internal sealed class SocketReceiver(LoopSocket socket)
 
     /// <summary>Records the events reported by epoll. The socket's lock must be held.</summary>
     /// <returns>
-    /// True if a receive is pending, in which case the caller must call <see cref="RetryPendingReceive"/> after releasing the lock.
+    /// True if a receive is pending, in which case the caller must call <see cref="RetryPendingReceive"/> after
+    /// releasing the lock.
     /// </returns>
     public bool OnEvents(uint events)
     {
@@ -69,7 +74,9 @@ internal sealed class SocketReceiver(LoopSocket socket)
         Waiter.Complete(received, null);
     }
 
-    /// <returns>False if no data is available, in which case <see cref="Waiter"/> is now waiting with this buffer.</returns>
+    /// <returns>
+    /// False if no data is available, in which case <see cref="Waiter"/> is now waiting with this buffer.
+    /// </returns>
     private bool TryReceive(Memory<byte> buffer, out int received)
     {
         while (true)
@@ -106,7 +113,8 @@ internal sealed class SocketReceiver(LoopSocket socket)
                 }
                 else if (before == Readiness.Ended)
                 {
-                    // The event did not mean the end of the stream. One more attempt covers any event raised during the call.
+                    // The event did not mean the end of the stream. One more attempt covers any event raised during the
+                    // call.
                     _readiness = Readiness.Ready;
                 }
             }
@@ -119,8 +127,8 @@ internal sealed class SocketReceiver(LoopSocket socket)
     }
 
     /// <returns>
-    /// The previous readiness. <see cref="Readiness.Unknown"/> means that the caller must wait, either for data or until the loop has
-    /// served its other sockets.
+    /// The previous readiness. <see cref="Readiness.Unknown"/> means that the caller must wait, either for data or
+    /// until the loop has served its other sockets.
     /// </returns>
     private Readiness BeginReceive(Memory<byte> buffer)
     {

@@ -8,8 +8,8 @@ namespace Cairn.Messaging.DataPlane.Loops;
 internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness) : IDisposable
 {
     /// <summary>
-    /// After a partial send, a remainder of up to this size is sent on the loop's thread. A larger one is sent on the thread pool, because
-    /// copying it into the kernel would delay the loop's other sockets.
+    /// After a partial send, a remainder of up to this size is sent on the loop's thread. A larger one is sent on the
+    /// thread pool, because copying it into the kernel would delay the loop's other sockets.
     /// </summary>
     private const int MaxInlineRemainder = 128 << 10;
 
@@ -18,7 +18,9 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
 
     public SocketWaiter Waiter { get; } = new() { ContinuesOnThreadPool = true };
 
-    /// <summary>With a larger remainder, and until the handshake is complete, the sender continues on the thread pool.</summary>
+    /// <summary>
+    /// With a larger remainder, and until the handshake is complete, the sender continues on the thread pool.
+    /// </summary>
     private long InlineRemainder { get; set; } = -1;
 
     /// <inheritdoc cref="LoopChannel.StallTimeout"/>
@@ -62,7 +64,9 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
     }
 
     /// <summary>Records the events reported by epoll. The socket's lock must be held.</summary>
-    /// <returns>True if a send is pending, in which case the caller must complete <see cref="Waiter"/> after releasing the lock.</returns>
+    /// <returns>
+    /// True if a send is pending, in which case the caller must complete <see cref="Waiter"/> after releasing the lock.
+    /// </returns>
     public bool OnEvents(uint events)
     {
         if ((events & (Epoll.Writable | Epoll.HungUp | Epoll.Failed)) != 0)
@@ -102,7 +106,12 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             if (socket.IsLocal)
             {
                 socket.SetWriteInterest(watchWritable: true);
-                _stallTimer ??= new Timer(static s => ((LoopSocket)s!).Abort(), socket, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+                _stallTimer ??= new Timer(
+                    static s => ((LoopSocket)s!).Abort(),
+                    socket,
+                    Timeout.InfiniteTimeSpan,
+                    Timeout.InfiniteTimeSpan
+                );
                 _stallTimer.Change(StallTimeout, Timeout.InfiniteTimeSpan);
             }
 
@@ -145,7 +154,8 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
 
             if (sent > 0)
             {
-                // The call may have stopped early although the socket was still writable, in which case no event would follow.
+                // The call may have stopped early although the socket was still writable, in which case no event would
+                // follow.
                 _readiness = Readiness.Ready;
                 return sent;
             }

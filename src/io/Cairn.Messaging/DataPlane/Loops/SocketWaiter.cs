@@ -3,15 +3,17 @@ using System.Threading.Tasks.Sources;
 namespace Cairn.Messaging.DataPlane.Loops;
 
 /// <summary>
-/// The awaitable on which a caller waits for a socket to become readable or writable. A channel reuses one per direction, because at most
-/// one caller waits on each.
+/// The awaitable on which a caller waits for a socket to become readable or writable. A channel reuses one per
+/// direction, because at most one caller waits on each.
 /// </summary>
 internal sealed class SocketWaiter : IValueTaskSource<int>
 {
     private ManualResetValueTaskSourceCore<int> _source;
     private bool _isWaiting;
 
-    /// <summary>Whether the caller continues on the thread pool rather than on the thread that completes the wait.</summary>
+    /// <summary>
+    /// Whether the caller continues on the thread pool rather than on the thread that completes the wait.
+    /// </summary>
     public bool ContinuesOnThreadPool
     {
         get => _source.RunContinuationsAsynchronously;
@@ -22,7 +24,9 @@ internal sealed class SocketWaiter : IValueTaskSource<int>
 
     public void Reset() => _source.Reset();
 
-    /// <summary>Records that a caller is waiting. The channel's lock must be held, as for <see cref="TryClearWaiting"/>.</summary>
+    /// <summary>
+    /// Records that a caller is waiting. The channel's lock must be held, as for <see cref="TryClearWaiting"/>.
+    /// </summary>
     public void MarkWaiting() => _isWaiting = true;
 
     public bool IsWaiting => _isWaiting;
@@ -53,6 +57,9 @@ internal sealed class SocketWaiter : IValueTaskSource<int>
     ValueTaskSourceStatus IValueTaskSource<int>.GetStatus(short token) => _source.GetStatus(token);
 
     void IValueTaskSource<int>.OnCompleted(
-        Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
-        _source.OnCompleted(continuation, state, token, flags);
+        Action<object?> continuation,
+        object? state,
+        short token,
+        ValueTaskSourceOnCompletedFlags flags
+    ) => _source.OnCompleted(continuation, state, token, flags);
 }

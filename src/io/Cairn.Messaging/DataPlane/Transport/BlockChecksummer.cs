@@ -3,7 +3,9 @@ using Cairn.Common.Checksums;
 
 namespace Cairn.Messaging.DataPlane.Transport;
 
-/// <summary>Computes the block checksums of a payload as it arrives, while the newest bytes are still in the CPU cache.</summary>
+/// <summary>
+/// Computes the block checksums of a payload as it arrives, while the newest bytes are still in the CPU cache.
+/// </summary>
 internal struct BlockChecksummer(int length)
 {
     private int _done;
@@ -16,7 +18,9 @@ internal struct BlockChecksummer(int length)
     {
         for (; (_done + 1) * Crc32CCombiner.BlockBytes <= received.Length; _done++)
         {
-            Checksums[_done] = Crc32C.Compute(received.Slice(_done * Crc32CCombiner.BlockBytes, Crc32CCombiner.BlockBytes));
+            Checksums[_done] = Crc32C.Compute(
+                received.Slice(_done * Crc32CCombiner.BlockBytes, Crc32CCombiner.BlockBytes)
+            );
         }
     }
 }

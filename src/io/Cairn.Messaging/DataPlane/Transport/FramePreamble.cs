@@ -9,10 +9,14 @@ internal readonly record struct FramePreamble(int HeaderLength, int PayloadLengt
 {
     public const int Bytes = 16;
 
-    /// <summary>The maximum header length. Replies to listings contain many keys in one header. Anything longer is invalid.</summary>
+    /// <summary>
+    /// The maximum header length. Replies to listings contain many keys in one header. Anything longer is invalid.
+    /// </summary>
     public const int MaxHeaderBytes = ObjectLimits.MaxMessageHeaderBytes;
 
-    /// <summary>The maximum payload length. An operation has up to 90 MiB, and recovery sends less. Anything longer is invalid.</summary>
+    /// <summary>
+    /// The maximum payload length. An operation has up to 90 MiB, and recovery sends less. Anything longer is invalid.
+    /// </summary>
     public const int MaxPayloadBytes = ObjectLimits.MaxMessageBytes;
 
     private const int BytesAfterLength = Bytes - 4;
@@ -22,18 +26,24 @@ internal readonly record struct FramePreamble(int HeaderLength, int PayloadLengt
     {
         uint length = BinaryPrimitives.ReadUInt32LittleEndian(bytes);
         uint header = BinaryPrimitives.ReadUInt32LittleEndian(bytes[4..]);
-        if (header > maxHeader || length < BytesAfterLength + (ulong)header || length - BytesAfterLength - header > (uint)maxPayload)
+        if (
+            header > maxHeader
+            || length < BytesAfterLength + (ulong)header
+            || length - BytesAfterLength - header > (uint)maxPayload
+        )
         {
             throw new FrameFormatException(
                 $"invalid frame length {length} with header length {header}: the limits are {maxHeader} header bytes and {maxPayload} "
-                + "payload bytes");
+                    + "payload bytes"
+            );
         }
 
         return new FramePreamble(
             (int)header,
             (int)(length - BytesAfterLength - header),
             BinaryPrimitives.ReadUInt32LittleEndian(bytes[8..]),
-            BinaryPrimitives.ReadUInt32LittleEndian(bytes[12..]));
+            BinaryPrimitives.ReadUInt32LittleEndian(bytes[12..])
+        );
     }
 
     /// <summary>Writes the preamble and the header.</summary>

@@ -11,8 +11,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Messaging.DataPlane.Transport;
 
 /// <summary>
-/// Reads frames from a channel. Many small frames are parsed from one receive buffer, so a single system call serves all of them. The
-/// payload of a large frame is received directly into the pooled buffer that is passed to the store.
+/// Reads frames from a channel. Many small frames are parsed from one receive buffer, so a single system call serves
+/// all of them. The payload of a large frame is received directly into the pooled buffer that is passed to the store.
 /// </summary>
 internal sealed class FrameReader(IByteChannel channel) : IDisposable
 {
@@ -23,7 +23,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     private const int MinDirectReceiveBytes = 16 << 10;
 
     /// <summary>
-    /// A payload is received in chunks of this size, so that they are still in the CPU's L2 cache when they are checksummed.
+    /// A payload is received in chunks of this size, so that they are still in the CPU's L2 cache when they are
+    /// checksummed.
     /// </summary>
     private const int ChunkBytes = 512 << 10;
 
@@ -45,15 +46,19 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
 
     public int MaxPayload { get; set; } = FramePreamble.MaxPayloadBytes;
 
-    /// <summary>The memory budget for requests and their replies, or null if the sender enforces its own limit.</summary>
+    /// <summary>
+    /// The memory budget for requests and their replies, or null if the sender enforces its own limit.
+    /// </summary>
     public ClientReceiveBudget? Budget { get; set; }
 
-    /// <summary>Whether the peer has any capabilities. Checked before the payload of a large request is received.</summary>
+    /// <summary>
+    /// Whether the peer has any capabilities. Checked before the payload of a large request is received.
+    /// </summary>
     public Func<bool> HasCapabilities { get; set; } = static () => true;
 
     /// <summary>
-    /// The sequence number of the chunk that the reader is waiting for. It is 0 if the reader is not waiting for a chunk, or if no other
-    /// request is waiting for budget. Thread-safe.
+    /// The sequence number of the chunk that the reader is waiting for. It is 0 if the reader is not waiting for a
+    /// chunk, or if no other request is waiting for budget. Thread-safe.
     /// </summary>
     public long PendingChunk => Budget is { HasWaiters: true } ? Volatile.Read(ref _currentChunk) : 0;
 
@@ -63,11 +68,15 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     {
         if (!await FillBufferAsync(FramePreamble.Bytes, cancellationToken).ConfigureAwait(false))
         {
-            return _end == _start ? null : throw new FrameFormatException("unexpected end of stream in the middle of a frame");
+            return _end == _start
+                ? null
+                : throw new FrameFormatException("unexpected end of stream in the middle of a frame");
         }
 
         FramePreamble preamble = FramePreamble.Read(_buffer.AsSpan(_start), MaxHeader, MaxPayload);
-        int inBuffer = FramePreamble.Bytes + preamble.HeaderLength
+        int inBuffer =
+            FramePreamble.Bytes
+            + preamble.HeaderLength
             + (preamble.PayloadLength < MinDirectReceiveBytes ? preamble.PayloadLength : 0);
         if (!await FillBufferAsync(inBuffer, cancellationToken).ConfigureAwait(false))
         {
@@ -75,10 +84,14 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
 
         VerifyHeader(preamble);
-        if (Budget is not null && preamble.PayloadLength >= MinDirectReceiveBytes
-            && (preamble.PayloadLength > ObjectLimits.MaxOperationBytes || !HasCapabilities()))
+        if (
+            Budget is not null
+            && preamble.PayloadLength >= MinDirectReceiveBytes
+            && (preamble.PayloadLength > ObjectLimits.MaxOperationBytes || !HasCapabilities())
+        )
         {
-            // The rejection holds a request slot until it is sent. Otherwise a client that reads no replies could queue them without limit.
+            // The rejection holds a request slot until it is sent. Otherwise a client that reads no replies could queue
+            // them without limit.
             Frame request = await DiscardPayloadAsync(preamble, cancellationToken).ConfigureAwait(false);
             await Budget.AcquireAsync(0, 0, cancellationToken).ConfigureAwait(false);
             return (request, BufferPool.Shared.Rent(0, Budget));
@@ -107,8 +120,10 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
 
         FramePreamble preamble = FramePreamble.Read(_buffer.AsSpan(_start), MaxHeader, MaxPayload);
-        if (preamble.PayloadLength >= MinDirectReceiveBytes
-            || _end - _start < FramePreamble.Bytes + preamble.HeaderLength + preamble.PayloadLength)
+        if (
+            preamble.PayloadLength >= MinDirectReceiveBytes
+            || _end - _start < FramePreamble.Bytes + preamble.HeaderLength + preamble.PayloadLength
+        )
         {
             return false;
         }
@@ -157,18 +172,26 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     }
 
     private void VerifyHeader(FramePreamble preamble) =>
-        preamble.VerifyHeader(_buffer.AsSpan(_start), _buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength));
+        preamble.VerifyHeader(
+            _buffer.AsSpan(_start),
+            _buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength)
+        );
 
     private Frame Decode(FramePreamble preamble, PooledBuffer payload)
     {
         preamble.VerifyPayload(payload.Memory);
-        Frame frame = FrameDecoder.Decode(_buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength), payload.Memory);
-        _start += FramePreamble.Bytes + preamble.HeaderLength
+        Frame frame = FrameDecoder.Decode(
+            _buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength),
+            payload.Memory
+        );
+        _start +=
+            FramePreamble.Bytes
+            + preamble.HeaderLength
             + (preamble.PayloadLength < MinDirectReceiveBytes ? preamble.PayloadLength : 0);
         if (frame is OsdOpFrame request)
         {
-            // Reserve before the next request is admitted. Names and keys take twice as much memory as strings, which is not worth counting
-            // for most requests.
+            // Reserve before the next request is admitted. Names and keys take twice as much memory as strings, which
+            // is not worth counting for most requests.
             int text = preamble.HeaderLength > MinCountedHeaderBytes ? 2 * preamble.HeaderLength : 0;
             payload.ReserveForReply(text + ReplySizeEstimator.Estimate(request.Op.Steps));
         }
@@ -179,11 +202,12 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     /// <summary>Reads a request that will not be executed and discards its payload.</summary>
     private async ValueTask<Frame> DiscardPayloadAsync(FramePreamble preamble, CancellationToken cancellationToken)
     {
-        (RequestId id, Epoch mapEpoch) =
-            FrameDecoder.ReadRequestId(_buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength));
+        (RequestId id, Epoch mapEpoch) = FrameDecoder.ReadRequestId(
+            _buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength)
+        );
         DiscardedOpFrame request = new(id, mapEpoch, preamble.PayloadLength);
         _start += FramePreamble.Bytes + preamble.HeaderLength;
-        for (int left = preamble.PayloadLength; left > 0;)
+        for (int left = preamble.PayloadLength; left > 0; )
         {
             if (!await FillBufferAsync(1, cancellationToken).ConfigureAwait(false))
             {
@@ -210,7 +234,10 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         return ReceivePayloadSlowAsync(preamble, cancellationToken);
     }
 
-    private async ValueTask<PooledBuffer> ReceivePayloadSlowAsync(FramePreamble preamble, CancellationToken cancellationToken)
+    private async ValueTask<PooledBuffer> ReceivePayloadSlowAsync(
+        FramePreamble preamble,
+        CancellationToken cancellationToken
+    )
     {
         int pendingBytes = preamble.PayloadLength < MinDirectReceiveBytes ? 0 : preamble.PayloadLength;
         if (Budget is { } budget && !budget.TryAcquire(preamble.PayloadLength, pendingBytes))
@@ -218,8 +245,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
             await budget.AcquireAsync(preamble.PayloadLength, pendingBytes, cancellationToken).ConfigureAwait(false);
             if (channel.HasHungUp)
             {
-                // The client disconnected in the meantime and has resent this request over another connection. That copy may have been
-                // executed so long ago that it would no longer be detected as a duplicate.
+                // The client disconnected in the meantime and has resent this request over another connection. That
+                // copy may have been executed so long ago that it would no longer be detected as a duplicate.
                 budget.Release(preamble.PayloadLength, pendingBytes);
                 throw new IOException("the connection was closed while a request was waiting for memory");
             }
@@ -248,7 +275,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         BlockChecksummer checksummer = new(payload.Length);
         checksummer.Update(payload.Writable.Span[..filled]);
         payload.RecordReceived(filled);
-        for (int chunk = -1; filled < payload.Length;)
+        for (int chunk = -1; filled < payload.Length; )
         {
             int wanted = Math.Min(payload.Length - filled, ChunkBytes);
             if (chunk != filled / ChunkBytes)
@@ -258,8 +285,13 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
                 Volatile.Write(ref _currentChunk, ++_chunkCount);
             }
 
-            int received = await channel.ReceiveBulkAsync(payload.Writable.Slice(filled, wanted), cancellationToken).ConfigureAwait(false);
-            filled += received > 0 ? received : throw new FrameFormatException("unexpected end of stream in the middle of a frame");
+            int received = await channel
+                .ReceiveBulkAsync(payload.Writable.Slice(filled, wanted), cancellationToken)
+                .ConfigureAwait(false);
+            filled +=
+                received > 0
+                    ? received
+                    : throw new FrameFormatException("unexpected end of stream in the middle of a frame");
             payload.RecordReceived(received);
             checksummer.Update(payload.Writable.Span[..filled]);
         }
@@ -285,7 +317,9 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         return available;
     }
 
-    /// <summary>Receives until <paramref name="count"/> bytes are buffered. Returns false if the stream ends first.</summary>
+    /// <summary>
+    /// Receives until <paramref name="count"/> bytes are buffered. Returns false if the stream ends first.
+    /// </summary>
     private ValueTask<bool> FillBufferAsync(int count, CancellationToken cancellationToken) =>
         _end - _start >= count ? ValueTask.FromResult(true) : FillBufferSlowAsync(count, cancellationToken);
 
@@ -311,11 +345,15 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
 
     private void CompactOrResize(int count)
     {
-        // A buffer that was filled completely is too small for the traffic or for this frame. It grows with the bytes that actually arrive,
-        // not with the length that a sender announces, so idle connections keep a small buffer.
+        // A buffer that was filled completely is too small for the traffic or for this frame. It grows with the bytes
+        // that actually arrive, not with the length that a sender announces, so idle connections keep a small buffer.
         int available = _end - _start;
-        bool isFull = _end == _buffer.Length && available > 0 && (_buffer.Length < MaxBufferBytes || available == _buffer.Length);
-        int size = isFull ? _buffer.Length * 2 : count <= MaxBufferBytes ? Math.Min(_buffer.Length, MaxBufferBytes) : _buffer.Length;
+        bool isFull =
+            _end == _buffer.Length && available > 0 && (_buffer.Length < MaxBufferBytes || available == _buffer.Length);
+        int size =
+            isFull ? _buffer.Length * 2
+            : count <= MaxBufferBytes ? Math.Min(_buffer.Length, MaxBufferBytes)
+            : _buffer.Length;
         if (size != _buffer.Length && TryChargeBufferResize(size, isNeeded: available == _buffer.Length))
         {
             byte[] other = ArrayPool<byte>.Shared.Rent(size);
@@ -333,8 +371,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     }
 
     /// <summary>
-    /// Charges a buffer resize to the client's budget. Otherwise a client could exhaust memory by sending most of a large header on each of
-    /// many connections.
+    /// Charges a buffer resize to the client's budget. Otherwise a client could exhaust memory by sending most of a
+    /// large header on each of many connections.
     /// </summary>
     private bool TryChargeBufferResize(int size, bool isNeeded)
     {
@@ -349,6 +387,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
             return true;
         }
 
-        return isNeeded ? throw new FrameFormatException("the client has too many large frame headers in flight") : false;
+        return isNeeded
+            ? throw new FrameFormatException("the client has too many large frame headers in flight")
+            : false;
     }
 }

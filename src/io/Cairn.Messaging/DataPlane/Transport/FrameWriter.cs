@@ -8,7 +8,8 @@ using Cairn.Objects;
 namespace Cairn.Messaging.DataPlane.Transport;
 
 /// <summary>
-/// Sends batches of frames. Small payloads are copied after their headers into one staging buffer. Large payloads are sent in place.
+/// Sends batches of frames. Small payloads are copied after their headers into one staging buffer. Large payloads are
+/// sent in place.
 /// </summary>
 internal sealed class FrameWriter(IByteChannel channel)
 {
@@ -45,7 +46,9 @@ internal sealed class FrameWriter(IByteChannel channel)
     /// <summary>Returns the number of payload bytes copied to the staging buffer since the previous call.</summary>
     public long GetAndResetCopiedBytes() => ReadAndReset(ref _stagedPayloadBytes);
 
-    /// <summary>Encodes a frame. Nothing more is needed in the common case of a small frame that fits in the staging buffer.</summary>
+    /// <summary>
+    /// Encodes a frame. Nothing more is needed in the common case of a small frame that fits in the staging buffer.
+    /// </summary>
     /// <returns>False if <see cref="AddLargeFrameAsync"/> must be called to finish adding the frame.</returns>
     public bool TryAdd(Frame frame)
     {
@@ -65,7 +68,8 @@ internal sealed class FrameWriter(IByteChannel channel)
             _payloadCrc = ChecksummedMemory.AppendCrc(_payloadCrc, part);
         }
 
-        // If the payload is still valid now, the checksum covers the right bytes, and the receiver rejects any that change later.
+        // If the payload is still valid now, the checksum covers the right bytes, and the receiver rejects any that
+        // change later.
         Volatile.ReadBarrier();
         if (IsWithdrawn(frame))
         {
@@ -138,7 +142,9 @@ internal sealed class FrameWriter(IByteChannel channel)
         {
             int length = _staged;
             _staged = _from = 0;
-            return length == 0 ? ValueTask.CompletedTask : channel.SendAsync(_stage.AsMemory(0, length), cancellationToken);
+            return length == 0
+                ? ValueTask.CompletedTask
+                : channel.SendAsync(_stage.AsMemory(0, length), cancellationToken);
         }
 
         return FlushPartsAsync(cancellationToken);

@@ -10,9 +10,11 @@ internal interface IByteChannel : IDisposable
     ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken);
 
     /// <summary>
-    /// Receives part of a large payload. It may wait for more than the first bytes, because the entire buffer will eventually be filled.
+    /// Receives part of a large payload. It may wait for more than the first bytes, because the entire buffer will
+    /// eventually be filled.
     /// </summary>
-    ValueTask<int> ReceiveBulkAsync(Memory<byte> buffer, CancellationToken cancellationToken) => ReceiveAsync(buffer, cancellationToken);
+    ValueTask<int> ReceiveBulkAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>
+        ReceiveAsync(buffer, cancellationToken);
 
     /// <summary>Sends all of these bytes.</summary>
     ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken);
@@ -30,17 +32,13 @@ internal interface IByteChannel : IDisposable
     bool HasHungUp { get; }
 
     /// <summary>
-    /// Marks the handshake as complete. From now on, callers continue on the loop's thread, and only <see cref="Abort"/> cancels their
-    /// waits.
+    /// Marks the handshake as complete. From now on, callers continue on the loop's thread, and only
+    /// <see cref="Abort"/> cancels their waits.
     /// </summary>
-    void MarkEstablished()
-    {
-    }
+    void MarkEstablished() { }
 
     /// <summary>Moves the socket to another loop, starting with the next receive.</summary>
-    void MoveToEventLoop(EventLoop loop)
-    {
-    }
+    void MoveToEventLoop(EventLoop loop) { }
 
     /// <summary>Shuts down both directions. Pending calls fail.</summary>
     void Abort();

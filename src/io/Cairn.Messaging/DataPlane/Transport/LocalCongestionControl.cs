@@ -6,9 +6,9 @@ using Cairn.Linux;
 namespace Cairn.Messaging.DataPlane.Transport;
 
 /// <summary>
-/// Selects the congestion control algorithm for connections within a host, where there is no network to protect. The system default may
-/// pace its sends, as BBR does, which only costs time. For 4 MiB over loopback, BBR achieves 3,000 MiB/s with 1.17 ms of CPU, and Reno
-/// 4,900 MiB/s with 0.78 ms. Connections to other hosts keep the system default.
+/// Selects the congestion control algorithm for connections within a host, where there is no network to protect. The
+/// system default may pace its sends, as BBR does, which only costs time. For 4 MiB over loopback, BBR achieves 3,000
+/// MiB/s with 1.17 ms of CPU, and Reno 4,900 MiB/s with 0.78 ms. Connections to other hosts keep the system default.
 /// </summary>
 internal static class LocalCongestionControl
 {
@@ -35,20 +35,28 @@ internal static class LocalCongestionControl
         int ownLength = AddressBytes;
         int otherLength = AddressBytes;
         int descriptor = (int)socket.SafeHandle.DangerousGetHandle();
-        if (Libc.getsockname(descriptor, own, ref ownLength) != 0 || Libc.getpeername(descriptor, other, ref otherLength) != 0)
+        if (
+            Libc.getsockname(descriptor, own, ref ownLength) != 0
+            || Libc.getpeername(descriptor, other, ref otherLength) != 0
+        )
         {
             return false;
         }
 
         // Family and port are the first four bytes; sockaddr_in6 has a flow label before the address.
         (int at, int bytes) = socket.AddressFamily == AddressFamily.InterNetworkV6 ? (8, 16) : (4, 4);
-        return AreOnSameHost(new(new ReadOnlySpan<byte>(own + at, bytes)), new(new ReadOnlySpan<byte>(other + at, bytes)));
+        return AreOnSameHost(
+            new(new ReadOnlySpan<byte>(own + at, bytes)),
+            new(new ReadOnlySpan<byte>(other + at, bytes))
+        );
     }
 
     /// <summary>A connection to any address in 127.0.0.0/8 has the source address 127.0.0.1.</summary>
-    internal static bool AreOnSameHost(IPAddress own, IPAddress other) => own.Equals(other) || (IsLoopback(own) && IsLoopback(other));
+    internal static bool AreOnSameHost(IPAddress own, IPAddress other) =>
+        own.Equals(other) || (IsLoopback(own) && IsLoopback(other));
 
-    private static bool IsLoopback(IPAddress address) => IPAddress.IsLoopback(address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address);
+    private static bool IsLoopback(IPAddress address) =>
+        IPAddress.IsLoopback(address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address);
 
     private static void DisablePacing(Socket socket)
     {
@@ -58,8 +66,8 @@ internal static class LocalCongestionControl
         }
         catch (SocketException)
         {
-            // Either the kernel does not support it, and the connection is merely slower, or the peer has disconnected, and the next call
-            // will fail.
+            // Either the kernel does not support it, and the connection is merely slower, or the peer has disconnected,
+            // and the next call will fail.
         }
     }
 }

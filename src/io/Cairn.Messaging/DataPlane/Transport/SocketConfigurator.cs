@@ -20,15 +20,23 @@ internal static class SocketConfigurator
         // These detect a peer that has disappeared and acknowledges neither data (user timeout) nor probes (keepalive).
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
         socket.SetSocketOption(
-            SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, Math.Max(1, (int)options.KeepAliveIdle.TotalSeconds));
+            SocketOptionLevel.Tcp,
+            SocketOptionName.TcpKeepAliveTime,
+            Math.Max(1, (int)options.KeepAliveIdle.TotalSeconds)
+        );
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 2);
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, 3);
-        socket.SetRawSocketOption(TcpLevel, TcpUserTimeout, BitConverter.GetBytes((int)options.SendTimeout.TotalMilliseconds));
+        socket.SetRawSocketOption(
+            TcpLevel,
+            TcpUserTimeout,
+            BitConverter.GetBytes((int)options.SendTimeout.TotalMilliseconds)
+        );
     }
 
     /// <summary>
-    /// Whether the peer has closed the connection, even if data that it sent earlier is still unread. Shutting down the local read side
-    /// does not count. With TCP, it is impossible to know whether the peer is still waiting for replies.
+    /// Whether the peer has closed the connection, even if data that it sent earlier is still unread. Shutting down the
+    /// local read side does not count. With TCP, it is impossible to know whether the peer is still waiting for
+    /// replies.
     /// </summary>
     public static bool HasHungUp(Socket socket)
     {

@@ -8,12 +8,14 @@ namespace Cairn.Messaging.DataPlane.Transport;
 
 /// <summary>A byte channel over TLS. It runs on the event loop of the channel beneath it, which it owns.</summary>
 /// <remarks>
-/// <see cref="SslStream"/> reads and writes one record of 16 KiB at a time. The records are buffered here, so that one system call carries
-/// many of them.
+/// <see cref="SslStream"/> reads and writes one record of 16 KiB at a time. The records are buffered here, so that one
+/// system call carries many of them.
 /// </remarks>
 internal sealed class TlsChannel : IByteChannel
 {
-    /// <summary>Plaintext is encrypted in chunks of this size, so that the records are still in the L2 cache when they are sent.</summary>
+    /// <summary>
+    /// Plaintext is encrypted in chunks of this size, so that the records are still in the L2 cache when they are sent.
+    /// </summary>
     private const int ChunkBytes = 224 << 10;
 
     private readonly IByteChannel _plain;
@@ -80,7 +82,9 @@ internal sealed class TlsChannel : IByteChannel
         }
     }
 
-    /// <summary>The ciphertext. Synchronous writes are collected. Asynchronous ones, which the handshake makes, are sent.</summary>
+    /// <summary>
+    /// The ciphertext. Synchronous writes are collected. Asynchronous ones, which the handshake makes, are sent.
+    /// </summary>
     private sealed class RecordStream(IByteChannel plain) : Stream
     {
         private const int MinReceiveBytes = 8 << 10;
@@ -104,7 +108,11 @@ internal sealed class TlsChannel : IByteChannel
 
         public override long Length => throw new NotSupportedException();
 
-        public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
+        public override long Position
+        {
+            get => throw new NotSupportedException();
+            set => throw new NotSupportedException();
+        }
 
         [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
         public async ValueTask SendPendingAsync()
@@ -130,8 +138,10 @@ internal sealed class TlsChannel : IByteChannel
 
         public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
 
-        public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default) =>
-            plain.SendAsync(buffer, cancellationToken);
+        public override ValueTask WriteAsync(
+            ReadOnlyMemory<byte> buffer,
+            CancellationToken cancellationToken = default
+        ) => plain.SendAsync(buffer, cancellationToken);
 
         public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
             _start < _end ? ValueTask.FromResult(Take(buffer.Span)) : ReceiveAsync(buffer, cancellationToken);
@@ -152,7 +162,8 @@ internal sealed class TlsChannel : IByteChannel
         [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
         private async ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken)
         {
-            // The buffer follows the size of the previous receive, so that a connection that only carries pings holds little memory.
+            // The buffer follows the size of the previous receive, so that a connection that only carries pings holds
+            // little memory.
             int size = Math.Clamp(_end * 4, MinReceiveBytes, MaxReceiveBytes);
             if (size > _input.Length || size <= _input.Length / 8)
             {

@@ -11,7 +11,9 @@ namespace Cairn.Messaging.DataPlane.Wire;
 /// <summary>Decodes a frame's header and payload into a message.</summary>
 internal static class FrameDecoder
 {
-    /// <exception cref="FrameFormatException">The header is malformed, or refers to data that is not in the payload.</exception>
+    /// <exception cref="FrameFormatException">
+    /// The header is malformed, or refers to data that is not in the payload.
+    /// </exception>
     public static Frame Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
     {
         ProtoReader reader = new(header);
@@ -31,13 +33,18 @@ internal static class FrameDecoder
             HeaderField.OpRejected => RequireNoPayload(ReadOpRejected(reader.ReadBytes()), payload),
             HeaderField.Ping => RequireNoPayload(ReadPing(reader.ReadBytes()), payload),
             HeaderField.PingReply => RequireNoPayload(ReadPingReply(reader.ReadBytes()), payload),
-            HeaderField.MapNotice => RequireNoPayload(new MapNoticeFrame(ReadNumericFields(reader.ReadBytes()).Epoch1), payload),
+            HeaderField.MapNotice => RequireNoPayload(
+                new MapNoticeFrame(ReadNumericFields(reader.ReadBytes()).Epoch1),
+                payload
+            ),
             _ => RequireNoPayload(ReadHandshake(header), payload),
         };
     }
 
     /// <summary>Reads the ID of a request whose payload is not available.</summary>
-    /// <exception cref="FrameFormatException">The frame is not a request. No other client frame has a payload.</exception>
+    /// <exception cref="FrameFormatException">
+    /// The frame is not a request. No other client frame has a payload.
+    /// </exception>
     public static (RequestId Id, Epoch MapEpoch) ReadRequestId(ReadOnlySpan<byte> header)
     {
         ProtoReader reader = new(header);
@@ -49,9 +56,12 @@ internal static class FrameDecoder
         return OsdOpCodec.ReadRequestId(reader.ReadBytes());
     }
 
-    private static Frame RequireNoPayload(Frame frame, ReadOnlyMemory<byte> payload) => payload.IsEmpty
-        ? frame
-        : throw new FrameFormatException($"unexpected payload of {payload.Length} bytes in a frame type that has none");
+    private static Frame RequireNoPayload(Frame frame, ReadOnlyMemory<byte> payload) =>
+        payload.IsEmpty
+            ? frame
+            : throw new FrameFormatException(
+                $"unexpected payload of {payload.Length} bytes in a frame type that has none"
+            );
 
     private static HandshakeFrame ReadHandshake(ReadOnlySpan<byte> header)
     {
@@ -72,7 +82,12 @@ internal static class FrameDecoder
     {
         NumericFields n = ReadNumericFields(bytes);
         return new OpRejectedFrame(
-            new RequestId(n.First, n.Second), new Epoch((uint)n.Third), new Epoch((uint)n.Fourth), (uint)n.Fifth, n.Sixth != 0);
+            new RequestId(n.First, n.Second),
+            new Epoch((uint)n.Third),
+            new Epoch((uint)n.Fourth),
+            (uint)n.Fifth,
+            n.Sixth != 0
+        );
     }
 
     private static PingFrame ReadPing(ReadOnlySpan<byte> bytes)
@@ -101,7 +116,8 @@ internal static class FrameDecoder
             new OsdId((int)n.Third),
             new Epoch((uint)n.Fourth),
             payload[dataLength..],
-            dataLength == 0 ? [] : [payload[..dataLength]])
+            dataLength == 0 ? [] : [payload[..dataLength]]
+        )
         {
             Trace = ReadTraceParent(bytes),
         };

@@ -1,6 +1,8 @@
 namespace Cairn.Messaging.DataPlane.Wire;
 
-/// <summary>Encodes key-value entries, with the keys and value lengths in the header and the values in the payload.</summary>
+/// <summary>
+/// Encodes key-value entries, with the keys and value lengths in the header and the values in the payload.
+/// </summary>
 internal static class KeyValueCodec
 {
     public static void Write(
@@ -9,7 +11,8 @@ internal static class KeyValueCodec
         (int Text, int Binary) keysField,
         int lengthsField,
         IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> entries,
-        List<ReadOnlyMemory<byte>> payload)
+        List<ReadOnlyMemory<byte>> payload
+    )
     {
         if (entries.Count == 0)
         {
@@ -36,7 +39,11 @@ internal static class KeyValueCodec
 
     /// <summary>Reassembles entries from their keys, lengths and values.</summary>
     public static IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> Read(
-        List<string> keys, List<int> lengths, int dataLength, ref PayloadCursor payload)
+        List<string> keys,
+        List<int> lengths,
+        int dataLength,
+        ref PayloadCursor payload
+    )
     {
         if (keys.Count != lengths.Count)
         {
@@ -44,7 +51,9 @@ internal static class KeyValueCodec
         }
 
         PayloadCursor values = new(payload.Take(dataLength));
-        KeyValuePair<string, ReadOnlyMemory<byte>>[] entries = new KeyValuePair<string, ReadOnlyMemory<byte>>[keys.Count];
+        KeyValuePair<string, ReadOnlyMemory<byte>>[] entries = new KeyValuePair<string, ReadOnlyMemory<byte>>[
+            keys.Count
+        ];
         for (int i = 0; i < entries.Length; i++)
         {
             entries[i] = new(keys[i], values.Take(lengths[i]));

@@ -31,7 +31,8 @@ internal static class ObjectNameCodec
     /// <param name="pool">The pool to use if the name does not specify one.</param>
     public static ObjectId Read(ReadOnlySpan<byte> bytes, long pool)
     {
-        string nspace = "", name = "";
+        string nspace = "",
+            name = "";
         ulong snapshot = ObjectId.Head;
         uint hash = 0;
         ProtoReader reader = new(bytes);
@@ -60,6 +61,8 @@ internal static class ObjectNameCodec
             }
         }
 
-        return name.Length == 0 && hash != 0 ? ObjectId.CreateCursorBefore(pool, hash) : new ObjectId(pool, nspace, name, snapshot);
+        return name.Length == 0 && hash != 0
+            ? ObjectId.CreateCursorBefore(pool, hash)
+            : new ObjectId(pool, nspace, name, snapshot);
     }
 }

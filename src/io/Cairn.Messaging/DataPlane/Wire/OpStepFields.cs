@@ -5,8 +5,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Messaging.DataPlane.Wire;
 
 /// <summary>
-/// The fields of an <c>OpStep</c> and their encoding. <see cref="StepCodec"/> defines which of them each step uses. Data is carried in the
-/// payload.
+/// The fields of an <c>OpStep</c> and their encoding. <see cref="StepCodec"/> defines which of them each step uses.
+/// Data is carried in the payload.
 /// </summary>
 internal record struct OpStepFields(OpStep.Types.Code Code)
 {
@@ -74,7 +74,13 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
         if (Entries is not null)
         {
             KeyValueCodec.Write(
-                writer, StepField.DataLength, (StepField.Keys, StepField.BinaryKeys), StepField.ValueLengths, Entries, payload);
+                writer,
+                StepField.DataLength,
+                (StepField.Keys, StepField.BinaryKeys),
+                StepField.ValueLengths,
+                Entries,
+                payload
+            );
         }
 
         if (Keys is not null)

@@ -8,7 +8,13 @@ namespace Cairn.Messaging.DataPlane.Wire;
 /// <summary>Converts between <see cref="OsdOp"/> and <c>OsdOpRequest</c>.</summary>
 internal static class OsdOpCodec
 {
-    public static void Write(ProtoWriter writer, OsdOp op, uint ageMs, long connectedMs, List<ReadOnlyMemory<byte>> payload)
+    public static void Write(
+        ProtoWriter writer,
+        OsdOp op,
+        uint ageMs,
+        long connectedMs,
+        List<ReadOnlyMemory<byte>> payload
+    )
     {
         int mark = writer.BeginMessage(HeaderField.OsdOp);
         writer.WriteFixed64(1, op.Id.Client);
@@ -44,8 +50,15 @@ internal static class OsdOpCodec
     public static OsdOp Read(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload, out long connectedMs)
     {
         (connectedMs, long pool, bool hasName, int stepCount) = (0, 0, false, 0);
-        ulong client = 0, sequence = 0, poolIdentity = 0;
-        uint seed = 0, epoch = 0, backoff = 0, ageMs = 0, snapshotEpoch = 0, startEpoch = 0;
+        ulong client = 0,
+            sequence = 0,
+            poolIdentity = 0;
+        uint seed = 0,
+            epoch = 0,
+            backoff = 0,
+            ageMs = 0,
+            snapshotEpoch = 0,
+            startEpoch = 0;
         ReadOnlySpan<byte> name = default;
         TraceParent? trace = null;
         ProtoReader reader = new(bytes);
@@ -105,9 +118,18 @@ internal static class OsdOpCodec
 
         ObjectId? id = hasName ? ObjectNameCodec.Read(name, pool) : null;
         return new OsdOp(
-            new RequestId(client, sequence), new PgId(pool, seed), id, new Epoch(epoch), ReadSteps(bytes, stepCount, pool, payload))
+            new RequestId(client, sequence),
+            new PgId(pool, seed),
+            id,
+            new Epoch(epoch),
+            ReadSteps(bytes, stepCount, pool, payload)
+        )
         {
-            Backoff = backoff, AgeMs = ageMs, SnapshotEpoch = new Epoch(snapshotEpoch), StartEpoch = new Epoch(startEpoch), Trace = trace,
+            Backoff = backoff,
+            AgeMs = ageMs,
+            SnapshotEpoch = new Epoch(snapshotEpoch),
+            StartEpoch = new Epoch(startEpoch),
+            Trace = trace,
             PoolIdentity = poolIdentity,
         };
     }
@@ -115,7 +137,8 @@ internal static class OsdOpCodec
     /// <summary>Reads only the request's ID and map epoch.</summary>
     public static (RequestId Id, Epoch MapEpoch) ReadRequestId(ReadOnlySpan<byte> bytes)
     {
-        ulong client = 0, sequence = 0;
+        ulong client = 0,
+            sequence = 0;
         uint epoch = 0;
         ProtoReader reader = new(bytes);
         while (reader.MoveNext())

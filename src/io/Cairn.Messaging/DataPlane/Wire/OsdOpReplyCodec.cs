@@ -43,8 +43,11 @@ internal static class OsdOpReplyCodec
 
     public static OsdOpReply Read(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload)
     {
-        ulong client = 0, sequence = 0, version = 0;
-        uint epoch = 0, snapshotEpoch = 0;
+        ulong client = 0,
+            sequence = 0,
+            version = 0;
+        uint epoch = 0,
+            snapshotEpoch = 0;
         OpStatus status = OpStatus.Ok;
         string message = "";
         List<StepResult> results = new(1);
@@ -85,7 +88,13 @@ internal static class OsdOpReplyCodec
         }
 
         cursor.RequireEnd();
-        return new OsdOpReply(new RequestId(client, sequence), status, new Eversion(new Epoch(epoch), version), results, message)
+        return new OsdOpReply(
+            new RequestId(client, sequence),
+            status,
+            new Eversion(new Epoch(epoch), version),
+            results,
+            message
+        )
         {
             SnapshotEpoch = new Epoch(snapshotEpoch),
         };
@@ -201,7 +210,8 @@ internal static class OsdOpReplyCodec
 
     private static ObjectStat ReadStat(ReadOnlySpan<byte> bytes)
     {
-        ulong size = 0, version = 0;
+        ulong size = 0,
+            version = 0;
         uint epoch = 0;
         long modified = 0;
         ProtoReader reader = new(bytes);

@@ -3,7 +3,9 @@ using System.Text;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
-/// <summary>Reads the fields of one protobuf message. Malformed input causes a <see cref="FrameFormatException"/>.</summary>
+/// <summary>
+/// Reads the fields of one protobuf message. Malformed input causes a <see cref="FrameFormatException"/>.
+/// </summary>
 internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
 {
     private static readonly UTF8Encoding StrictUtf8 = new(false, throwOnInvalidBytes: true);
@@ -49,7 +51,8 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
     public int ReadBoundedInt32(int max = int.MaxValue)
     {
         ulong value = ReadVarint();
-        return value <= (ulong)max ? (int)value
+        return value <= (ulong)max
+            ? (int)value
             : throw new FrameFormatException($"value {value} in the frame header exceeds the maximum of {max}");
     }
 
@@ -63,7 +66,9 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
     {
         ExpectWireType(2);
         ulong length = ReadRawVarint();
-        return length <= (ulong)_rest.Length ? Take((int)length) : throw new FrameFormatException("truncated field in the header");
+        return length <= (ulong)_rest.Length
+            ? Take((int)length)
+            : throw new FrameFormatException("truncated field in the header");
     }
 
     public string ReadString()
@@ -92,7 +97,11 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
         while (!packed.IsAtEnd)
         {
             ulong value = packed.ReadRawVarint();
-            values.Add(value <= int.MaxValue ? (int)value : throw new FrameFormatException("a length in the header is out of range"));
+            values.Add(
+                value <= int.MaxValue
+                    ? (int)value
+                    : throw new FrameFormatException("a length in the header is out of range")
+            );
         }
     }
 
@@ -122,7 +131,9 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
     {
         if (_wireType != wireType)
         {
-            throw new FrameFormatException($"field {Field} of the header has wire type {_wireType}, expected {wireType}");
+            throw new FrameFormatException(
+                $"field {Field} of the header has wire type {_wireType}, expected {wireType}"
+            );
         }
     }
 

@@ -6,8 +6,9 @@ using Cairn.Objects;
 namespace Cairn.Messaging.DataPlane.Wire;
 
 /// <summary>
-/// Writes protobuf messages into a single growable array that is reused for each message. The generated classes would allocate a tree of
-/// objects per operation, whereas this writes the core records directly. Tests verify that it is compatible with the generated classes.
+/// Writes protobuf messages into a single growable array that is reused for each message. The generated classes would
+/// allocate a tree of objects per operation, whereas this writes the core records directly. Tests verify that it is
+/// compatible with the generated classes.
 /// </summary>
 internal sealed class ProtoWriter
 {
@@ -27,7 +28,9 @@ internal sealed class ProtoWriter
 
     public void Clear() => Length = 0;
 
-    /// <summary>Drops a buffer that has grown large. Long names and listings are rare, so it is not worth keeping.</summary>
+    /// <summary>
+    /// Drops a buffer that has grown large. Long names and listings are rare, so it is not worth keeping.
+    /// </summary>
     public void TrimExcess()
     {
         if (_buffer.Length > MaxRetainedBytes)
@@ -73,7 +76,9 @@ internal sealed class ProtoWriter
         }
     }
 
-    /// <summary>Like <see cref="WriteString"/>, but for a field with explicit presence or an element of a repeated field.</summary>
+    /// <summary>
+    /// Like <see cref="WriteString"/>, but for a field with explicit presence or an element of a repeated field.
+    /// </summary>
     public void WriteStringWithPresence(int field, string value)
     {
         WriteTag(field, BytesType);
@@ -103,8 +108,8 @@ internal sealed class ProtoWriter
     }
 
     /// <summary>
-    /// Closes the message that <see cref="BeginMessage"/> opened. One byte was reserved for the length; if it needs more, the contents are
-    /// moved.
+    /// Closes the message that <see cref="BeginMessage"/> opened. One byte was reserved for the length; if it needs
+    /// more, the contents are moved.
     /// </summary>
     public void EndMessage(int mark)
     {
@@ -121,7 +126,9 @@ internal sealed class ProtoWriter
         Length += byteCount;
     }
 
-    /// <summary>Writes an element of a packed repeated field, between <see cref="BeginMessage"/> and <see cref="EndMessage"/>.</summary>
+    /// <summary>
+    /// Writes an element of a packed repeated field, between <see cref="BeginMessage"/> and <see cref="EndMessage"/>.
+    /// </summary>
     public void WritePackedElement(ulong value) => WriteRawVarint(value);
 
     public void WriteBytes(int field, ReadOnlySpan<byte> value)
