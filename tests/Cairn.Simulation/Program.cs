@@ -76,9 +76,16 @@ void Work()
             seed = next++;
         }
 
-        SimulationResult result = Simulation.Run(seed, arguments.Limits);
+        // Messages and operations are traced, and thus part of the checksum, only if the trace retains lines.
+        int traceLines = arguments.WithChecksums ? 1 : 0;
+        SimulationResult result = Simulation.Run(seed, arguments.Limits, traceLines);
         lock (gate)
         {
+            if (arguments.WithChecksums)
+            {
+                Console.WriteLine($"seed {seed}: {result.Events} events, checksum {result.Trace.Checksum:x8}");
+            }
+
             histories++;
             operations += result.Operations;
             simulatedUs += result.SimulatedUs;

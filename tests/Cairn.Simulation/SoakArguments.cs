@@ -7,9 +7,11 @@ namespace Cairn.Simulation;
 public sealed record SoakArguments
 {
     public const string Usage =
-        "usage: sim [--seeds N] [--seed S] [--minutes M] [--threads T] [--failures F] [--coverage] [--reports DIR]\n       scenario "
-        + "overrides: [--osds N] [--faults A,B,...] [--disasters all|none] [--volumes all|none] [--pairs all|none] "
-        + "[--snapshots all|none] [--leases all|none] [--buckets all|none] [--erasure all|half|none] [--seconds N]";
+        "usage: sim [--seeds N] [--seed S] [--minutes M] [--threads T] [--failures F] [--coverage] [--checksums] "
+        + "[--reports DIR]\n"
+        + "       scenario overrides: [--osds N] [--faults A,B,...] [--disasters all|none] [--volumes all|none] "
+        + "[--pairs all|none] [--snapshots all|none] [--leases all|none] [--buckets all|none] "
+        + "[--erasure all|half|none] [--seconds N]";
 
     private static readonly IReadOnlyList<string> FaultNames =
     [
@@ -33,6 +35,11 @@ public sealed record SoakArguments
     /// <summary>Whether to print how often each state, path and fault occurred, and which never did.</summary>
     public bool WithCoverage { get; init; }
 
+    /// <summary>
+    /// Whether to print the checksum of each run's trace. A change that preserves behavior preserves every checksum.
+    /// </summary>
+    public bool WithChecksums { get; init; }
+
     public string ReportDirectory { get; init; } = "artifacts/simulation";
 
     public ScenarioOverrides Limits { get; init; } = ScenarioOverrides.None;
@@ -47,6 +54,13 @@ public sealed record SoakArguments
             if (args[i] == "--coverage")
             {
                 parsed = parsed with { WithCoverage = true };
+                i--;
+                continue;
+            }
+
+            if (args[i] == "--checksums")
+            {
+                parsed = parsed with { WithChecksums = true };
                 i--;
                 continue;
             }
