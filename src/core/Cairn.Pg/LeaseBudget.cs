@@ -14,9 +14,12 @@ public sealed class LeaseBudget
 
     internal bool HasRoom(string entity, long bytes) => _used.GetValueOrDefault(entity) + bytes <= MaxBytes;
 
+    /// <summary>Adds to the memory that an entity uses. A negative number of bytes releases memory.</summary>
     internal void Charge(string entity, long bytes)
     {
-        if ((_used[entity] = _used.GetValueOrDefault(entity) + bytes) == 0)
+        long used = _used.GetValueOrDefault(entity) + bytes;
+        _used[entity] = used;
+        if (used == 0)
         {
             _used.Remove(entity);
         }

@@ -21,11 +21,16 @@ public readonly record struct PeerId(OsdId Osd, ShardId Shard = default) : IComp
         [.. osds.Select((osd, position) => new PeerId(osd, isSharded ? new ShardId(position) : ShardId.None))];
 
     /// <summary>Identifies the primary of a set. If its OSD has several positions, the first is the primary.</summary>
-    public static PeerId FromPrimary(OsdId primary, ImmutableArray<OsdId> osds, bool isSharded) =>
-        new(
-            primary,
-            isSharded && osds.IndexOf(primary) is >= 0 and var position ? new ShardId(position) : ShardId.None
-        );
+    public static PeerId FromPrimary(OsdId primary, ImmutableArray<OsdId> osds, bool isSharded)
+    {
+        if (!isSharded)
+        {
+            return new PeerId(primary, ShardId.None);
+        }
+
+        int position = osds.IndexOf(primary);
+        return new PeerId(primary, position >= 0 ? new ShardId(position) : ShardId.None);
+    }
 
     public int CompareTo(PeerId other) =>
         Osd != other.Osd ? Osd.CompareTo(other.Osd) : Shard.Value.CompareTo(other.Shard.Value);

@@ -21,7 +21,9 @@ namespace Cairn.Pg;
 /// </summary>
 internal abstract class PgContext
 {
-    /// <summary>This is well below the minimum of 500 epochs that monitors retain.</summary>
+    /// <summary>
+    /// An idle PG is saved once in this many epochs, which is well below the minimum of 500 that monitors retain.
+    /// </summary>
     private const uint SaveIntervalEpochs = 64;
 
     /// <summary>
@@ -45,6 +47,7 @@ internal abstract class PgContext
         Missing = stored.Missing;
         PastIntervals = stored.Past;
         StoredEpoch = stored.Epoch;
+
         PgInfo info = stored.Info;
         History = info.History;
         LastBackfill = info.LastBackfill;
@@ -52,6 +55,7 @@ internal abstract class PgContext
         LastIntervalStarted = info.LastIntervalStarted;
         ObjectCount = info.ObjectCount;
         Bytes = info.Bytes;
+
         Durability = new CommitCallbackQueue(this, OnWriteDurable);
         Reads = new ReadTracker(this);
     }
@@ -109,6 +113,7 @@ internal abstract class PgContext
 
     public long Bytes { get; set; }
 
+    /// <summary>The map epoch at which the PG was last saved.</summary>
     public Epoch StoredEpoch { get; private set; }
 
     public bool IsRemoved { get; protected set; }
@@ -151,18 +156,32 @@ internal abstract class PgContext
     /// </summary>
     public bool IsClean { get; set; }
 
-    public bool HasUpThru => Map.GetOsd(Whoami.Osd) is { } self && self.UpThru >= Interval.Since;
+    /// <summary>Whether the map records that this OSD was alive in the current interval.</summary>
+    public bool HasUpThru
+    {
+        get
+        {
+            OsdState? self = Map.GetOsd(Whoami.Osd);
+            return self is not null && self.UpThru >= Interval.Since;
+        }
+    }
 
     /// <summary>
     /// How long a request may have been delayed because the process stalled recently, or 0 if it did not.
     /// </summary>
     public long RecentStallMs => NowMs <= _stallUntilMs ? _stallMs : 0;
 
+    /// <summary>The members of the acting set other than this one.</summary>
+    protected IEnumerable<PeerId> OtherActingMembers => Interval.Acting.Where(o => o.IsValid && o != Whoami);
+
+    /// <summary>Sets the time and the effect list for the input that is about to be handled.</summary>
     public void BeginInput(PgTime now, EffectList effects)
     {
-        if (Now != NoTime && now.MonotonicMs - NowMs is > MinStallMs and var stall)
+        long sinceLastInputMs = now.MonotonicMs - NowMs;
+        if (Now != NoTime && sinceLastInputMs > MinStallMs)
         {
-            (_stallMs, _stallUntilMs) = (stall, now.MonotonicMs + stall);
+            _stallMs = sinceLastInputMs;
+            _stallUntilMs = now.MonotonicMs + sinceLastInputMs;
         }
 
         Now = now;
@@ -208,9 +227,7 @@ internal abstract class PgContext
         {
             Pg = Id,
             LastUpdate = Log.Head,
-            LastComplete = Missing.IsEmpty
-                ? Log.Head
-                : new Eversion(Missing.OldestNeed.Epoch, Missing.OldestNeed.Version - 1),
+            LastComplete = GetLastComplete(),
             LogTail = Log.Tail,
             LastEpochStarted = LastEpochStarted,
             LastIntervalStarted = LastIntervalStarted,
@@ -220,21 +237,38 @@ internal abstract class PgContext
             Bytes = Bytes,
         };
 
+    /// <summary>Returns the version up to which this replica has applied every change.</summary>
+    private Eversion GetLastComplete()
+    {
+        if (Missing.IsEmpty)
+        {
+            return Log.Head;
+        }
+
+        Eversion oldestNeed = Missing.OldestNeed;
+        return new Eversion(oldestNeed.Epoch, oldestNeed.Version - 1);
+    }
+
     /// <summary>Persists the info together with a transaction's other changes.</summary>
     /// <param name="onDurable">Runs when the transaction is durable, unless the interval has ended.</param>
     public void Save(StoreTransaction transaction, Action? onDurable = null)
     {
-        StoredEpoch = Map.Epoch;
-        PgStorage.AddInfo(transaction, BuildInfo(), StoredEpoch, Pool.PgNum, PastIntervals);
+        AddInfo(transaction);
         Durability.Persist(transaction, onDurable);
     }
 
+    /// <summary>Like <see cref="Save"/>, but the end of the interval does not cancel the callback.</summary>
     /// <param name="onDurable">Runs when the transaction is durable, even if the interval has ended.</param>
     public void SaveAcrossIntervals(StoreTransaction transaction, Action onDurable)
     {
+        AddInfo(transaction);
+        Durability.PersistAcrossIntervals(transaction, onDurable);
+    }
+
+    private void AddInfo(StoreTransaction transaction)
+    {
         StoredEpoch = Map.Epoch;
         PgStorage.AddInfo(transaction, BuildInfo(), StoredEpoch, Pool.PgNum, PastIntervals);
-        Durability.PersistAcrossIntervals(transaction, onDurable);
     }
 
     /// <summary>
@@ -244,12 +278,15 @@ internal abstract class PgContext
     public void SaveIfStale()
     {
         uint phase = Id.Seed + (uint)Id.Pool;
-        if ((Map.Epoch.Value + phase) / SaveIntervalEpochs != (StoredEpoch.Value + phase) / SaveIntervalEpochs)
+        uint currentPeriod = (Map.Epoch.Value + phase) / SaveIntervalEpochs;
+        uint storedPeriod = (StoredEpoch.Value + phase) / SaveIntervalEpochs;
+        if (currentPeriod != storedPeriod)
         {
             Save(new StoreTransaction());
         }
     }
 
+    /// <summary>Determines the OSDs that peering must query, given the infos that have arrived so far.</summary>
     public PriorSet BuildPriorSet()
     {
         HashSet<PeerId> withMissing = [.. Peers.All.Where(static p => !p.Info.HasNoMissing).Select(static p => p.Id)];
@@ -258,14 +295,8 @@ internal abstract class PgContext
             withMissing.Add(Whoami);
         }
 
-        return PriorSet.Build(
-            Map,
-            Interval,
-            PastIntervals,
-            History.LastEpochStarted,
-            withMissing,
-            Id.Shard.IsValid ? Pool : null
-        );
+        Pool? shardedPool = Id.Shard.IsValid ? Pool : null;
+        return PriorSet.Build(Map, Interval, PastIntervals, History.LastEpochStarted, withMissing, shardedPool);
     }
 
     /// <summary>
@@ -273,15 +304,17 @@ internal abstract class PgContext
     /// </summary>
     public ActingChoice? ChooseActing()
     {
-        List<(PeerId, PgInfo)> copies = [(Whoami, BuildInfo()), .. Peers.All.Select(static p => (p.Id, p.Info))];
-        copies =
-        [
-            .. copies.Select(c =>
-                WasMarkedLost(c.Item1, c.Item2) ? (c.Item1, c.Item2 with { LastBackfill = BackfillCursor.Start }) : c
-            ),
-        ];
+        List<(PeerId, PgInfo)> copies = [(Whoami, MarkIncompleteIfLost(Whoami, BuildInfo()))];
+        foreach (Peer peer in Peers.All)
+        {
+            copies.Add((peer.Id, MarkIncompleteIfLost(peer.Id, peer.Info)));
+        }
+
         return Backend.ChooseActing(copies);
     }
+
+    private PgInfo MarkIncompleteIfLost(PeerId osd, PgInfo info) =>
+        WasMarkedLost(osd, info) ? info with { LastBackfill = BackfillCursor.Start } : info;
 
     public void MergeHistory(PgHistory history, PastIntervals past)
     {
@@ -298,9 +331,10 @@ internal abstract class PgContext
     public void SetBackfillTargets(ImmutableSortedSet<PeerId> targets)
     {
         _backfillTargets = targets;
-        Replicas = [.. Interval.Acting.Where(o => o.IsValid && o != Whoami), .. targets];
+        Replicas = [.. OtherActingMembers, .. targets];
     }
 
+    /// <summary>Returns a peer. One that has not sent its info is added with an empty info.</summary>
     public Peer GetOrAddPeer(PeerId osd)
     {
         if (!Peers.Contains(osd))
@@ -319,10 +353,17 @@ internal abstract class PgContext
     /// Whether the OSD was marked lost, the PG continued without the writes that only it had, and it has now returned
     /// with them. Its log may appear to match by version numbers alone, so it must be backfilled from the start.
     /// </summary>
-    private bool WasMarkedLost(PeerId osd, PgInfo info) =>
-        info.LastEpochStarted < History.LastEpochStarted
-        && Map.GetOsd(osd.Osd) is { } state
-        && state.LostAt > info.LastEpochStarted;
+    private bool WasMarkedLost(PeerId osd, PgInfo info)
+    {
+        bool missedLastActivation = info.LastEpochStarted < History.LastEpochStarted;
+        if (!missedLastActivation)
+        {
+            return false;
+        }
+
+        OsdState? state = Map.GetOsd(osd.Osd);
+        return state is not null && state.LostAt > info.LastEpochStarted;
+    }
 
     /// <summary>
     /// Queries a peer for its missing set, and for enough of its log to find divergent entries: none if our log
@@ -330,15 +371,11 @@ internal abstract class PgContext
     /// from its info, because a replica may have adopted another's divergent entries in an interval that never accepted
     /// writes.
     /// </summary>
-    public void QueryMissing(Peer peer) =>
-        Send(
-            peer.Id,
-            new PgQuery(QueryKind.Log, IsCommonVersion(peer.Info.LastUpdate) ? peer.Info.LastUpdate : Log.Tail)
-            {
-                Pg = Id,
-                Epoch = Map.Epoch,
-            }
-        );
+    public void QueryMissing(Peer peer)
+    {
+        Eversion since = IsCommonVersion(peer.Info.LastUpdate) ? peer.Info.LastUpdate : Log.Tail;
+        Send(peer.Id, new PgQuery(QueryKind.Log, since) { Pg = Id, Epoch = Map.Epoch });
+    }
 
     /// <summary>Whether every log that has this version agrees with ours up to it.</summary>
     public bool IsCommonVersion(Eversion version) => version <= Log.Tail || Log.Contains(version);
@@ -346,13 +383,14 @@ internal abstract class PgContext
     /// <summary>Computes the missing set that a peer will have once it has adopted our log.</summary>
     public void ComputePeerMissing(Peer peer, PgLogReply reply)
     {
-        PgLog log = PgLog.From(reply.Log);
+        PgLog peerLog = PgLog.From(reply.Log);
         var missing = new MissingSet(reply.Missing);
+        LogSegment authoritative = Log.GetSegmentAfter(reply.Log.Tail);
         LogMergeResult result = LogMerger.Merge(
-            log,
+            peerLog,
             missing,
             reply.Info.LastBackfill,
-            Log.GetSegmentAfter(reply.Log.Tail),
+            authoritative,
             reply.Pending
         );
         peer.SetMissing(reply.Info, missing, result.CommonVersion);
@@ -364,10 +402,12 @@ internal abstract class PgContext
         LogMergeResult result = LogMerger.Merge(Log, Missing, LastBackfill, authoritative, Backend.PendingVersions);
         Backend.OnLogMerged(transaction, result);
         PgStorage.AddLogMergeResult(transaction, Log, result, Missing);
-        if (result.Divergent.Count > 0 || result.Cases != LogMergeCases.None)
+
+        bool hasDivergent = result.Divergent.Count > 0;
+        if (hasDivergent || result.Cases != LogMergeCases.None)
         {
             LogEvent(
-                result.Divergent.Count > 0 ? PgEventLevel.Info : PgEventLevel.Debug,
+                hasDivergent ? PgEventLevel.Info : PgEventLevel.Debug,
                 $"merged log: {result.Added.Count} entries added, {result.Divergent.Count} divergent entries after "
                     + $"{result.CommonVersion} rolled back ({result.Cases})"
             );
@@ -380,25 +420,32 @@ internal abstract class PgContext
     /// </summary>
     public void CopyAuthoritativeStats(PgInfo authority)
     {
-        if (LastBackfill.IsComplete)
+        if (!LastBackfill.IsComplete)
         {
-            ObjectCount = authority.ObjectCount;
-            Bytes = authority.Bytes;
-            InvalidateStats(authority.History.MustRecount);
+            return;
+        }
+
+        ObjectCount = authority.ObjectCount;
+        Bytes = authority.Bytes;
+        if (authority.History.MustRecount)
+        {
+            InvalidateStats();
         }
     }
 
     /// <summary>
-    /// Keeps invalid counts marked for a recount. The PG may have been clean since, but with another replica's counts.
+    /// Marks the counts for a recount. A history that was merged from a peer may show that the PG has been clean since
+    /// the counts became invalid, but it was then clean with another replica's counts.
     /// </summary>
-    protected void InvalidateStats(bool areInvalid)
+    protected void InvalidateStats()
     {
-        if (areInvalid && !History.MustRecount)
+        if (!History.MustRecount)
         {
             History = History with { LastEpochMiscounted = History.LastEpochClean };
         }
     }
 
+    /// <summary>Replaces the log with the primary's, and restarts backfill from the first object.</summary>
     public void ResetForBackfill(LogSegment log)
     {
         Log = PgLog.From(log, Now);

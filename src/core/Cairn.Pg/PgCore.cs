@@ -32,6 +32,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
 {
     private PeeringState _state;
 
+    /// <param name="isStored">Whether the PG is being loaded from the store.</param>
     public PgCore(PgId id, PgEnvironment environment, IntervalTracker tracker, StoredPg stored, bool isStored = false)
         : base(id, environment, tracker, stored)
     {
@@ -40,8 +41,10 @@ internal sealed class PgCore : PgContext, IWriteObserver
         Router = new MessageRouter(this);
         ObjectLocks = new ObjectLockTable(this, TryRun);
         Lease = new ReadLease(this, AreReadsWaiting, OnReadable);
+
         WriteReplicator = new WriteReplicator(this, ObjectLocks, this);
         ReplicaWrites = new ReplicaWriteHandler(this);
+
         PushReceiver = new PushReceiver(this);
         BackfillReceiver = new BackfillReceiver(this);
         RemoteReservation = new ReplicaReservation(this);
@@ -60,6 +63,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
             Backfills,
             Scrub
         );
+
         Clients = new ClientOpDispatcher(
             this,
             ObjectLocks,
@@ -138,6 +142,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
     {
         PastIntervals = PastIntervals.Add(ended);
         History = Tracker.UpdateHistory(History);
+
         Durability.EndInterval();
         Reads.EndInterval();
         Backend.EndInterval();
@@ -153,6 +158,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
         ReplicaWrites.EndInterval();
         Clients.EndInterval();
         ClearPeers();
+
         _state = new Reset(this);
         MarkStatsDirty();
     }
@@ -165,12 +171,16 @@ internal sealed class PgCore : PgContext, IWriteObserver
     /// <param name="onStarted">Runs once peering has begun.</param>
     public void StartInterval(Action onStarted)
     {
-        bool isAllDurable = Durability is { Count: 0, IsHeld: false };
-        Replicas = [.. Interval.Acting.Where(o => o.IsValid && o != Whoami)];
-        Save(new StoreTransaction(), isAllDurable ? null : () => BeginPeering(onStarted));
+        bool isAllDurable = Durability.Count == 0 && !Durability.IsHeld;
+        Replicas = [.. OtherActingMembers];
         if (isAllDurable)
         {
+            Save(new StoreTransaction());
             BeginPeering(onStarted);
+        }
+        else
+        {
+            Save(new StoreTransaction(), onDurable: () => BeginPeering(onStarted));
         }
     }
 
@@ -183,9 +193,10 @@ internal sealed class PgCore : PgContext, IWriteObserver
 
     public void OnFullnessChanged(StoreFullness fullness)
     {
-        bool isFullnessNew = (fullness == StoreFullness.Full) != (Fullness == StoreFullness.Full);
+        bool wasFull = Fullness == StoreFullness.Full;
+        bool isFull = fullness == StoreFullness.Full;
         Fullness = fullness;
-        if (isFullnessNew)
+        if (isFull != wasFull)
         {
             ReplicaWrites.OnFullnessChanged();
             Clients.OnReplicaFull();
@@ -195,25 +206,34 @@ internal sealed class PgCore : PgContext, IWriteObserver
         RecoveryCoordinator.OnFullnessChanged();
     }
 
+    /// <summary>Records a peer's info, and merges its history and its lease bounds into this replica's.</summary>
     public void ProcessNotify(PeerId from, PgNotify message)
     {
         Peers.SetInfo(from, message.Info, message.Epoch);
         Peers[from].ProtocolVersion = NegotiateProtocolVersion(message);
-        bool mustRecount = History.MustRecount;
+
+        bool wereStatsInvalid = History.MustRecount;
         MergeHistory(message.Info.History, message.PastIntervals);
-        InvalidateStats(mustRecount);
+        if (wereStatsInvalid)
+        {
+            InvalidateStats();
+        }
+
         Lease.MergeBounds(message.Leases);
     }
 
     /// <summary>Merges the history that the active primary has sent.</summary>
     public void MergePrimaryHistory(PgHistory history)
     {
-        History = History.MergeWith(history, Now.UnixMs) with
+        PgHistory merged = History.MergeWith(history, Now.UnixMs);
+        History = merged with
         {
             LastScrubUnixMs = history.LastScrubUnixMs,
             LastDeepScrubUnixMs = history.LastDeepScrubUnixMs,
         };
-        if (History.LastIntervalClean == Interval.Since)
+
+        bool wasCleanInThisInterval = History.LastIntervalClean == Interval.Since;
+        if (wasCleanInThisInterval)
         {
             PastIntervals = PastIntervals.None;
         }
@@ -244,22 +264,27 @@ internal sealed class PgCore : PgContext, IWriteObserver
         Scrub.ShareFindings();
     }
 
+    /// <summary>Removes this replica from the store, and emits <see cref="PgRemoved"/> once that is durable.</summary>
     public void RemoveSelf(string reason)
     {
-        if (!IsRemoved)
+        if (IsRemoved)
         {
-            IsRemoved = true;
-            _state = new Reset(this);
-            LogEvent(PgEventLevel.Info, $"is being removed from this OSD: {reason}");
-            Durability.EndInterval(); // Otherwise callbacks of earlier transactions would write after the removal.
-            RecoveryCoordinator.EndInterval();
-            RemoteReservation.EndInterval();
-            Scrub.EndInterval();
-            SnapshotTrimmer.EndInterval();
-            Durability.PersistAcrossIntervals(new StoreTransaction().Add(new RemoveCollection()), () =>
-                Effects.Add(new PgRemoved())
-            );
+            return;
         }
+
+        IsRemoved = true;
+        _state = new Reset(this);
+        LogEvent(PgEventLevel.Info, $"is being removed from this OSD: {reason}");
+
+        // The callbacks of earlier transactions are canceled, because they would write after the removal.
+        Durability.EndInterval();
+        RecoveryCoordinator.EndInterval();
+        RemoteReservation.EndInterval();
+        Scrub.EndInterval();
+        SnapshotTrimmer.EndInterval();
+
+        StoreTransaction removal = new StoreTransaction().Add(new RemoveCollection());
+        Durability.PersistAcrossIntervals(removal, () => Effects.Add(new PgRemoved()));
     }
 
     void IWriteObserver.OnLogged(ObjectId id) => Scrub.OnWrite(id);
@@ -276,6 +301,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
 
     void IWriteObserver.OnReplicaFull() => Clients.OnReplicaFull();
 
+    // The constructor passes the following four methods to components that it creates before the ones that they call.
     private bool TryRun(WaitingOp op, ObjectId id, ObjectLockState lockState) => Clients.TryRun(op, id, lockState);
 
     private bool CanBackfill() => RecoveryCoordinator.CanBackfill;

@@ -33,7 +33,8 @@ public sealed record PgEnvironment(OsdId Whoami, IObjectCatalog Catalog, PgMappe
     public Func<long, int, Memory<byte>> Allocate { get; init; } = static (_, length) => new byte[length];
 
     /// <summary>
-    /// Takes a connection token and what its operation will allocate. If it returns false, the operation waits.
+    /// Takes a connection token and the number of bytes that its operation will allocate. If it returns false, the
+    /// operation waits.
     /// </summary>
     public Func<long, long, bool> TryReserve { get; init; } = static (_, _) => true;
 }

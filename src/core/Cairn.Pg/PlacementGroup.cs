@@ -27,8 +27,18 @@ namespace Cairn.Pg;
 public sealed class PlacementGroup
 {
     private readonly PgCore _core;
+
+    /// <summary>
+    /// Whether the start of the current interval was requested. Peering may still be waiting for the store.
+    /// </summary>
     private bool _intervalStarting;
+
+    /// <summary>Whether peering has begun in the current interval.</summary>
     private bool _intervalStarted;
+
+    /// <summary>
+    /// The newest map if it does not contain the PG's pool, or else null. The core never receives such a map.
+    /// </summary>
     private OsdMap? _mapWithoutPool;
 
     /// <summary>A change of the store's fullness that arrived while the PG was ignoring inputs.</summary>
@@ -69,13 +79,20 @@ public sealed class PlacementGroup
     /// Whether no peer known to the primary has the object's newest version. Requests for it wait until one appears or
     /// an administrator marks it lost.
     /// </summary>
-    public bool IsUnfound(ObjectId? id) =>
-        id is not null
-        && (
-            _core.Missing.TryGet(id, out MissingItem item)
-                ? _core.MissingLocator.FindSource(id, item.Need) is null
-                : IsActive && !_core.Backend.IsReadable(id)
-        );
+    public bool IsUnfound(ObjectId? id)
+    {
+        if (id is null)
+        {
+            return false;
+        }
+
+        if (_core.Missing.TryGet(id, out MissingItem item))
+        {
+            return _core.MissingLocator.FindSource(id, item.Need) is null;
+        }
+
+        return IsActive && !_core.Backend.IsReadable(id);
+    }
 
     /// <summary>
     /// The objects for which <see cref="IsUnfound"/> is true, for <c>pg query</c>. It is empty until the PG is active.
@@ -107,12 +124,8 @@ public sealed class PlacementGroup
         }
 
         var info = new PgInfo { Pg = pg, History = tracker.UpdateHistory(history) };
-        var core = new PgCore(
-            pg,
-            environment,
-            tracker,
-            new StoredPg(info, map.Epoch, tracker.Pool.PgNum, past, new PgLog(), new MissingSet())
-        );
+        var empty = new StoredPg(info, map.Epoch, tracker.Pool.PgNum, past, new PgLog(), new MissingSet());
+        var core = new PgCore(pg, environment, tracker, empty);
         core.BeginInput(now, effects);
         core.Save(new StoreTransaction().Add(new CreateCollection()));
         return new PlacementGroup(core);
@@ -134,7 +147,7 @@ public sealed class PlacementGroup
         EffectList effects
     )
     {
-        var (history, past) = message switch
+        (PgHistory history, PastIntervals past) = message switch
         {
             PgNotify notify => (notify.Info.History, notify.PastIntervals),
             PgActivate activate => (activate.Info.History, activate.PastIntervals),
@@ -151,39 +164,36 @@ public sealed class PlacementGroup
     /// </summary>
     public static PgMessage? CreateReplyForAbsentPg(PgMessage message, OsdMap map)
     {
-        const string Absent = "the PG does not exist on that OSD";
-        var emptyInfo = new PgInfo { Pg = message.Pg };
-        PgMessage? reply = message switch
+        PgMessage? reply = CreateUnaddressedReply(message, map.Epoch);
+        if (reply is null)
         {
-            PgQuery { Kind: QueryKind.Info } => new PgNotify(emptyInfo, PastIntervals.None, [])
-            {
-                Pg = message.Pg,
-                Epoch = map.Epoch,
-            },
-            PgQuery { Kind: QueryKind.Log } => new PgLogReply(
-                emptyInfo,
-                new LogSegment(Eversion.Zero, Eversion.Zero, [], []),
-                []
-            )
-            {
-                Pg = message.Pg,
-                Epoch = map.Epoch,
-            },
-            Pull pull => new PullRefused(pull.Object, pull.Version, Absent) { Pg = message.Pg, Epoch = map.Epoch },
-            ShardRead read => new ShardReadReply(read.Sequence, Absent, default, [])
-            {
-                Pg = message.Pg,
-                Epoch = map.Epoch,
-            },
-            _ => null,
-        };
-        return reply is null
-            ? null
-            : reply with
-            {
-                Pg = message.Pg with { Shard = message.FromShard },
-                FromShard = message.Pg.Shard,
-            };
+            return null;
+        }
+
+        PgId senderPg = message.Pg with { Shard = message.FromShard };
+        return reply with { Pg = senderPg, FromShard = message.Pg.Shard };
+    }
+
+    /// <summary>Creates the reply for <see cref="CreateReplyForAbsentPg"/>, which then sets the shards in it.</summary>
+    private static PgMessage? CreateUnaddressedReply(PgMessage message, Epoch epoch)
+    {
+        const string Absent = "the PG does not exist on that OSD";
+        PgId pg = message.Pg;
+        var emptyInfo = new PgInfo { Pg = pg };
+        switch (message)
+        {
+            case PgQuery { Kind: QueryKind.Info }:
+                return new PgNotify(emptyInfo, PastIntervals.None, []) { Pg = pg, Epoch = epoch };
+            case PgQuery { Kind: QueryKind.Log }:
+                var emptyLog = new LogSegment(Eversion.Zero, Eversion.Zero, [], []);
+                return new PgLogReply(emptyInfo, emptyLog, []) { Pg = pg, Epoch = epoch };
+            case Pull pull:
+                return new PullRefused(pull.Object, pull.Version, Absent) { Pg = pg, Epoch = epoch };
+            case ShardRead read:
+                return new ShardReadReply(read.Sequence, Absent, default, []) { Pg = pg, Epoch = epoch };
+            default:
+                return null;
+        }
     }
 
     /// <summary>
@@ -213,23 +223,24 @@ public sealed class PlacementGroup
 
         var tracker = new IntervalTracker(pg, map, environment.Mapper);
         tracker.Restore(stored.Info.History);
+
         var core = new PgCore(pg, environment, tracker, stored, isStored: true);
         core.BeginInput(now, effects);
         core.Lease.AssumePriorLeases();
         return new PlacementGroup(core);
     }
 
+    /// <summary>Handles one input, and appends the effects that the shell must execute before the next one.</summary>
     public void Handle(PgInput input, PgTime now, EffectList effects)
     {
         _core.BeginInput(now, effects);
-        bool acceptsInput = !_core.IsRemoved && (_mapWithoutPool is null || input is MapAdvanced or ActMap);
-        if (acceptsInput || input is Persisted or SplitDurable)
+        if (CanHandle(input))
         {
             Dispatch(input);
         }
-        else if (input is ClientOp late)
+        else if (input is ClientOp clientOp)
         {
-            effects.Add(new DropClientOp(late.ConnectionToken, late.Op.Id, Map.Epoch));
+            effects.Add(new DropClientOp(clientOp.ConnectionToken, clientOp.Op.Id, Map.Epoch));
         }
         else if (input is StoreFullnessChanged fullness)
         {
@@ -239,6 +250,25 @@ public sealed class PlacementGroup
         _core.Stats.PublishIfChanged();
     }
 
+    /// <summary>
+    /// Whether the PG handles the input in its current state. Notifications of durability are always handled.
+    /// Apart from those, a PG without a pool handles only maps, and a removed PG handles nothing.
+    /// </summary>
+    private bool CanHandle(PgInput input)
+    {
+        if (input is Persisted or SplitDurable)
+        {
+            return true;
+        }
+
+        if (_core.IsRemoved)
+        {
+            return false;
+        }
+
+        return _mapWithoutPool is null || input is MapAdvanced or ActMap;
+    }
+
     private void Dispatch(PgInput input)
     {
         switch (input)
@@ -246,12 +276,9 @@ public sealed class PlacementGroup
             case ClientOp op:
                 _core.Clients.OnClientOp(op);
                 break;
-            case MessageReceived message:
-                _core.Router.OnMessage(
-                    new PeerId(message.From, message.Message.FromShard),
-                    message.Message,
-                    canAct: _intervalStarted
-                );
+            case MessageReceived received:
+                var sender = new PeerId(received.From, received.Message.FromShard);
+                _core.Router.OnMessage(sender, received.Message, canAct: _intervalStarted);
                 break;
             case Persisted persisted:
                 _core.Durability.OnPersisted(persisted.Token);
@@ -318,35 +345,49 @@ public sealed class PlacementGroup
     private void OnMapAdvanced(OsdMap map)
     {
         Invariant.Require(map.Epoch == Map.Epoch.Next, $"pg {Id} must receive every epoch in order");
-        bool hasPool = map.Pools.ContainsKey(Id.Pool);
-        _mapWithoutPool = hasPool ? null : map;
-        if (!hasPool)
+        if (!map.Pools.ContainsKey(Id.Pool))
         {
+            _mapWithoutPool = map;
             return;
         }
 
+        _mapWithoutPool = null;
         IsOrphan = false;
-        uint pgNum = _core.Pool.PgNum;
-        if (_core.Tracker.Advance(map, _core.History.LastEpochClean) is not { } ended)
+
+        uint oldPgNum = _core.Pool.PgNum;
+        PastInterval? ended = _core.Tracker.Advance(map, _core.History.LastEpochClean);
+        if (ended is null)
         {
             return;
         }
 
         _core.EndInterval(ended);
-        _intervalStarting = _intervalStarted = false;
-        PgId[] children = [.. PgSplit.GetChildren(Id, pgNum, _core.Pool.PgNum)];
-        if (children.Length > 0 && Id.Seed < pgNum)
+        _intervalStarting = false;
+        _intervalStarted = false;
+        SplitIfNeeded(oldPgNum);
+    }
+
+    /// <summary>
+    /// Splits off the children that this PG has gained since the pool had <paramref name="oldPgNum"/> PGs.
+    /// </summary>
+    private void SplitIfNeeded(uint oldPgNum)
+    {
+        PgId[] childIds = [.. PgSplit.GetChildren(Id, oldPgNum, _core.Pool.PgNum)];
+        if (childIds.Length == 0 || Id.Seed >= oldPgNum)
         {
-            ImmutableArray<PgCore> cores = PgSplitter.Split(_core, children);
-            _core.Effects.Add(new PgsSplit([.. cores.Select(static c => new PlacementGroup(c))]));
+            return;
         }
+
+        ImmutableArray<PgCore> cores = PgSplitter.Split(_core, childIds);
+        ImmutableArray<PlacementGroup> children = [.. cores.Select(static core => new PlacementGroup(core))];
+        _core.Effects.Add(new PgsSplit(children));
     }
 
     private void OnActMap()
     {
-        if (_mapWithoutPool is { } map)
+        if (_mapWithoutPool is not null)
         {
-            OnPoolMissing(map);
+            OnPoolMissing(_mapWithoutPool);
             return;
         }
 
@@ -360,14 +401,19 @@ public sealed class PlacementGroup
         else if (!_intervalStarting)
         {
             _intervalStarting = true;
-            _core.StartInterval(() =>
-            {
-                _intervalStarted = true;
-                ResumeWaitingWork();
-            });
+            _core.StartInterval(OnIntervalStarted);
         }
     }
 
+    private void OnIntervalStarted()
+    {
+        _intervalStarted = true;
+        ResumeWaitingWork();
+    }
+
+    /// <summary>
+    /// Removes the PG if the map records the removal of its pool, and otherwise keeps it as an orphan.
+    /// </summary>
     private void OnPoolMissing(OsdMap map)
     {
         if (map.IsPoolRemoved(Id.Pool))
@@ -386,10 +432,11 @@ public sealed class PlacementGroup
         }
     }
 
-    // Resumes whatever was waiting for this map, or for peering to begin.
+    /// <summary>Resumes whatever was waiting for this map, or for peering to begin.</summary>
     private void ResumeWaitingWork()
     {
-        if (_deferredFullness is { } missed)
+        StoreFullnessChanged? missed = _deferredFullness;
+        if (missed is not null)
         {
             _deferredFullness = null;
             _core.OnFullnessChanged(missed.Fullness);

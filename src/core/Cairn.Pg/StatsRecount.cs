@@ -3,12 +3,16 @@ using Cairn.Pg.Writes;
 
 namespace Cairn.Pg;
 
-/// <summary>Counts a PG's objects and bytes in steps, while writes continue.</summary>
+/// <summary>
+/// Counts a PG's objects and bytes in steps, while writes continue. The objects are counted in order. A write to an
+/// object that has already been counted adjusts the totals, and any other write is picked up by a later step.
+/// </summary>
 internal sealed class StatsRecount(PgContext pg)
 {
-    private const int Batch = 1024;
+    private const int BatchSize = 1024;
 
-    private ObjectId? _after;
+    /// <summary>The last object that has been counted, or null before the first batch.</summary>
+    private ObjectId? _lastCounted;
     private long _objects;
     private long _bytes;
 
@@ -17,9 +21,10 @@ internal sealed class StatsRecount(PgContext pg)
     /// <summary>Accounts for a write to an object that has already been counted.</summary>
     public void OnWrite(ObjectId id, long objectDelta, long byteDelta)
     {
-        if (_after is not null && id.CompareTo(_after) <= 0)
+        if (_lastCounted is not null && id.CompareTo(_lastCounted) <= 0)
         {
-            (_objects, _bytes) = (_objects + objectDelta, _bytes + byteDelta);
+            _objects += objectDelta;
+            _bytes += byteDelta;
         }
     }
 
@@ -28,26 +33,41 @@ internal sealed class StatsRecount(PgContext pg)
     /// <returns><see cref="IsDone"/>.</returns>
     public bool Step(IEnumerable<InFlightWrite> unapplied)
     {
-        IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch = pg.Catalog.ListObjects(pg.Id, _after, Batch);
-        foreach (
-            InFlightWrite write in unapplied.Where(w =>
-                w.Entry.Object.CompareTo(_after) > 0
-                && (batch.Count < Batch || w.Entry.Object.CompareTo(batch[^1].Id) <= 0)
-            )
-        )
+        IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch = pg.Catalog.ListObjects(pg.Id, _lastCounted, BatchSize);
+        foreach (InFlightWrite write in unapplied)
         {
-            (_objects, _bytes) = (_objects + write.ObjectDelta, _bytes + write.ByteDelta);
+            if (IsInRangeOfBatch(write.Entry.Object, batch))
+            {
+                _objects += write.ObjectDelta;
+                _bytes += write.ByteDelta;
+            }
         }
 
         _objects += batch.Count(static o => !o.Stat.IsWhiteout);
         _bytes += batch.Sum(static o => (long)o.Stat.Size);
-        if (batch.Count == Batch)
+        if (batch.Count == BatchSize)
         {
-            _after = batch[^1].Id;
+            _lastCounted = batch[^1].Id;
             return false;
         }
 
-        (pg.ObjectCount, pg.Bytes) = (_objects, _bytes);
-        return IsDone = true;
+        pg.ObjectCount = _objects;
+        pg.Bytes = _bytes;
+        IsDone = true;
+        return true;
+    }
+
+    /// <summary>
+    /// Whether the batch covers this object. The range of the last batch extends to the end of the PG.
+    /// </summary>
+    private bool IsInRangeOfBatch(ObjectId id, IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch)
+    {
+        if (id.CompareTo(_lastCounted) <= 0)
+        {
+            return false;
+        }
+
+        bool isLastBatch = batch.Count < BatchSize;
+        return isLastBatch || id.CompareTo(batch[^1].Id) <= 0;
     }
 }

@@ -40,7 +40,7 @@ public sealed record ParkClientOp(long ConnectionToken) : PgEffect;
 /// Submits a transaction to the store. It must be visible in the catalog before the next input.
 /// <see cref="Inputs.Persisted"/> follows when it is durable.
 /// </summary>
-/// <param name="Token">A number that increases by one with each Persist of the PG.</param>
+/// <param name="Token">A number that increases by one with each transaction of the PG.</param>
 /// <param name="Collection">
 /// Null for the PG's own collection. In a split, a child's collection, which gets the child's initial state. In that
 /// case <see cref="Inputs.Persisted"/> covers this transaction only.

@@ -17,35 +17,58 @@ internal sealed class AbsentPgTracker
 
     private readonly SortedDictionary<PgId, AbsentPg> _all = [];
 
-    /// <summary>The PGs whose map history has arrived.</summary>
-    public IEnumerable<(PgId Pg, IReadOnlyList<OsdMap> Maps)> WithHistory =>
-        _all.Where(static a => a.Value.Maps is not null).Select(static a => (a.Key, a.Value.Maps!));
+    /// <summary>
+    /// Lists the PGs whose map history has arrived. The caller may remove PGs while it goes through the list.
+    /// </summary>
+    public List<(PgId Pg, IReadOnlyList<OsdMap> Maps)> ListWithHistory()
+    {
+        List<(PgId Pg, IReadOnlyList<OsdMap> Maps)> found = [];
+        foreach ((PgId pg, AbsentPg absentPg) in _all)
+        {
+            if (absentPg.Maps is not null)
+            {
+                found.Add((pg, absentPg.Maps));
+            }
+        }
 
+        return found;
+    }
+
+    /// <summary>Starts tracking the PGs that have become absent, and forgets those that no longer are.</summary>
     /// <param name="absent">All PGs that are absent now.</param>
     /// <returns>The history to fetch for each newly absent PG.</returns>
     public IReadOnlyList<FetchMapHistory> Update(OsdMap map, IReadOnlyList<PgId> absent)
     {
-        foreach (PgId gone in _all.Keys.Except(absent).ToList())
+        List<PgId> noLongerAbsent = _all.Keys.Except(absent).ToList();
+        foreach (PgId pg in noLongerAbsent)
         {
-            _all.Remove(gone);
+            _all.Remove(pg);
         }
 
-        return
-        [
-            .. absent
-                .Where(pg => _all.TryAdd(pg, new AbsentPg()))
-                .Select(pg => new FetchMapHistory(pg, map.Pools[pg.Pool].CreatedIn)),
-        ];
+        List<FetchMapHistory> fetches = [];
+        foreach (PgId pg in absent)
+        {
+            if (_all.TryAdd(pg, new AbsentPg()))
+            {
+                fetches.Add(new FetchMapHistory(pg, map.Pools[pg.Pool].CreatedIn));
+            }
+        }
+
+        return fetches;
     }
 
     /// <param name="maps">Empty if the maps have been trimmed.</param>
     public void OnMapHistoryFetched(PgId pg, IReadOnlyList<OsdMap> maps, long nowMs)
     {
-        if (_all.TryGetValue(pg, out AbsentPg? absentPg))
+        if (!_all.TryGetValue(pg, out AbsentPg? absentPg))
         {
-            absentPg.Maps = maps.Count > 0 ? maps : null;
-            absentPg.WaitingSinceMs = nowMs; // A pool that old has been active, so some OSD with a copy will report it.
+            return;
         }
+
+        // A pool whose first maps have been trimmed is old enough to have been active, so some OSD with a copy of the
+        // PG will report it. The wait for that report begins now.
+        absentPg.Maps = maps.Count > 0 ? maps : null;
+        absentPg.WaitingSinceMs = nowMs;
     }
 
     /// <returns>
@@ -56,7 +79,7 @@ internal sealed class AbsentPgTracker
         List<FetchMapHistory> fetches = [];
         foreach ((PgId pg, AbsentPg absentPg) in _all)
         {
-            if (absentPg.Maps is null && nowMs - absentPg.WaitingSinceMs >= NotifyTimeoutMs)
+            if (absentPg.HasTimedOut(nowMs))
             {
                 absentPg.WaitingSinceMs = null;
                 fetches.Add(new FetchMapHistory(pg, Epoch.None));
@@ -75,5 +98,16 @@ internal sealed class AbsentPgTracker
 
         /// <summary>When the wait for another OSD's report began; null while maps are being fetched.</summary>
         public long? WaitingSinceMs { get; set; }
+
+        /// <summary>Whether the maps were not available, and no OSD has reported the PG in time.</summary>
+        public bool HasTimedOut(long nowMs)
+        {
+            if (Maps is not null || WaitingSinceMs is null)
+            {
+                return false;
+            }
+
+            return nowMs - WaitingSinceMs.Value >= NotifyTimeoutMs;
+        }
     }
 }

@@ -29,7 +29,15 @@ internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdM
     /// Whether PGs may act on the map. Until the OSD has booted, the map may still show its previous process as up, and
     /// this process must not continue that one's intervals.
     /// </summary>
-    public bool CanAct => Map!.GetOsd(whoami) is not { Up: true } self || self.UpFrom > StartEpoch;
+    public bool CanAct
+    {
+        get
+        {
+            OsdState? self = Map!.GetOsd(whoami);
+            bool showsPreviousProcess = self is not null && self.Up && self.UpFrom <= StartEpoch;
+            return !showsPreviousProcess;
+        }
+    }
 
     /// <summary>Queues a PG that may be behind.</summary>
     public void Enqueue(THost pg)
@@ -41,6 +49,7 @@ internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdM
         }
     }
 
+    /// <summary>Delivers one input to the first queued PG that needs one.</summary>
     /// <returns>The PG that was given an input, or null if all PGs are up to date.</returns>
     public THost? AdvanceNextPg(PgTime now, EffectList effects)
     {
@@ -58,10 +67,17 @@ internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdM
         return null;
     }
 
+    /// <summary>Delivers the next input that a PG needs to catch up.</summary>
     /// <returns>False if the PG is up to date.</returns>
     public bool TryAdvancePg(THost pg, PgTime now, EffectList effects)
     {
-        if (Map is null || GetNextInput(pg, Map) is not { } input)
+        if (Map is null)
+        {
+            return false;
+        }
+
+        PgInput? input = TakeNextInput(pg, Map);
+        if (input is null)
         {
             return false;
         }
@@ -70,7 +86,10 @@ internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdM
         return true;
     }
 
-    private PgInput? GetNextInput(THost pg, OsdMap map)
+    /// <summary>
+    /// Returns the next input that the PG needs and records it as delivered, or returns null if it needs none.
+    /// </summary>
+    private PgInput? TakeNextInput(THost pg, OsdMap map)
     {
         if (pg.DeliveredEpoch < map.Epoch)
         {

@@ -28,13 +28,19 @@ public sealed class OsdMapWindow(int max)
         }
     }
 
+    /// <summary>Adds the next map, and evicts a few of the oldest if there are too many.</summary>
     /// <param name="areDelivered">
     /// Whether all earlier maps have been delivered to every PG of the OSD. If not, a PG may still need the oldest one.
     /// </param>
     public void Add(OsdMap map, bool areDelivered)
     {
         Append(map);
-        for (int i = 0; areDelivered && i < MaxTrimmedPerAdd && _maps.Count > max; i++)
+        if (!areDelivered)
+        {
+            return;
+        }
+
+        for (int i = 0; i < MaxTrimmedPerAdd && _maps.Count > max; i++)
         {
             _maps.Remove(_oldest);
             _oldest = _oldest.Next;
@@ -64,7 +70,11 @@ public sealed class OsdMapWindow(int max)
     private void Append(OsdMap map)
     {
         Invariant.Require(Newest is null || map.Epoch == Newest.Epoch.Next, "map epochs must be consecutive");
-        _oldest = Newest is null ? map.Epoch : _oldest;
+        if (Newest is null)
+        {
+            _oldest = map.Epoch;
+        }
+
         _maps[map.Epoch] = map;
         Newest = map;
     }

@@ -50,16 +50,25 @@ internal sealed class PendingItemQueue
         return true;
     }
 
+    /// <returns>The removed items, in the order in which they were added.</returns>
     public IReadOnlyList<IPendingItem> RemoveMatching(Predicate<IPendingItem> match)
     {
-        IPendingItem[] taken = [.. _waiting.Where(a => match(a))];
-        if (taken.Length > 0)
+        IPendingItem[] removed = [.. _waiting.Where(item => match(item))];
+        if (removed.Length == 0)
         {
-            _waiting.RemoveAll(match);
-            _retransmittedCount -= taken.Count(static a => a.IsRetransmitted);
-            _retransmittedBytes -= taken.Where(static a => a.IsRetransmitted).Sum(static a => (long)a.Bytes);
+            return removed;
         }
 
-        return taken;
+        _waiting.RemoveAll(match);
+        foreach (IPendingItem item in removed)
+        {
+            if (item.IsRetransmitted)
+            {
+                _retransmittedCount--;
+                _retransmittedBytes -= item.Bytes;
+            }
+        }
+
+        return removed;
     }
 }

@@ -31,24 +31,38 @@ internal sealed class PgFactory(PgEnvironment environment, Func<Epoch, OsdMap?> 
     /// <returns>Null if the message does not create a PG.</returns>
     public PgConstructor? FromMessage(PgMessage message, OsdMap newest)
     {
-        PgId pg = message.Pg;
-        if (
-            !message.CreatesPg
-            || newest.Pools.GetValueOrDefault(pg.Pool) is not { } pool
-            || pg.Seed >= pool.PgNum
-            || findMap(message.Epoch) is not { } map
-            || map.Pools.GetValueOrDefault(pg.Pool) is not { } poolAtEpoch
-            || pg.Seed >= poolAtEpoch.PgNum
-        )
+        if (!message.CreatesPg)
         {
             return null;
         }
 
-        // The message is from a past interval: a PG created at that epoch would split into children that already exist
-        // here.
-        return PgSplit.IsAffected(pg, poolAtEpoch.PgNum, pool.PgNum)
-            ? null
-            : (now, effects) => PlacementGroup.CreateForMessage(message, map, environment, now, effects);
+        PgId pg = message.Pg;
+        Pool? poolNow = FindPoolWithPg(newest, pg);
+        if (poolNow is null)
+        {
+            return null;
+        }
+
+        OsdMap? map = findMap(message.Epoch);
+        if (map is null)
+        {
+            return null;
+        }
+
+        Pool? poolAtEpoch = FindPoolWithPg(map, pg);
+        if (poolAtEpoch is null)
+        {
+            return null;
+        }
+
+        // If the PG has split since, the message is from a past interval. A PG created at that epoch would split into
+        // children that already exist here.
+        if (PgSplit.IsAffected(pg, poolAtEpoch.PgNum, poolNow.PgNum))
+        {
+            return null;
+        }
+
+        return (now, effects) => PlacementGroup.CreateForMessage(message, map, environment, now, effects);
     }
 
     /// <summary>Creates a PG that no OSD has reported. Its past intervals are rebuilt from the maps.</summary>
@@ -59,9 +73,15 @@ internal sealed class PgFactory(PgEnvironment environment, Func<Epoch, OsdMap?> 
     public PgConstructor? FromMaps(PgId pg, IReadOnlyList<OsdMap> fetched, OsdMap newest)
     {
         List<OsdMap> maps = [.. fetched.TakeWhile(m => m.Epoch <= newest.Epoch)];
-        while (maps.Count > 0 && maps[^1].Epoch < newest.Epoch)
+        if (maps.Count == 0)
         {
-            if (findMap(maps[^1].Epoch.Next) is not { } next)
+            return null;
+        }
+
+        while (maps[^1].Epoch < newest.Epoch)
+        {
+            OsdMap? next = findMap(maps[^1].Epoch.Next);
+            if (next is null)
             {
                 return null;
             }
@@ -69,12 +89,14 @@ internal sealed class PgFactory(PgEnvironment environment, Func<Epoch, OsdMap?> 
             maps.Add(next);
         }
 
-        if (maps.Count == 0)
-        {
-            return null;
-        }
-
         (PastIntervals past, PgHistory history) = PastIntervals.Build(pg, maps, environment.Mapper);
         return (now, effects) => PlacementGroup.Create(pg, newest, history, past, environment, now, effects);
+    }
+
+    /// <summary>Returns the PG's pool, or null if the pool or the PG does not exist in this map.</summary>
+    private static Pool? FindPoolWithPg(OsdMap map, PgId pg)
+    {
+        Pool? pool = map.Pools.GetValueOrDefault(pg.Pool);
+        return pool is not null && pg.Seed < pool.PgNum ? pool : null;
     }
 }

@@ -1,3 +1,5 @@
+using System.Collections.Immutable;
+using System.Diagnostics.CodeAnalysis;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
@@ -52,10 +54,24 @@ public sealed class PgRegistry<THost>(
     private readonly AbsentPgTracker _absent = new();
     private LocalPgMapping? _view;
     private OsdMap? _map;
+
+    /// <summary>
+    /// The number of split children adopted from other shards since this shard last reported its progress.
+    /// </summary>
     private int _adoptedCount;
+
+    /// <summary>Whether the newest map has yet to be checked for new pools.</summary>
     private bool _isMapNew;
+
+    /// <summary>
+    /// Whether the set of PGs that have this OSD as their primary but do not exist here may have changed.
+    /// </summary>
     private bool _needsAbsentCheck;
+
+    /// <summary>Whether something has happened that may make waiting items deliverable.</summary>
     private bool _needsRedelivery;
+
+    /// <summary>Whether a <see cref="ScheduleRecheck"/> is outstanding.</summary>
     private bool _isWaitingForShards;
 
     /// <summary>The newest map, to which the shard's PGs are advanced.</summary>
@@ -70,7 +86,11 @@ public sealed class PgRegistry<THost>(
     public bool IsIdle { get; private set; } = true;
 
     /// <param name="pg">Without a shard, it refers to the primary of an erasure-coded PG.</param>
-    public THost? Find(PgId pg) => _pgs.GetValueOrDefault(_view?.FindPrimaryShard(pg) ?? pg);
+    public THost? Find(PgId pg)
+    {
+        PgId localId = _view?.FindPrimaryShard(pg) ?? pg;
+        return _pgs.GetValueOrDefault(localId);
+    }
 
     /// <summary>
     /// Loads a stored PG when the OSD starts, at the map that <see cref="StoredPgIndex.GetLoadEpochs"/> chose.
@@ -88,8 +108,13 @@ public sealed class PgRegistry<THost>(
     public void AdvanceMap(LocalPgMapping view)
     {
         Invariant.Require(_map is null || view.Map.Epoch > _map.Epoch, "map epochs must increase");
-        (_view, _map, _advancer.Map) = (view, view.Map, view.Map);
-        _isMapNew = _needsAbsentCheck = _needsRedelivery = true;
+        _view = view;
+        _map = view.Map;
+        _advancer.Map = view.Map;
+
+        _isMapNew = true;
+        _needsAbsentCheck = true;
+        _needsRedelivery = true;
         ScheduleAdvanceForAll();
     }
 
@@ -132,7 +157,9 @@ public sealed class PgRegistry<THost>(
     {
         removed.IsRemoved = true;
         _pgs.Remove(removed.Group.Id);
-        _needsAbsentCheck = true; // This OSD may have become its primary, and then needs to recreate it.
+
+        // This OSD may have become the primary of the removed PG, and then needs to recreate it.
+        _needsAbsentCheck = true;
         IsIdle = false;
     }
 
@@ -170,9 +197,17 @@ public sealed class PgRegistry<THost>(
     public RoutingResult Route(OsdId from, PgMessage message, IPendingItem item, out THost? found)
     {
         found = null;
-        return _map is null || message.Epoch > _map.Epoch ? DeferUntilMap(message.Epoch, item)
-            : _pgs.TryGetValue(message.Pg, out found) ? RoutingResult.Deliverable
-            : RouteToAbsentPg(from, message, item);
+        if (_map is null || message.Epoch > _map.Epoch)
+        {
+            return DeferUntilMap(message.Epoch, item);
+        }
+
+        if (_pgs.TryGetValue(message.Pg, out found))
+        {
+            return RoutingResult.Deliverable;
+        }
+
+        return RouteToAbsentPg(from, message, item);
     }
 
     /// <summary>Routes a client's operation.</summary>
@@ -185,7 +220,8 @@ public sealed class PgRegistry<THost>(
         out OsdOpReply? refusal
     )
     {
-        (found, refusal) = (null, null);
+        found = null;
+        refusal = null;
         if (_map is null || op.RequiredEpoch > _map.Epoch)
         {
             // The client has a newer map, which may change its permissions or contain a new snapshot.
@@ -193,10 +229,25 @@ public sealed class PgRegistry<THost>(
         }
 
         refusal = ClientAuthorizer.Authorize(_map, client, op);
-        return refusal is not null ? RoutingResult.Undeliverable
-            : (found = Find(op.Pg)) is not null ? RoutingResult.Deliverable
-            : environment.Mapper(_map, op.Pg).ActingPrimary == environment.Whoami ? Defer(item) // The local PG is still being created.
-            : RoutingResult.Undeliverable;
+        if (refusal is not null)
+        {
+            return RoutingResult.Undeliverable;
+        }
+
+        found = Find(op.Pg);
+        if (found is not null)
+        {
+            return RoutingResult.Deliverable;
+        }
+
+        bool isPrimary = environment.Mapper(_map, op.Pg).ActingPrimary == environment.Whoami;
+        if (isPrimary)
+        {
+            // The local PG is still being created.
+            return Defer(item);
+        }
+
+        return RoutingResult.Undeliverable;
     }
 
     /// <summary>
@@ -209,11 +260,13 @@ public sealed class PgRegistry<THost>(
         {
             if (!_pgs.ContainsKey(next.Pg))
             {
-                return Add(next.Create(now, effects));
+                PlacementGroup created = next.Create(now, effects);
+                return Add(created);
             }
         }
 
-        if (_advancer.AdvanceNextPg(now, effects) is { } advanced)
+        THost? advanced = _advancer.AdvanceNextPg(now, effects);
+        if (advanced is not null)
         {
             return advanced;
         }
@@ -223,7 +276,7 @@ public sealed class PgRegistry<THost>(
             ProcessDeferredWork();
         }
 
-        IsIdle = _toCreate.Count + _effects.Count == 0 && !_needsAbsentCheck;
+        IsIdle = _toCreate.Count == 0 && _effects.Count == 0 && !_needsAbsentCheck;
         return null;
     }
 
@@ -237,8 +290,7 @@ public sealed class PgRegistry<THost>(
     /// <summary>
     /// Dequeues the registry's next effect. Call it when <see cref="ProcessNextPg"/> has no work for any PG.
     /// </summary>
-    public bool TryDequeueEffect([System.Diagnostics.CodeAnalysis.NotNullWhen(true)] out HostingEffect? effect) =>
-        _effects.TryDequeue(out effect);
+    public bool TryDequeueEffect([NotNullWhen(true)] out HostingEffect? effect) => _effects.TryDequeue(out effect);
 
     /// <summary>Runs once all local PGs are up to date, because only then is it clear which PGs are absent.</summary>
     private void ProcessDeferredWork()
@@ -255,15 +307,24 @@ public sealed class PgRegistry<THost>(
 
         shards.RecordProgress(shard, _map!.Epoch, _adoptedCount);
         _adoptedCount = 0;
+
         UpdateAbsentPgs();
         CreateAbsentPgs();
-        if (_needsRedelivery)
+        RedeliverWaitingItems();
+    }
+
+    private void RedeliverWaitingItems()
+    {
+        if (!_needsRedelivery)
         {
-            _needsRedelivery = false;
-            foreach (IPendingItem item in _pending.RemoveMatching(static _ => true))
-            {
-                Emit(new RedeliverItem(item));
-            }
+            return;
+        }
+
+        _needsRedelivery = false;
+        IReadOnlyList<IPendingItem> items = _pending.RemoveMatching(static _ => true);
+        foreach (IPendingItem item in items)
+        {
+            Emit(new RedeliverItem(item));
         }
     }
 
@@ -274,20 +335,28 @@ public sealed class PgRegistry<THost>(
     /// </summary>
     private void CreateNewPoolPgs()
     {
+        if (!_advancer.CanAct)
+        {
+            return;
+        }
+
         foreach ((PgId pg, PgMapping mapping) in _view!.LocalPgs)
         {
-            if (
-                _map!.Pools[pg.Pool].CreatedIn == _map.Epoch
-                && _advancer.CanAct
-                && IsAbsent(pg)
-                && PeerId.FromSet(mapping.Acting, pg.Shard.IsValid).Contains(new PeerId(environment.Whoami, pg.Shard))
-            )
+            bool isPoolNew = _map!.Pools[pg.Pool].CreatedIn == _map.Epoch;
+            if (isPoolNew && IsAbsent(pg) && IsInActingSet(pg, mapping))
             {
                 EnqueueCreate(pg, _factory.FromNewPool(pg, _map));
             }
         }
     }
 
+    private bool IsInActingSet(PgId pg, PgMapping mapping)
+    {
+        ImmutableArray<PeerId> acting = PeerId.FromSet(mapping.Acting, isSharded: pg.Shard.IsValid);
+        return acting.Contains(new PeerId(environment.Whoami, pg.Shard));
+    }
+
+    /// <summary>Fetches the map history of each PG that has become absent although this OSD is its primary.</summary>
     private void UpdateAbsentPgs()
     {
         if (!_needsAbsentCheck)
@@ -296,80 +365,92 @@ public sealed class PgRegistry<THost>(
         }
 
         _needsAbsentCheck = false;
-        PgId[] absent = _advancer.CanAct
-            ?
-            [
-                .. _view!
-                    .LocalPgs.Where(m => LocalPgMapping.IsPrimary(m, environment.Whoami) && IsAbsent(m.Pg))
-                    .Select(static m => m.Pg),
-            ]
-            : [];
-        foreach (FetchMapHistory fetch in _absent.Update(_map!, absent))
+        IReadOnlyList<FetchMapHistory> fetches = _absent.Update(_map!, ListAbsentPrimaries());
+        foreach (FetchMapHistory fetch in fetches)
         {
             Emit(fetch);
         }
     }
 
+    private PgId[] ListAbsentPrimaries()
+    {
+        if (!_advancer.CanAct)
+        {
+            return [];
+        }
+
+        var primaries = _view!.LocalPgs.Where(local => LocalPgMapping.IsPrimary(local, environment.Whoami));
+        return [.. primaries.Select(static local => local.Pg).Where(IsAbsent)];
+    }
+
+    /// <summary>Creates the absent PGs whose map history has arrived.</summary>
     private void CreateAbsentPgs()
     {
-        foreach ((PgId pg, IReadOnlyList<OsdMap> maps) in _absent.WithHistory.ToList())
+        foreach ((PgId pg, IReadOnlyList<OsdMap> maps) in _absent.ListWithHistory())
         {
             if (!AreAllShardsCurrent())
             {
-                return; // Another shard may be creating this PG by a split.
+                // Another shard may be creating this PG by a split.
+                ScheduleRecheckOnce();
+                return;
             }
 
             _absent.Remove(pg);
-            if (_factory.FromMaps(pg, maps, _map!) is { } constructor)
+            PgConstructor? constructor = _factory.FromMaps(pg, maps, _map!);
+            if (constructor is not null)
             {
                 EnqueueCreate(pg, constructor);
             }
             else
             {
-                _needsAbsentCheck = true; // The maps will be fetched again.
+                // The fetched maps do not reach the cached ones. The next check finds the PG absent and fetches them
+                // again.
+                _needsAbsentCheck = true;
             }
         }
     }
 
+    /// <summary>
+    /// Handles a message for a PG that does not exist here, by creating the PG or by replying on its behalf.
+    /// </summary>
     private RoutingResult RouteToAbsentPg(OsdId from, PgMessage message, IPendingItem item)
     {
         if (!AreAllShardsCurrent())
         {
             // Another shard may be creating this PG by a split. Replying that it does not exist would be wrong, and
             // could lose data.
+            ScheduleRecheckOnce();
             return Defer(item);
         }
 
-        if (_factory.FromMessage(message, _map!) is { } constructor)
+        PgConstructor? constructor = _factory.FromMessage(message, _map!);
+        if (constructor is not null)
         {
             EnqueueCreate(message.Pg, constructor);
             return Defer(item);
         }
 
-        if (PlacementGroup.CreateReplyForAbsentPg(message, _map!) is { } answer)
+        PgMessage? reply = PlacementGroup.CreateReplyForAbsentPg(message, _map!);
+        if (reply is not null)
         {
-            Emit(new ReplyForAbsentPg(from, answer));
+            Emit(new ReplyForAbsentPg(from, reply));
         }
 
         return RoutingResult.Undeliverable;
     }
 
+    /// <summary>Whether the PG belongs to this shard but does not exist here.</summary>
     private bool IsAbsent(PgId pg) => shards.GetShard(pg) == shard && !_pgs.ContainsKey(pg);
 
-    private bool AreAllShardsCurrent()
-    {
-        if (shards.HaveAllShardsReached(_map!.Epoch))
-        {
-            return true;
-        }
+    private bool AreAllShardsCurrent() => shards.HaveAllShardsReached(_map!.Epoch);
 
+    private void ScheduleRecheckOnce()
+    {
         if (!_isWaitingForShards)
         {
             _isWaitingForShards = true;
             Emit(new ScheduleRecheck());
         }
-
-        return false;
     }
 
     private RoutingResult DeferUntilMap(Epoch epoch, IPendingItem item)
@@ -378,8 +459,12 @@ public sealed class PgRegistry<THost>(
         return Defer(item);
     }
 
-    private RoutingResult Defer(IPendingItem item) =>
-        _pending.TryAdd(item) ? RoutingResult.Queued : RoutingResult.Undeliverable;
+    /// <summary>Queues an item for redelivery, or drops it if the queue is full.</summary>
+    private RoutingResult Defer(IPendingItem item)
+    {
+        bool isQueued = _pending.TryAdd(item);
+        return isQueued ? RoutingResult.Queued : RoutingResult.Undeliverable;
+    }
 
     private void Emit(HostingEffect effect)
     {

@@ -11,12 +11,19 @@ namespace Cairn.Pg.Hosting;
 /// </remarks>
 public sealed class PgShardTracker(int count)
 {
+    /// <summary>The number of shards by which the assignment is shifted from one pool to the next.</summary>
+    private const uint PoolStride = 7;
+
     private readonly Progress[] _shards = [.. Enumerable.Range(0, count).Select(static _ => new Progress())];
 
     public int Count => _shards.Length;
 
     /// <summary>Returns the shard that hosts the PG. Adjacent seeds of a pool map to different shards.</summary>
-    public int GetShard(PgId pg) => (int)((uint)unchecked((int)(pg.Seed + ((uint)pg.Pool * 7))) % (uint)_shards.Length);
+    public int GetShard(PgId pg)
+    {
+        uint position = unchecked(pg.Seed + ((uint)pg.Pool * PoolStride));
+        return (int)(position % (uint)_shards.Length);
+    }
 
     /// <summary>
     /// Whether every shard has delivered this epoch to all its PGs, including split children, and no child is in
@@ -34,13 +41,13 @@ public sealed class PgShardTracker(int count)
 
         // Read Adopted before Transferred. If the totals are equal, there was a moment between the reads when no child
         // was in transit.
-        int adopted = 0,
-            transferred = 0;
+        int adopted = 0;
         foreach (Progress shard in _shards)
         {
             adopted += shard.Adopted;
         }
 
+        int transferred = 0;
         foreach (Progress shard in _shards)
         {
             transferred += shard.Transferred;

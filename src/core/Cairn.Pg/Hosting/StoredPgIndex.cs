@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Split;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Hosting;
@@ -23,9 +24,10 @@ public sealed class StoredPgIndex
         var stored = new StoredPgIndex();
         foreach (PgId pg in catalog.ListCollections())
         {
-            if (PlacementGroup.GetStoredEpoch(catalog, pg) is { } epoch)
+            Epoch? epoch = PlacementGroup.GetStoredEpoch(catalog, pg);
+            if (epoch is not null)
             {
-                stored._epochs.Add(pg, epoch);
+                stored._epochs.Add(pg, epoch.Value);
             }
         }
 
@@ -41,21 +43,36 @@ public sealed class StoredPgIndex
     /// </param>
     public static PgId? FindOverlap(IObjectCatalog catalog, PgId pg, SetMeta meta)
     {
-        static bool Covers(PgId parent, ReadOnlySpan<byte> info, PgId child)
+        if (meta.Key != MetaKeys.Info)
         {
-            uint pgNum = Math.Max(PgStorage.ReadPgNum(info), parent.Seed + 1);
-            return parent with { Seed = child.Seed } == child
-                && ObjectHash.StableMod(child.Seed, pgNum, ObjectHash.GetPgNumMask(pgNum)) == parent.Seed;
+            return null;
         }
 
-        return meta.Key != MetaKeys.Info
-            ? null
-            : Load(catalog)
-                ._epochs.Keys.Cast<PgId?>()
-                .FirstOrDefault(other =>
-                    Covers(pg, meta.Value.Span, other!.Value)
-                    || Covers(other.Value, catalog.GetMeta(other.Value, MetaKeys.Info), pg)
-                );
+        foreach (PgId other in Load(catalog)._epochs.Keys)
+        {
+            if (Covers(pg, meta.Value.Span, other))
+            {
+                return other;
+            }
+
+            byte[]? otherInfo = catalog.GetMeta(other, MetaKeys.Info);
+            if (Covers(other, otherInfo, pg))
+            {
+                return other;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Whether one PG's hash range, at the pg_num with which it was stored, includes that of another.
+    /// </summary>
+    /// <param name="parentInfo">The parent's encoded info, which contains that pg_num.</param>
+    private static bool Covers(PgId parent, ReadOnlySpan<byte> parentInfo, PgId child)
+    {
+        uint pgNum = Math.Max(PgStorage.ReadPgNum(parentInfo), parent.Seed + 1);
+        return PgSplit.GetAncestor(child, pgNum) == parent;
     }
 
     /// <summary>Returns the oldest epoch that the OSD has to fetch.</summary>

@@ -9,9 +9,9 @@ namespace Cairn.Pg.Info;
 /// <remarks>Source: Ceph, <c>last_backfill</c>.</remarks>
 public readonly record struct BackfillCursor : IComparable<BackfillCursor>
 {
-    private readonly byte _kind; // 0: start, 1: up to Last, 2: complete
+    private readonly CursorKind _kind;
 
-    private BackfillCursor(byte kind, ObjectId? last)
+    private BackfillCursor(CursorKind kind, ObjectId? last)
     {
         _kind = kind;
         Last = last;
@@ -19,29 +19,43 @@ public readonly record struct BackfillCursor : IComparable<BackfillCursor>
 
     public static BackfillCursor Start => default;
 
-    public static BackfillCursor Complete => new(2, null);
+    public static BackfillCursor Complete => new(CursorKind.Complete, null);
 
-    public static BackfillCursor FromObject(ObjectId last) => new(1, last);
+    public static BackfillCursor FromObject(ObjectId last) => new(CursorKind.UpToLast, last);
 
     /// <summary>The last object covered; null if the cursor is at the start or complete.</summary>
     public ObjectId? Last { get; }
 
-    public bool IsComplete => _kind == 2;
+    public bool IsComplete => _kind == CursorKind.Complete;
 
-    public bool IsAtStart => _kind == 0;
+    public bool IsAtStart => _kind == CursorKind.Start;
 
-    public bool Covers(ObjectId id) => _kind == 2 || (_kind == 1 && id.CompareTo(Last) <= 0);
+    /// <summary>Whether backfill has reached this object.</summary>
+    public bool Covers(ObjectId id) => IsComplete || (_kind == CursorKind.UpToLast && id.CompareTo(Last) <= 0);
 
-    public int CompareTo(BackfillCursor other) =>
-        _kind != other._kind ? _kind.CompareTo(other._kind)
-        : _kind == 1 ? Last!.CompareTo(other.Last)
-        : 0;
+    public int CompareTo(BackfillCursor other)
+    {
+        if (_kind != other._kind)
+        {
+            return (int)_kind - (int)other._kind;
+        }
+
+        return _kind == CursorKind.UpToLast ? Last!.CompareTo(other.Last) : 0;
+    }
 
     public override string ToString() =>
         _kind switch
         {
-            0 => "MIN",
-            2 => "MAX",
+            CursorKind.Start => "MIN",
+            CursorKind.Complete => "MAX",
             _ => Last!.ToString(),
         };
+
+    /// <summary>The kinds of cursors, in the order in which they sort.</summary>
+    private enum CursorKind : byte
+    {
+        Start = 0,
+        UpToLast = 1,
+        Complete = 2,
+    }
 }

@@ -42,8 +42,15 @@ public sealed record PgHistory
     /// of unfound objects that were marked lost are unknown (this may happen in the same epoch in which the PG was last
     /// clean).
     /// </summary>
-    public bool MustRecount =>
-        LastEpochSplit > LastEpochClean || (LastEpochMiscounted > Epoch.None && LastEpochMiscounted >= LastEpochClean);
+    public bool MustRecount
+    {
+        get
+        {
+            bool wasSplit = LastEpochSplit > LastEpochClean;
+            bool wasMiscounted = LastEpochMiscounted > Epoch.None && LastEpochMiscounted >= LastEpochClean;
+            return wasSplit || wasMiscounted;
+        }
+    }
 
     /// <summary>The start of the current interval. It is derived from the maps, and not merged.</summary>
     public Epoch SameIntervalSince { get; init; }
@@ -56,6 +63,7 @@ public sealed record PgHistory
 
     public long LastDeepScrubUnixMs { get; init; }
 
+    /// <summary>Whether a time is further in the future than the tolerated clock skew explains.</summary>
     public static bool IsInFuture(long unixMs, long nowUnixMs) => unixMs > nowUnixMs + MaxSkewMs;
 
     public PgHistory MergeWith(PgHistory other, long nowUnixMs) =>
@@ -72,8 +80,11 @@ public sealed record PgHistory
             LastDeepScrubUnixMs = MergeScrubStamps(LastDeepScrubUnixMs, other.LastDeepScrubUnixMs, nowUnixMs),
         };
 
-    // If either time is in the future, the later one cannot be determined. The result is then "long ago", which
-    // triggers a scrub. One is needed, because the last scrub's findings are discarded along with its stamp.
+    /// <summary>
+    /// Returns the later of two scrub stamps. If either is in the future, the later one cannot be determined, and the
+    /// result is in the distant past. That triggers a scrub, which is needed because the last scrub's findings are
+    /// discarded along with its stamp.
+    /// </summary>
     private static long MergeScrubStamps(long own, long other, long nowUnixMs) =>
         IsInFuture(own, nowUnixMs) || IsInFuture(other, nowUnixMs) ? DistantPastMs : Math.Max(own, other);
 

@@ -20,7 +20,10 @@ public sealed record Interval(
             int count = 0;
             foreach (PeerId osd in Acting)
             {
-                count += osd.IsValid ? 1 : 0;
+                if (osd.IsValid)
+                {
+                    count++;
+                }
             }
 
             return count;
@@ -28,12 +31,10 @@ public sealed record Interval(
     }
 
     /// <summary>
-    /// How many more shards than one the acting set loses if the OSD with the most of them fails. It is normally 0.
+    /// The number of extra shards on the acting OSD that has the most. If that OSD fails, the acting set loses this
+    /// many shards in addition to the usual one. It is normally 0.
     /// </summary>
-    public int ColocatedShards { get; } =
-        Primary.Shard.IsValid
-            ? Acting.Where(static p => p.IsValid).CountBy(static p => p.Osd).Max(static c => c.Value) - 1
-            : 0;
+    public int ColocatedShards { get; } = Primary.Shard.IsValid ? CountColocatedShards(Acting) : 0;
 
     public ImmutableArray<OsdId> UpOsds => [.. Up.Select(static p => p.Osd)];
 
@@ -57,18 +58,36 @@ public sealed record Interval(
     public bool IsMember(PeerId osd) => Acting.Contains(osd) || Up.Contains(osd);
 
     public override string ToString() =>
-        $"{Since} up [{string.Join(',', Up.Select(o => o.Osd.Value))}] acting [{string.Join(',', Acting.Select(o => o.Osd.Value))}] "
-        + $"primary {Primary}";
+        $"{Since} up [{FormatOsds(Up)}] acting [{FormatOsds(Acting)}] primary {Primary}";
 
-    /// <summary>This allocates nothing, because it runs for every PG in every epoch.</summary>
+    private static string FormatOsds(ImmutableArray<PeerId> peers) =>
+        string.Join(',', peers.Select(static p => p.Osd.Value));
+
+    private static int CountColocatedShards(ImmutableArray<PeerId> acting)
+    {
+        var shardsPerOsd = acting.Where(static p => p.IsValid).CountBy(static p => p.Osd);
+        return shardsPerOsd.Max(static count => count.Value) - 1;
+    }
+
+    /// <summary>
+    /// Whether the peers are on these OSDs, in this order. It allocates nothing, because it runs for every PG in every
+    /// epoch.
+    /// </summary>
     private static bool HasOsds(ImmutableArray<PeerId> peers, ImmutableArray<OsdId> osds)
     {
-        bool isSame = peers.Length == osds.Length;
-        for (int i = 0; isSame && i < peers.Length; i++)
+        if (peers.Length != osds.Length)
         {
-            isSame = peers[i].Osd == osds[i];
+            return false;
         }
 
-        return isSame;
+        for (int i = 0; i < peers.Length; i++)
+        {
+            if (peers[i].Osd != osds[i])
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 }

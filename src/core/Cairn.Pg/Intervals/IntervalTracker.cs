@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Pg.Info;
 using Cairn.Pg.Split;
@@ -45,6 +46,7 @@ internal sealed class IntervalTracker
         SamePrimarySince = history.SamePrimarySince;
     }
 
+    /// <summary>Returns the history with the start of the current interval filled in.</summary>
     public PgHistory UpdateHistory(PgHistory history) =>
         history with
         {
@@ -53,61 +55,79 @@ internal sealed class IntervalTracker
             SamePrimarySince = SamePrimarySince,
         };
 
+    /// <summary>Moves to a newer map, which must contain the PG's pool.</summary>
     /// <returns>
-    /// The interval that ended with the epoch before <paramref name="next"/>, or null if the interval continues. The
-    /// pool must be in the map.
+    /// The interval that ended with the epoch before <paramref name="next"/>, or null if the interval continues.
     /// </returns>
     public PastInterval? Advance(OsdMap next, Epoch lastEpochClean)
     {
         Pool pool = next.Pools[_pg.Pool];
         PgMapping mapping = GetMapping(next, pool);
-        OsdMap last = Map;
+        OsdMap lastMap = Map;
         Pool lastPool = Pool;
-        Interval interval = Current;
         Map = next;
         Pool = pool;
-        bool isConsecutive = next.Epoch == last.Epoch.Next; // Otherwise the maps in between did not have the pool.
-        if (
-            isConsecutive
-            && interval.HasSameMembers(mapping)
-            && !HasAnyMemberRestarted(interval, last, next)
-            && pool.Size == lastPool.Size
-            && pool.MinSize == lastPool.MinSize
-            && !PgSplit.IsAffected(_pg, lastPool.PgNum, pool.PgNum)
-        )
+        if (!StartsNewInterval(mapping, lastMap, lastPool))
         {
             return null;
         }
 
+        Interval ended = Current;
         Current = Interval.From(next.Epoch, mapping, _pg.Shard.IsValid);
-        SameUpSince = interval.Up.AsSpan().SequenceEqual(Current.Up.AsSpan()) ? SameUpSince : next.Epoch;
-        SamePrimarySince = interval.Primary == Current.Primary ? SamePrimarySince : next.Epoch;
+        if (!ended.Up.AsSpan().SequenceEqual(Current.Up.AsSpan()))
+        {
+            SameUpSince = next.Epoch;
+        }
+
+        if (ended.Primary != Current.Primary)
+        {
+            SamePrimarySince = next.Epoch;
+        }
+
+        bool maybeWentRw = MaybeWentRw(ended, lastMap, lastPool, lastEpochClean);
         return new PastInterval(
-            interval.Since,
-            last.Epoch,
-            interval.UpOsds,
-            interval.ActingOsds,
-            interval.Primary.Osd,
-            MaybeWentRw(interval, last, lastPool, lastEpochClean)
+            ended.Since,
+            lastMap.Epoch,
+            ended.UpOsds,
+            ended.ActingOsds,
+            ended.Primary.Osd,
+            maybeWentRw
         );
     }
 
-    /// <summary>
-    /// A member that restarted has lost whatever it had not stored, even if no map showed it as down.
-    /// </summary>
-    private static bool HasAnyMemberRestarted(Interval interval, OsdMap last, OsdMap next)
+    /// <summary>Whether <see cref="Map"/>, which has just replaced the last map, ends the current interval.</summary>
+    private bool StartsNewInterval(PgMapping mapping, OsdMap lastMap, Pool lastPool)
     {
-        foreach ((OsdId osd, _) in interval.Acting)
+        // The epochs are consecutive unless the maps in between did not contain the pool.
+        if (Map.Epoch != lastMap.Epoch.Next)
         {
-            if (last.GetOsd(osd)?.UpFrom != next.GetOsd(osd)?.UpFrom)
-            {
-                return true;
-            }
+            return true;
         }
 
-        foreach ((OsdId osd, _) in interval.Up)
+        if (!Current.HasSameMembers(mapping))
         {
-            if (last.GetOsd(osd)?.UpFrom != next.GetOsd(osd)?.UpFrom)
+            return true;
+        }
+
+        // A member that restarted has lost whatever it had not stored, even if no map showed it as down.
+        if (HasAnyRestarted(Current.Acting, lastMap, Map) || HasAnyRestarted(Current.Up, lastMap, Map))
+        {
+            return true;
+        }
+
+        if (Pool.Size != lastPool.Size || Pool.MinSize != lastPool.MinSize)
+        {
+            return true;
+        }
+
+        return PgSplit.IsAffected(_pg, lastPool.PgNum, Pool.PgNum);
+    }
+
+    private static bool HasAnyRestarted(ImmutableArray<PeerId> members, OsdMap last, OsdMap next)
+    {
+        foreach (PeerId member in members)
+        {
+            if (last.GetOsd(member.Osd)?.UpFrom != next.GetOsd(member.Osd)?.UpFrom)
             {
                 return true;
             }
@@ -116,19 +136,22 @@ internal sealed class IntervalTracker
         return false;
     }
 
+    /// <summary>Whether an interval that ended with the map <paramref name="last"/> may have accepted writes.</summary>
     /// <remarks>
     /// An interval cannot have gone active unless its primary's up_thru was raised during it. Peering can skip such an
     /// interval.
     /// </remarks>
     private static bool MaybeWentRw(Interval interval, OsdMap last, Pool pool, Epoch lastEpochClean)
     {
-        if (last.GetOsd(interval.Primary.Osd) is not { } primary || interval.ActingCount < pool.MinSize)
+        OsdState? primary = last.GetOsd(interval.Primary.Osd);
+        if (primary is null || interval.ActingCount < pool.MinSize)
         {
             return false;
         }
 
-        return (primary.UpThru >= interval.Since && primary.UpFrom <= interval.Since)
-            || (lastEpochClean >= interval.Since && lastEpochClean <= last.Epoch);
+        bool wasUpThruRaised = primary.UpThru >= interval.Since && primary.UpFrom <= interval.Since;
+        bool wasClean = lastEpochClean >= interval.Since && lastEpochClean <= last.Epoch;
+        return wasUpThruRaised || wasClean;
     }
 
     private PgMapping GetMapping(OsdMap map, Pool pool) =>

@@ -10,6 +10,7 @@ namespace Cairn.Pg.Intervals;
 /// </summary>
 internal static class MapGapHandler
 {
+    /// <summary>Records the trimmed epochs as an unknown interval.</summary>
     /// <returns>
     /// The PG as of the epoch before <paramref name="oldest"/>, and a map for that epoch in which the pool has not
     /// split yet, so that a split is processed in the usual way.
@@ -17,24 +18,24 @@ internal static class MapGapHandler
     public static (StoredPg Stored, OsdMap Map) SkipGap(StoredPg stored, OsdMap oldest)
     {
         Epoch last = new(oldest.Epoch.Value - 1);
-        PgHistory history = stored.Info.History;
-        PastIntervals past = stored.Past.Add(PastInterval.CreateUnknown(history.SameIntervalSince, last));
-        history = history with { SameIntervalSince = last, SameUpSince = last, SamePrimarySince = last };
+        PastInterval gap = PastInterval.CreateUnknown(stored.Info.History.SameIntervalSince, last);
+        PgHistory history = stored.Info.History with
+        {
+            SameIntervalSince = last,
+            SameUpSince = last,
+            SamePrimarySince = last,
+        };
+        StoredPg advanced = stored with
+        {
+            Info = stored.Info with { History = history },
+            Epoch = last,
+            Past = stored.Past.Add(gap),
+        };
+
         Pool pool = oldest.Pools.GetValueOrDefault(stored.Info.Pg.Pool) ?? CreatePlaceholderPool(stored);
-        pool = pool with { PgNum = stored.PgNum };
-        return (
-            stored with
-            {
-                Info = stored.Info with { History = history },
-                Epoch = last,
-                Past = past,
-            },
-            oldest with
-            {
-                Epoch = last,
-                Pools = oldest.Pools.SetItem(pool.Id, pool),
-            }
-        );
+        Pool unsplitPool = pool with { PgNum = stored.PgNum };
+        OsdMap map = oldest with { Epoch = last, Pools = oldest.Pools.SetItem(pool.Id, unsplitPool) };
+        return (advanced, map);
     }
 
     /// <summary>

@@ -35,9 +35,13 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
         }
 
         bool hasGap = HasGap;
-        return hasGap != other.HasGap ? (hasGap ? other : this)
-            : IsEmpty || other.First < First ? other
-            : this;
+        if (hasGap != other.HasGap)
+        {
+            return hasGap ? other : this;
+        }
+
+        bool otherReachesFurther = IsEmpty || other.First < First;
+        return otherReachesFurther ? other : this;
     }
 
     /// <summary>Rebuilds the past intervals of a PG that does not exist on this OSD from the maps.</summary>
@@ -63,12 +67,17 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
             {
                 tracker = new IntervalTracker(pg, map, mapper);
                 history = history with { EpochCreated = pool.CreatedIn };
-                past =
-                    pool.CreatedIn < map.Epoch
-                        ? past.Add(PastInterval.CreateUnknown(pool.CreatedIn, new Epoch(map.Epoch.Value - 1)))
-                        : past;
+                if (pool.CreatedIn < map.Epoch)
+                {
+                    var lastTrimmed = new Epoch(map.Epoch.Value - 1);
+                    past = past.Add(PastInterval.CreateUnknown(pool.CreatedIn, lastTrimmed));
+                }
+
+                continue;
             }
-            else if (tracker.Advance(map, Epoch.None) is { } ended)
+
+            PastInterval? ended = tracker.Advance(map, lastEpochClean: Epoch.None);
+            if (ended is not null)
             {
                 past = past.Add(ended);
             }

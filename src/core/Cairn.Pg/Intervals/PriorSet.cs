@@ -40,112 +40,149 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
         Pool? sharded = null
     )
     {
-        var probe = ImmutableSortedSet.CreateBuilder<PeerId>();
-        var blockedBy = ImmutableSortedSet.CreateBuilder<PeerId>();
-        probe.UnionWith(interval.Acting.Concat(interval.Up).Where(static o => o.IsValid));
+        var builder = new Builder(map, withMissing, sharded);
+        builder.AddCurrentMembers(interval);
         for (int i = past.Intervals.Length - 1; i >= 0; i--)
         {
             PastInterval old = past.Intervals[i];
             if (old.Last < lastEpochStarted)
             {
-                break; // The replicas activated since then have all writes of that interval.
+                // The replicas of the last activation have all writes of this interval and of the earlier ones.
+                break;
             }
 
             if (old.IsUnknown)
             {
-                AddAllOsds(map, old, sharded, probe, blockedBy);
+                builder.AddAllOsds(old);
             }
             else if (old.MaybeWentRw)
             {
-                AddIntervalMembers(map, old, withMissing, sharded, probe, blockedBy);
+                builder.AddPastMembers(old);
             }
         }
 
-        return new PriorSet(probe.ToImmutable(), blockedBy.ToImmutable());
+        return builder.ToPriorSet();
     }
 
-    /// <summary>
-    /// Adds every OSD that existed during an unknown interval, because any of them may have accepted the last write.
-    /// </summary>
-    private static void AddAllOsds(
-        OsdMap map,
-        PastInterval unknown,
-        Pool? sharded,
-        ImmutableSortedSet<PeerId>.Builder probe,
-        ImmutableSortedSet<PeerId>.Builder blockedBy
-    )
+    /// <summary>Collects the OSDs of a prior set, one interval at a time.</summary>
+    private sealed class Builder(OsdMap map, IReadOnlySet<PeerId>? withMissing, Pool? sharded)
     {
-        for (int i = 0; i < map.Osds.Length; i++)
+        private readonly ImmutableSortedSet<PeerId>.Builder _probe = ImmutableSortedSet.CreateBuilder<PeerId>();
+        private readonly ImmutableSortedSet<PeerId>.Builder _blockedBy = ImmutableSortedSet.CreateBuilder<PeerId>();
+
+        public PriorSet ToPriorSet() => new(_probe.ToImmutable(), _blockedBy.ToImmutable());
+
+        public void AddCurrentMembers(Interval interval) =>
+            _probe.UnionWith(interval.Acting.Concat(interval.Up).Where(static o => o.IsValid));
+
+        /// <summary>
+        /// Adds every OSD that existed during an unknown interval, because any of them may have accepted the last
+        /// write.
+        /// </summary>
+        public void AddAllOsds(PastInterval unknown)
         {
-            if (map.Osds[i] is not { Destroyed: false } osd || osd.CreatedIn > unknown.Last || osd.UpFrom == Epoch.None)
+            for (int i = 0; i < map.Osds.Length; i++)
             {
-                continue;
-            }
+                OsdState? state = map.Osds[i];
+                if (state is null || !MayHaveServed(state, unknown))
+                {
+                    continue;
+                }
 
-            if (osd.Up)
-            {
-                probe.UnionWith(
-                    PeerId.FromSet([.. Enumerable.Repeat(new OsdId(i), sharded?.Size ?? 1)], sharded is not null)
-                );
-            }
-            else if (osd.LostAt <= osd.UpFrom)
-            {
-                blockedBy.Add(new OsdId(i)); // It has not been marked lost since it was last up.
-            }
-        }
-    }
-
-    private static void AddIntervalMembers(
-        OsdMap map,
-        PastInterval old,
-        IReadOnlySet<PeerId>? withMissing,
-        Pool? sharded,
-        ImmutableSortedSet<PeerId>.Builder probe,
-        ImmutableSortedSet<PeerId>.Builder blockedBy
-    )
-    {
-        bool isEnough = false;
-        int withMissingCount = 0;
-        var down = new List<PeerId>();
-        int heard = 0;
-        foreach (PeerId osd in PeerId.FromSet(old.Acting, sharded is not null))
-        {
-            OsdState? state = map.GetOsd(osd.Osd);
-            if (state is null or { Destroyed: true } || state.CreatedIn > old.First)
-            {
-                // Its disk has since been replaced, so it knows nothing about that interval and is not worth waiting
-                // for.
-                continue;
-            }
-
-            heard += state.Up || state.LostAt > old.First ? 1 : 0;
-            if (state.Up)
-            {
-                probe.Add(osd);
-                bool hasMissing = withMissing?.Contains(osd) == true;
-                withMissingCount += hasMissing ? 1 : 0;
-                isEnough |= !hasMissing;
-            }
-            else if (state.LostAt > old.First)
-            {
-                isEnough = true; // An administrator has marked the OSD lost.
-            }
-            else
-            {
-                down.Add(osd);
+                var osd = new OsdId(i);
+                bool wasMarkedLostSinceUp = state.LostAt > state.UpFrom;
+                if (state.Up)
+                {
+                    _probe.UnionWith(ListPossibleCopies(osd));
+                }
+                else if (!wasMarkedLostSinceUp)
+                {
+                    _blockedBy.Add(osd);
+                }
             }
         }
 
-        // Among this many members, at least one has each written object, even though each of them may be missing
-        // others.
-        isEnough |=
-            withMissingCount > 0 && withMissingCount > old.Acting.Count(static o => o.IsValid) - MinCompleteCopies;
-
-        // A write that k shards of the interval have can be decoded, and one that any of them lacks was never
-        // acknowledged.
-        if (sharded is null ? !isEnough : heard < sharded.DataShards)
+        /// <summary>
+        /// Adds the members of an interval that may have accepted writes. Those that are up are probed. Those that are
+        /// down block peering, unless the others are enough.
+        /// </summary>
+        public void AddPastMembers(PastInterval old)
         {
-            blockedBy.UnionWith(down);
+            List<PeerId> up = [];
+            List<PeerId> down = [];
+            int markedLostCount = 0;
+            foreach (PeerId member in PeerId.FromSet(old.Acting, isSharded: sharded is not null))
+            {
+                OsdState? state = map.GetOsd(member.Osd);
+                if (state is null || state.Destroyed || state.CreatedIn > old.First)
+                {
+                    // The member's disk has since been replaced, so it knows nothing about that interval and is not
+                    // worth waiting for.
+                    continue;
+                }
+
+                if (state.Up)
+                {
+                    up.Add(member);
+                }
+                else if (state.LostAt > old.First)
+                {
+                    markedLostCount++;
+                }
+                else
+                {
+                    down.Add(member);
+                }
+            }
+
+            _probe.UnionWith(up);
+            if (!AreEnough(old, up, markedLostCount))
+            {
+                _blockedBy.UnionWith(down);
+            }
+        }
+
+        /// <summary>Whether peering can continue without the members of a past interval that are down.</summary>
+        /// <param name="up">The members that are up.</param>
+        /// <param name="markedLostCount">The number of members that an administrator has marked lost.</param>
+        private bool AreEnough(PastInterval old, List<PeerId> up, int markedLostCount)
+        {
+            // A write that k shards of the interval have can be decoded, and one that any of them lacks was never
+            // acknowledged.
+            if (sharded is not null)
+            {
+                return up.Count + markedLostCount >= sharded.DataShards;
+            }
+
+            if (markedLostCount > 0)
+            {
+                return true;
+            }
+
+            if (up.Exists(member => !HasMissingObjects(member)))
+            {
+                return true;
+            }
+
+            // Every member that is up has missing objects. If fewer than MinCompleteCopies members are unavailable,
+            // each written object is nevertheless complete on at least one member that is up.
+            int unavailableCount = old.Acting.Count(static o => o.IsValid) - up.Count;
+            return up.Count > 0 && unavailableCount < MinCompleteCopies;
+        }
+
+        private bool HasMissingObjects(PeerId member) => withMissing is not null && withMissing.Contains(member);
+
+        /// <summary>Lists the copies of the PG that an OSD could have: its replica, or any of the shards.</summary>
+        private ImmutableArray<PeerId> ListPossibleCopies(OsdId osd)
+        {
+            int positions = sharded?.Size ?? 1;
+            return PeerId.FromSet([.. Enumerable.Repeat(osd, positions)], isSharded: sharded is not null);
+        }
+
+        private static bool MayHaveServed(OsdState state, PastInterval unknown)
+        {
+            bool hasEverBeenUp = state.UpFrom != Epoch.None;
+            return !state.Destroyed && state.CreatedIn <= unknown.Last && hasEverBeenUp;
         }
     }
 }

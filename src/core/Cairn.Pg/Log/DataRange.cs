@@ -11,14 +11,28 @@ public readonly record struct DataRange(ulong From, ulong To)
 
     public ulong Length => To - From;
 
-    public static DataRange FromLength(ulong offset, ulong length) =>
-        new(offset, length > Unbounded - offset ? Unbounded : offset + length);
+    /// <summary>Creates a range from an offset and a length. It is unbounded if its end would overflow.</summary>
+    public static DataRange FromLength(ulong offset, ulong length)
+    {
+        bool overflows = length > Unbounded - offset;
+        return new DataRange(offset, overflows ? Unbounded : offset + length);
+    }
 
     /// <summary>Returns the smallest range that contains both ranges.</summary>
-    public DataRange Union(DataRange other) =>
-        Length == 0 ? other
-        : other.Length == 0 ? this
-        : new DataRange(Math.Min(From, other.From), Math.Max(To, other.To));
+    public DataRange Union(DataRange other)
+    {
+        if (Length == 0)
+        {
+            return other;
+        }
+
+        if (other.Length == 0)
+        {
+            return this;
+        }
+
+        return new DataRange(Math.Min(From, other.From), Math.Max(To, other.To));
+    }
 
     public bool Overlaps(DataRange other) => From < other.To && other.From < To;
 }

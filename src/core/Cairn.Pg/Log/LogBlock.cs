@@ -15,11 +15,14 @@ internal sealed class LogBlock : IBufferWriter<byte>
 {
     public const int Slots = 128;
 
+    /// <summary>When the overflow buffer grows, it grows by half of its contents and this many bytes.</summary>
+    private const int MinGrowthBytes = 512;
+
     private byte[]? _overflow;
     private int _overflowCapacity;
     private SlotArray _slots;
 
-    /// <summary>The number of bytes written.</summary>
+    /// <summary>The number of bytes in use in the overflow buffer.</summary>
     public int OverflowLength { get; set; }
 
     public ref LogSlot this[int index] => ref _slots[index];
@@ -31,7 +34,9 @@ internal sealed class LogBlock : IBufferWriter<byte>
     public byte[] DetachOverflowBuffer()
     {
         byte[] buffer = _overflow ?? [];
-        (_overflow, _overflowCapacity, OverflowLength) = (null, 0, 0);
+        _overflow = null;
+        _overflowCapacity = 0;
+        OverflowLength = 0;
         return buffer;
     }
 
@@ -46,23 +51,29 @@ internal sealed class LogBlock : IBufferWriter<byte>
     public Span<byte> GetSpan(int sizeHint = 0)
     {
         int needed = OverflowLength + Math.Max(1, sizeHint);
-        return _overflow is { } buffer && needed <= _overflowCapacity
-            ? MemoryMarshal.CreateSpan(
-                ref Unsafe.Add(ref MemoryMarshal.GetArrayDataReference(buffer), OverflowLength),
-                _overflowCapacity - OverflowLength
-            )
-            : Grow(needed);
+        byte[]? buffer = _overflow;
+        if (buffer is null || needed > _overflowCapacity)
+        {
+            return Grow(needed);
+        }
+
+        // This is equivalent to buffer.AsSpan(OverflowLength), but does not read the length from the array header.
+        ref byte first = ref MemoryMarshal.GetArrayDataReference(buffer);
+        ref byte firstFree = ref Unsafe.Add(ref first, OverflowLength);
+        return MemoryMarshal.CreateSpan(ref firstFree, _overflowCapacity - OverflowLength);
     }
 
     public Memory<byte> GetMemory(int sizeHint = 0)
     {
-        _ = GetSpan(sizeHint);
+        // GetSpan grows the buffer if it is too small.
+        GetSpan(sizeHint);
         return _overflow.AsMemory(OverflowLength);
     }
 
     private Span<byte> Grow(int needed)
     {
-        byte[] larger = new byte[Math.Max(needed, OverflowLength * 3 / 2 + 512)];
+        int preferredCapacity = (OverflowLength * 3 / 2) + MinGrowthBytes;
+        byte[] larger = new byte[Math.Max(needed, preferredCapacity)];
         GetOverflowBytes(0).CopyTo(larger);
         AttachOverflowBuffer(larger);
         return larger.AsSpan(OverflowLength);

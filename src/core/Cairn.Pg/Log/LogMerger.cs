@@ -17,6 +17,9 @@ namespace Cairn.Pg.Log;
 /// </remarks>
 internal static class LogMerger
 {
+    /// <summary>
+    /// Updates a log and its missing set in memory, and returns the changes, which the owner of the log must persist.
+    /// </summary>
     /// <param name="lastBackfill">
     /// The replica's backfill position. Objects beyond it were never stored here, so they cannot be missing.
     /// </param>
@@ -37,49 +40,39 @@ internal static class LogMerger
             authoritative.Tail <= log.Head && log.Tail <= authoritative.Head,
             "the local and authoritative PG logs must overlap"
         );
-        var result = new LogMergeResult
-        {
-            Extended = log.ExtendTail(authoritative),
-            Dups = log.MergeDups(authoritative.Dups),
-        };
+
+        LogMergeResult result = AddOlderHistory(log, authoritative);
         Eversion common = FindCommonVersion(log, authoritative);
         result.CommonVersion = common;
-        result.Cases |=
-            (result.Extended.Count > 0 ? LogMergeCases.OlderEntries : 0)
-            | (result.Dups.Count > 0 ? LogMergeCases.Dups : 0);
         result.Divergent = log.RewindTo(common);
-        LogEntry[] applied = [.. result.Divergent.Where(e => e.ChangesObject && !unapplied.Contains(e.Version))];
-        foreach (LogEntry entry in authoritative.Entries)
+        LogEntry[] appliedDivergent =
+        [
+            .. result.Divergent.Where(e => e.ChangesObject && !unapplied.Contains(e.Version)),
+        ];
+
+        foreach (LogEntry entry in authoritative.Entries.Where(e => e.Version > common))
         {
-            if (entry.Version > common)
+            log.Append(entry);
+            result.Added.Add(entry);
+            if (!lastBackfill.Covers(entry.Object))
             {
-                log.Append(entry);
-                result.Added.Add(entry);
-                if (!lastBackfill.Covers(entry.Object))
-                {
-                    result.Cases |= LogMergeCases.BeyondBackfill;
-                }
-                else if (
-                    unapplied.Contains(entry.Version)
-                    && !missing.Contains(entry.Object)
-                    && !result.Removed.Contains(entry.Object)
-                    && !Array.Exists(applied, e => e.Object.Equals(entry.Object))
-                )
-                {
-                    result.Restored.Add(entry.Version);
-                }
-                else if (entry.ChangesObject)
-                {
-                    ApplyToMissing(entry, missing, result);
-                }
+                result.Cases |= LogMergeCases.BeyondBackfill;
+            }
+            else if (unapplied.Contains(entry.Version) && IsCopyIntact(entry.Object, missing, appliedDivergent, result))
+            {
+                result.Restored.Add(entry.Version);
+            }
+            else if (entry.ChangesObject)
+            {
+                ApplyToMissing(entry, missing, result);
             }
         }
 
         log.SetHead(authoritative.Head);
         log.MergeRequestAges(authoritative);
-        foreach (
-            IGrouping<ObjectId, LogEntry> entries in applied.GroupBy(static e => e.Object).OrderBy(static g => g.Key)
-        )
+
+        var divergentByObject = appliedDivergent.GroupBy(static e => e.Object).OrderBy(static g => g.Key);
+        foreach (IGrouping<ObjectId, LogEntry> entries in divergentByObject)
         {
             if (lastBackfill.Covers(entries.Key))
             {
@@ -90,13 +83,58 @@ internal static class LogMerger
         return result;
     }
 
+    /// <summary>
+    /// Adds the entries and dups of the authoritative log that are older than those of the local log.
+    /// </summary>
+    private static LogMergeResult AddOlderHistory(PgLog log, LogSegment authoritative)
+    {
+        List<LogEntry> olderEntries = log.ExtendTail(authoritative);
+        List<DupEntry> newDups = log.MergeDups(authoritative.Dups);
+        var result = new LogMergeResult { Extended = olderEntries, Dups = newDups };
+        if (olderEntries.Count > 0)
+        {
+            result.Cases |= LogMergeCases.OlderEntries;
+        }
+
+        if (newDups.Count > 0)
+        {
+            result.Cases |= LogMergeCases.Dups;
+        }
+
+        return result;
+    }
+
+    /// <summary>
+    /// Whether a stored but unapplied write can still be applied to the local copy of an object. That copy must not be
+    /// missing or about to be removed, and must not contain a divergent change.
+    /// </summary>
+    private static bool IsCopyIntact(
+        ObjectId id,
+        MissingSet missing,
+        LogEntry[] appliedDivergent,
+        LogMergeResult result
+    )
+    {
+        if (missing.Contains(id) || result.Removed.Contains(id))
+        {
+            return false;
+        }
+
+        return !Array.Exists(appliedDivergent, e => e.Object.Equals(id));
+    }
+
     /// <summary>Finds the newest version that both logs agree on.</summary>
     private static Eversion FindCommonVersion(PgLog log, LogSegment authoritative)
     {
         for (int i = authoritative.Entries.Count - 1; i >= 0; i--)
         {
             Eversion version = authoritative.Entries[i].Version;
-            if (version <= log.Head && (version <= log.Tail || log.Contains(version)))
+            if (version > log.Head)
+            {
+                continue;
+            }
+
+            if (version <= log.Tail || log.Contains(version))
             {
                 return version;
             }
@@ -108,14 +146,15 @@ internal static class LogMerger
     /// <summary>Updates the missing set for a new entry whose change this replica has not applied yet.</summary>
     private static void ApplyToMissing(LogEntry entry, MissingSet missing, LogMergeResult result)
     {
-        result.Cases |= entry.IsDelete ? LogMergeCases.FollowedDelete : LogMergeCases.FollowedChange;
         if (entry.IsDelete)
         {
+            result.Cases |= LogMergeCases.FollowedDelete;
             missing.Remove(entry.Object);
             result.Removed.Add(entry.Object);
         }
         else
         {
+            result.Cases |= LogMergeCases.FollowedChange;
             missing.AddNextEvent(entry);
             result.Removed.Remove(entry.Object);
         }
@@ -132,37 +171,42 @@ internal static class LogMerger
     {
         if (result.AffectedObjects.Contains(id))
         {
-            result.Cases |= LogMergeCases.UndoneByNewer;
             // A newer change replaces the object anyway, but it was not based on the local copy.
+            result.Cases |= LogMergeCases.UndoneByNewer;
             missing.ReviseHave(id, Eversion.Zero);
             return;
         }
 
         result.AffectedObjects.Add(id);
-        if (first.PriorVersion == Eversion.Zero)
+        Eversion agreed = first.PriorVersion;
+        if (agreed == Eversion.Zero)
         {
+            // A divergent change created the object, so it must not exist.
             result.Cases |= LogMergeCases.UndoneCreation;
             missing.Remove(id);
             result.Removed.Add(id);
+            return;
         }
-        else if (missing.TryGet(id, out MissingItem item))
+
+        if (!missing.TryGet(id, out MissingItem item))
         {
-            if (item.Have == first.PriorVersion)
-            {
-                result.Cases |= LogMergeCases.UndoneMissing;
-                missing.Remove(id);
-            }
-            else
-            {
-                result.Cases |= LogMergeCases.UndoneToOlderMissing;
-                missing.Set(new MissingItem(id, first.PriorVersion, item.Have));
-            }
+            // The local copy contains the divergent change.
+            result.Cases |= LogMergeCases.UndoneChange;
+            missing.Set(new MissingItem(id, Need: agreed, Have: Eversion.Zero));
+            result.Removed.Add(id);
+            return;
+        }
+
+        // The divergent version was never recovered here, so the local copy can stay.
+        if (item.Have == agreed)
+        {
+            result.Cases |= LogMergeCases.UndoneMissing;
+            missing.Remove(id);
         }
         else
         {
-            result.Cases |= LogMergeCases.UndoneChange;
-            missing.Set(new MissingItem(id, first.PriorVersion, Eversion.Zero));
-            result.Removed.Add(id);
+            result.Cases |= LogMergeCases.UndoneToOlderMissing;
+            missing.Set(new MissingItem(id, Need: agreed, Have: item.Have));
         }
     }
 }

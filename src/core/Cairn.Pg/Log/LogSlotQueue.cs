@@ -26,8 +26,14 @@ internal sealed class LogSlotQueue
     /// <summary>An upper bound on the size of one request's results.</summary>
     private const long ResultBytes = 256;
 
-    // Blocks fill and empty at the same rate, but entries are trimmed in batches.
+    /// <summary>
+    /// The number of blocks, and of overflow buffers, that are kept for reuse. Blocks fill and empty at the same rate,
+    /// but entries are trimmed in batches.
+    /// </summary>
     private const int MaxSpares = 2;
+
+    /// <summary>2^64 divided by the golden ratio, the multiplier of Fibonacci hashing.</summary>
+    private const ulong HashMultiplier = 0x9E3779B97F4A7C15;
 
     private readonly List<LogBlock> _blocks = [];
     private readonly Stack<LogBlock> _spareBlocks = [];
@@ -36,7 +42,10 @@ internal sealed class LogSlotQueue
     /// <summary>Few requests have results, so they are not in the slots.</summary>
     private readonly Dictionary<(Eversion, RequestId), ByteString> _results = [];
 
-    private uint[]? _newest;
+    /// <summary>
+    /// For each bucket of the hash table, the position of its newest slot. It is null until a lookup needs it.
+    /// </summary>
+    private uint[]? _buckets;
 
     /// <summary>The block that the last slot was added to.</summary>
     private LogBlock? _last;
@@ -61,7 +70,7 @@ internal sealed class LogSlotQueue
     {
         _blocks.Clear();
         _results.Clear();
-        _newest = null;
+        _buckets = null;
         _last = null;
         _droppedCount += (uint)Count;
         _start = 0;
@@ -69,25 +78,30 @@ internal sealed class LogSlotQueue
         Count = 0;
     }
 
-    public void Add(DupEntry dup) => Add(dup, default, 0);
+    public void Add(DupEntry dup) => AddSlot(dup, kind: default, overflowOffset: 0);
 
+    /// <summary>
+    /// Adds a log entry. The fields that do not fit in its slot are encoded in the block's overflow buffer.
+    /// </summary>
     public void Add(LogEntry entry)
     {
         LogBlock block = GetBlockForAppend();
-        if (block.OverflowLength == 0 && _spareBuffers.TryPop(out byte[]? rest))
+        if (block.OverflowLength == 0 && _spareBuffers.TryPop(out byte[]? spareBuffer))
         {
-            block.AttachOverflowBuffer(rest);
+            block.AttachOverflowBuffer(spareBuffer);
         }
 
-        int at = block.OverflowLength;
+        // The object id comes first, so that a search for an object can match a prefix.
+        int overflowOffset = block.OverflowLength;
         var writer = new ByteWriter(block);
-        PgCodec.Write(writer, entry.Object); // The id comes first, so that searches can match a prefix.
+        PgCodec.Write(writer, entry.Object);
         PgCodec.Write(writer, entry.PriorVersion);
         writer.WriteVarInt(entry.ModifiedUnixMs);
         ObjectChangesCodec.Write(writer, entry.Changes);
         ObjectChangesCodec.WriteOmapKeys(writer, entry.Changes);
-        _overflowBytes += block.OverflowLength - at;
-        Add(entry.ToDup(), entry.Kind, at);
+        _overflowBytes += block.OverflowLength - overflowOffset;
+
+        AddSlot(entry.ToDup(), entry.Kind, overflowOffset);
     }
 
     public LogEntry ReadEntry(int index)
@@ -96,87 +110,102 @@ internal sealed class LogSlotQueue
         var reader = new ByteReader(GetOverflowBytes(index));
         ObjectId id = PgCodec.ReadObjectId(ref reader);
         Eversion prior = PgCodec.ReadEversion(ref reader);
-        LogEntry entry = new(slot.Kind, id, slot.Version, prior, slot.Request, reader.ReadVarInt(), slot.Status)
+        long modifiedUnixMs = reader.ReadVarInt();
+        ObjectChanges changes = ObjectChangesCodec.ReadChanges(ref reader);
+
+        LogEntry entry = new(slot.Kind, id, slot.Version, prior, slot.Request, modifiedUnixMs, slot.Status)
         {
-            Changes = ObjectChangesCodec.ReadChanges(ref reader),
+            Changes = changes,
             Results = ReadDup(index).Results,
         };
         return ObjectChangesCodec.ReadOmapKeys(entry, ref reader);
     }
 
-    public DupEntry ReadDup(int index) =>
-        GetSlot(index).ToDup() is var dup && _results.Count == 0
-            ? dup
-            : dup with
-            {
-                Results = _results.GetValueOrDefault((dup.Version, dup.Request)),
-            };
+    public DupEntry ReadDup(int index)
+    {
+        DupEntry dup = GetSlot(index).ToDup();
+        if (_results.Count == 0)
+        {
+            return dup;
+        }
+
+        ByteString? results = _results.GetValueOrDefault((dup.Version, dup.Request));
+        return dup with { Results = results };
+    }
 
     /// <param name="encodedId">The object id, as encoded by <see cref="PgCodec"/>.</param>
     public bool IsForObject(int index, ReadOnlySpan<byte> encodedId) => GetOverflowBytes(index).StartsWith(encodedId);
 
+    /// <summary>Finds the newest slot of a request. The default request id is never found.</summary>
     public bool TryFind(RequestId request, out DupEntry found)
     {
-        if (request != default)
+        found = default;
+        if (request == default)
         {
-            uint[] newest = _newest
-                ?? BuildIndex((int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count + 1, MinBuckets)));
-            uint position = newest[GetBucket(request, newest)];
-            for (uint index = position - _droppedCount; index < (uint)Count; )
-            {
-                ref LogSlot slot = ref GetSlot((int)index);
-                if (slot.Request == request)
-                {
-                    found = ReadDup((int)index);
-                    return true;
-                }
-
-                if (slot.ChainDistance == 0 || slot.ChainDistance > index)
-                {
-                    break;
-                }
-
-                index -= slot.ChainDistance;
-            }
+            return false;
         }
 
-        found = default;
+        uint[] buckets = _buckets ?? BuildIndex(GetInitialBucketCount());
+        uint position = buckets[GetBucket(request, buckets)];
+
+        // If the slot at that position has been dropped, the subtraction wraps around and the index is out of range.
+        uint index = position - _droppedCount;
+        while (index < (uint)Count)
+        {
+            ref LogSlot slot = ref GetSlot((int)index);
+            if (slot.Request == request)
+            {
+                found = ReadDup((int)index);
+                return true;
+            }
+
+            bool isEndOfChain = slot.ChainDistance == 0 || slot.ChainDistance > index;
+            if (isEndOfChain)
+            {
+                break;
+            }
+
+            index -= slot.ChainDistance;
+        }
+
         return false;
     }
 
     /// <summary>Frees the hash table, since there may be no more lookups. The next lookup rebuilds it.</summary>
-    public void DropIndex() => _newest = null;
+    public void DropIndex() => _buckets = null;
 
+    /// <summary>Removes the oldest slot.</summary>
     public void RemoveFirst()
     {
-        _ = _results.Count > 0 && _results.Remove((GetSlot(0).Version, GetSlot(0).Request));
+        if (_results.Count > 0)
+        {
+            ref LogSlot first = ref GetSlot(0);
+            _results.Remove((first.Version, first.Request));
+        }
+
         Count--;
         _droppedCount++;
-        if (++_start == LogBlock.Slots)
+        _start++;
+        if (_start == LogBlock.Slots)
         {
-            LogBlock block = _blocks[0];
-            _blocks.RemoveAt(0);
-            RecycleOverflowBuffer(block);
-            _start = 0;
-            if (_spareBlocks.Count < MaxSpares)
-            {
-                _spareBlocks.Push(block);
-            }
+            RecycleFirstBlock();
         }
     }
 
     /// <summary>Removes the newest slot, which must be a log entry's.</summary>
     public void RemoveLast()
     {
-        LogSlot slot = GetSlot(Count - 1);
+        int index = Count - 1;
+        LogSlot slot = GetSlot(index);
         _results.Remove((slot.Version, slot.Request));
-        if (_newest is { } newest && slot.Request != default)
+        if (_buckets is not null && slot.Request != default)
         {
-            newest[GetBucket(slot.Request, newest)] = GetPosition(Count - 1) - slot.ChainDistance;
+            // The next older slot in the chain becomes the newest of its bucket.
+            _buckets[GetBucket(slot.Request, _buckets)] = GetPosition(index) - slot.ChainDistance;
         }
 
         _last = null;
-        LogBlock block = _blocks[(_start + Count - 1) / LogBlock.Slots];
+        LogBlock block = GetBlock(index);
         _overflowBytes -= block.OverflowLength - slot.OverflowOffset;
         block.OverflowLength = slot.OverflowOffset;
         Count--;
@@ -185,103 +214,137 @@ internal sealed class LogSlotQueue
     /// <summary>Called when this slot's entry is trimmed. All earlier entries have been trimmed already.</summary>
     public void OnTrimmed(int index)
     {
-        if ((_start + index) % LogBlock.Slots == LogBlock.Slots - 1)
+        bool isLastInBlock = GetIndexInBlock(index) == LogBlock.Slots - 1;
+        if (isLastInBlock)
         {
-            RecycleOverflowBuffer(_blocks[(_start + index) / LogBlock.Slots]);
+            RecycleOverflowBuffer(GetBlock(index));
         }
     }
 
-    private void Add(DupEntry dup, LogEntryKind kind, int at)
+    private void AddSlot(DupEntry dup, LogEntryKind kind, int overflowOffset)
     {
-        if (dup.Results is { } results)
+        if (dup.Results is not null)
         {
-            _results[(dup.Version, dup.Request)] = results;
+            _results[(dup.Version, dup.Request)] = dup.Results;
         }
 
-        if (Count == _newest?.Length)
+        if (_buckets is not null && Count == _buckets.Length)
         {
             BuildIndex(Count * 2);
         }
 
         LogBlock block = GetBlockForAppend();
-        block[(_start + Count) % LogBlock.Slots] = new LogSlot(
-            dup,
-            kind,
-            at,
-            LinkIntoBucket(dup.Request, GetPosition(Count))
-        );
+        uint chainDistance = LinkIntoBucket(dup.Request, GetPosition(Count));
+        block[GetIndexInBlock(Count)] = new LogSlot(dup, kind, overflowOffset, chainDistance);
         Count++;
     }
 
-    /// <returns>The distance to the previous newest slot of the same bucket.</returns>
+    /// <summary>Makes the slot at this position the newest of its request's bucket.</summary>
+    /// <returns>The distance to the previous newest slot of the same bucket, or 0 if the slot is not indexed.</returns>
     private uint LinkIntoBucket(RequestId request, uint position)
     {
-        if (_newest is not { } table || request == default)
+        uint[]? buckets = _buckets;
+        if (buckets is null || request == default)
         {
             return 0;
         }
 
-        ref uint newest = ref table[GetBucket(request, table)];
-        uint older = position - newest;
+        ref uint newest = ref buckets[GetBucket(request, buckets)];
+        uint distance = position - newest;
         newest = position;
-        return older;
+        return distance;
     }
 
-    private uint[] BuildIndex(int buckets)
+    private int GetInitialBucketCount()
     {
-        _newest = new uint[buckets];
+        int needed = Math.Max(Count + 1, MinBuckets);
+        return (int)BitOperations.RoundUpToPowerOf2((uint)needed);
+    }
+
+    /// <summary>Replaces the hash table with a new one, and links all slots into it.</summary>
+    /// <param name="bucketCount">A power of two.</param>
+    private uint[] BuildIndex(int bucketCount)
+    {
+        _buckets = new uint[bucketCount];
         for (int i = 0; i < Count; i++)
         {
             ref LogSlot slot = ref GetSlot(i);
-            slot = new LogSlot(
-                slot.ToDup(),
-                slot.Kind,
-                slot.OverflowOffset,
-                LinkIntoBucket(slot.Request, GetPosition(i))
-            );
+            uint chainDistance = LinkIntoBucket(slot.Request, GetPosition(i));
+            slot = new LogSlot(slot.ToDup(), slot.Kind, slot.OverflowOffset, chainDistance);
         }
 
-        return _newest;
+        return _buckets;
     }
 
+    /// <summary>Returns the block for the next slot, and adds one if all blocks are full.</summary>
     private LogBlock GetBlockForAppend()
     {
-        if (_last is { } last && (_start + Count) % LogBlock.Slots != 0)
+        bool startsBlock = GetIndexInBlock(Count) == 0;
+        if (_last is not null && !startsBlock)
         {
-            return last;
+            return _last;
         }
 
-        int number = (_start + Count) / LogBlock.Slots;
-        if (number == _blocks.Count)
+        int blockNumber = GetBlockNumber(Count);
+        if (blockNumber == _blocks.Count)
         {
-            _blocks.Add(_spareBlocks.TryPop(out LogBlock? spare) ? spare : new LogBlock());
+            LogBlock block = _spareBlocks.TryPop(out LogBlock? spare) ? spare : new LogBlock();
+            _blocks.Add(block);
         }
 
-        return _last = _blocks[number];
+        _last = _blocks[blockNumber];
+        return _last;
+    }
+
+    /// <summary>Removes the first block after all its slots have been dropped, and keeps it for reuse.</summary>
+    private void RecycleFirstBlock()
+    {
+        LogBlock block = _blocks[0];
+        _blocks.RemoveAt(0);
+        RecycleOverflowBuffer(block);
+        _start = 0;
+        if (_spareBlocks.Count < MaxSpares)
+        {
+            _spareBlocks.Push(block);
+        }
     }
 
     private void RecycleOverflowBuffer(LogBlock block)
     {
         _overflowBytes -= block.OverflowLength;
-        if (block.DetachOverflowBuffer() is { Length: > 0 } rest && _spareBuffers.Count < MaxSpares)
+        byte[] buffer = block.DetachOverflowBuffer();
+        if (buffer.Length > 0 && _spareBuffers.Count < MaxSpares)
         {
-            BufferRelease.OnReleased(rest);
-            _spareBuffers.Push(rest);
+            BufferRelease.OnReleased(buffer);
+            _spareBuffers.Push(buffer);
         }
     }
 
+    /// <summary>
+    /// Returns a slot's position, which unlike its index does not change when older slots are dropped.
+    /// </summary>
     private uint GetPosition(int index) => _droppedCount + (uint)index;
+
+    private int GetBlockNumber(int index) => (_start + index) / LogBlock.Slots;
+
+    private int GetIndexInBlock(int index) => (_start + index) % LogBlock.Slots;
+
+    private LogBlock GetBlock(int index) => _blocks[GetBlockNumber(index)];
 
     private ref LogSlot GetSlot(int index)
     {
         Invariant.Require((uint)index < (uint)Count, "the log index must be in range");
-        return ref _blocks[(_start + index) / LogBlock.Slots][(_start + index) % LogBlock.Slots];
+        return ref GetBlock(index)[GetIndexInBlock(index)];
     }
 
     private ReadOnlySpan<byte> GetOverflowBytes(int index) =>
-        _blocks[(_start + index) / LogBlock.Slots].GetOverflowBytes(GetSlot(index).OverflowOffset);
+        GetBlock(index).GetOverflowBytes(GetSlot(index).OverflowOffset);
 
-    // One client's sequence numbers differ in their low bits, and client ids differ in all bits.
-    private static int GetBucket(RequestId request, uint[] table) =>
-        (int)(((request.Client ^ request.Sequence) * 0x9E3779B97F4A7C15) >> 32) & (table.Length - 1);
+    private static int GetBucket(RequestId request, uint[] buckets)
+    {
+        // One client's sequence numbers differ in their low bits, and client ids differ in all bits.
+        ulong key = request.Client ^ request.Sequence;
+        int hash = (int)((key * HashMultiplier) >> 32);
+        return hash & (buckets.Length - 1);
+    }
 }

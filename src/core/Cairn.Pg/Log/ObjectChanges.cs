@@ -21,7 +21,7 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
     private const int MaxLoggedKeyChars = 4096;
 
     /// <summary>Everything changed, or the changes are unknown.</summary>
-    public static ObjectChanges All { get; } = new([DataRange.All], true, true);
+    public static ObjectChanges All { get; } = new([DataRange.All], hasXattrs: true, hasOmap: true);
 
     public bool IsAll => ReferenceEquals(this, All);
 
@@ -37,31 +37,52 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
     /// </summary>
     public IReadOnlyList<string>? OmapKeys { get; private init; }
 
-    public ObjectChanges WithOmapKeys(IReadOnlyList<string>? keys) =>
-        IsAll || !hasOmap ? this : new ObjectChanges(data, hasXattrs, hasOmap) { OmapKeys = keys };
+    /// <summary>
+    /// Returns these changes with the given <see cref="OmapKeys"/>, if they are partial and include the omap.
+    /// </summary>
+    public ObjectChanges WithOmapKeys(IReadOnlyList<string>? keys)
+    {
+        if (IsAll || !hasOmap)
+        {
+            return this;
+        }
+
+        return new ObjectChanges(data, hasXattrs, hasOmap) { OmapKeys = keys };
+    }
 
     /// <summary>
     /// Adds the omap keys from the transaction that these changes describe, unless there are too many.
     /// </summary>
     public ObjectChanges WithOmapKeysOf(StoreTransaction changes)
     {
-        string[] keys =
-        [
-            .. changes.Ops.Select(static op => (op as SetOmap)?.Key ?? (op as RemoveOmap)?.Key).OfType<string>(),
-        ];
-        bool isKnown =
-            keys.Sum(static k => Math.Max(k.Length, 1)) is > 0 and <= MaxLoggedKeyChars
-            && !changes.Ops.OfType<ClearOmap>().Any();
-        return WithOmapKeys(isKnown ? keys : null);
+        string[] keys = [.. changes.Ops.Select(static op => GetOmapKey(op)).OfType<string>()];
+        int keyChars = keys.Sum(static key => Math.Max(key.Length, 1));
+        if (keys.Length == 0 || keyChars > MaxLoggedKeyChars)
+        {
+            return WithOmapKeys(null);
+        }
+
+        // Clearing the omap changes keys that the transaction does not name.
+        bool clearsOmap = changes.Ops.OfType<ClearOmap>().Any();
+        return WithOmapKeys(clearsOmap ? null : keys);
     }
+
+    private static string? GetOmapKey(StoreOp op) =>
+        op switch
+        {
+            SetOmap set => set.Key,
+            RemoveOmap remove => remove.Key,
+            _ => null,
+        };
 
     /// <summary>Determines what a transaction changes. The transaction must affect a single object.</summary>
     public static ObjectChanges FromTransaction(StoreTransaction changes)
     {
-        if (changes.Ops is [WriteData only, SetVersion])
+        // Most transactions are a single write, which needs no builder.
+        if (changes.Ops is [WriteData onlyWrite, SetVersion])
         {
-            // The common case.
-            return new ObjectChanges([DataRange.FromLength(only.Offset, (ulong)only.Data.Length)], false, false);
+            DataRange written = DataRange.FromLength(onlyWrite.Offset, (ulong)onlyWrite.Data.Length);
+            return new ObjectChanges([written], hasXattrs: false, hasOmap: false);
         }
 
         var union = new ObjectChangesBuilder();
@@ -91,31 +112,51 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
             }
         }
 
-        return union.HasOmap ? union.Build(MaxLoggedRanges).WithOmapKeysOf(changes) : union.Build(MaxLoggedRanges);
+        ObjectChanges result = union.Build(MaxLoggedRanges);
+        return union.HasOmap ? result.WithOmapKeysOf(changes) : result;
     }
 
     /// <summary>Ignores <see cref="OmapKeys"/>, so that a log entry is equal on all OSDs.</summary>
-    public bool Equals(ObjectChanges? other) =>
-        ReferenceEquals(this, other)
-        || (
-            other is { IsAll: false }
-            && !IsAll
-            && hasXattrs == other.HasXattrs
-            && hasOmap == other.HasOmap
-            && data.SequenceEqual(other.Data)
-        );
+    public bool Equals(ObjectChanges? other)
+    {
+        if (ReferenceEquals(this, other))
+        {
+            return true;
+        }
+
+        if (other is null || IsAll || other.IsAll)
+        {
+            return false;
+        }
+
+        return hasXattrs == other.HasXattrs && hasOmap == other.HasOmap && data.SequenceEqual(other.Data);
+    }
 
     public override bool Equals(object? obj) => Equals(obj as ObjectChanges);
 
     public override int GetHashCode() => HashCode.Combine(data.Count, hasXattrs, hasOmap);
 
-    public override string ToString() =>
-        IsAll
-            ? "all"
-            : string.Join(
-                ' ',
-                data.Select(static r => r.To == DataRange.Unbounded ? $"{r.From}-" : $"{r.From}-{r.To}")
-                    .Concat(hasXattrs ? ["xattrs"] : [])
-                    .Concat(hasOmap ? ["omap"] : [])
-            );
+    public override string ToString()
+    {
+        if (IsAll)
+        {
+            return "all";
+        }
+
+        List<string> parts = [.. data.Select(FormatRange)];
+        if (hasXattrs)
+        {
+            parts.Add("xattrs");
+        }
+
+        if (hasOmap)
+        {
+            parts.Add("omap");
+        }
+
+        return string.Join(' ', parts);
+    }
+
+    private static string FormatRange(DataRange range) =>
+        range.To == DataRange.Unbounded ? $"{range.From}-" : $"{range.From}-{range.To}";
 }

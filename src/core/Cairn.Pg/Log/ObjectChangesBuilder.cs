@@ -27,8 +27,14 @@ internal sealed class ObjectChangesBuilder
         _data.AddRange(changes.Data);
         HasXattrs |= changes.HasXattrs;
         HasOmap |= changes.HasOmap;
-        _omapKeys = changes is { HasOmap: true, OmapKeys: null } ? null : _omapKeys;
-        _omapKeys?.AddRange(changes.OmapKeys ?? []);
+        if (changes.OmapKeys is not null)
+        {
+            _omapKeys?.AddRange(changes.OmapKeys);
+        }
+        else if (changes.HasOmap)
+        {
+            _omapKeys = null;
+        }
     }
 
     /// <param name="maxRanges">
@@ -36,13 +42,28 @@ internal sealed class ObjectChangesBuilder
     /// </param>
     public ObjectChanges Build(int maxRanges = int.MaxValue)
     {
+        List<DataRange> joined = JoinRanges();
+        IReadOnlyList<DataRange> ranges = joined;
+        if (joined.Count > maxRanges)
+        {
+            ranges = [new DataRange(joined[0].From, joined[^1].To)];
+        }
+
+        var changes = new ObjectChanges(ranges, HasXattrs, HasOmap);
+        return changes.WithOmapKeys(GetSortedOmapKeys());
+    }
+
+    /// <summary>Sorts the ranges, and joins those that overlap or are adjacent.</summary>
+    private List<DataRange> JoinRanges()
+    {
         _data.Sort(static (a, b) => a.From.CompareTo(b.From));
         var joined = new List<DataRange>();
         foreach (DataRange next in _data)
         {
             if (joined.Count > 0 && next.From <= joined[^1].To)
             {
-                joined[^1] = new DataRange(joined[^1].From, Math.Max(joined[^1].To, next.To));
+                DataRange last = joined[^1];
+                joined[^1] = new DataRange(last.From, Math.Max(last.To, next.To));
             }
             else
             {
@@ -50,10 +71,17 @@ internal sealed class ObjectChangesBuilder
             }
         }
 
-        return new ObjectChanges(
-            joined.Count > maxRanges ? [new DataRange(joined[0].From, joined[^1].To)] : joined,
-            HasXattrs,
-            HasOmap
-        ).WithOmapKeys(_omapKeys is [_, ..] ? [.. _omapKeys.Distinct().Order(Utf8Order.Instance)] : null);
+        return joined;
+    }
+
+    /// <returns>Null if the changed keys are unknown, or if there are none.</returns>
+    private IReadOnlyList<string>? GetSortedOmapKeys()
+    {
+        if (_omapKeys is null || _omapKeys.Count == 0)
+        {
+            return null;
+        }
+
+        return [.. _omapKeys.Distinct().Order(Utf8Order.Instance)];
     }
 }

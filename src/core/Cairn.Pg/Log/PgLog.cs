@@ -122,8 +122,8 @@ internal sealed class PgLog
     /// <summary>Returns the last index whose version is at most the given one, or -1 if all are newer.</summary>
     public int IndexAtOrBefore(Eversion version)
     {
-        int low = 0,
-            high = Count;
+        int low = 0;
+        int high = Count;
         while (low < high)
         {
             int middle = (low + high) / 2;
@@ -146,9 +146,10 @@ internal sealed class PgLog
         return index >= 0 && GetVersionAt(index) == version;
     }
 
+    /// <summary>Finds the newest entry that changed an object, by scanning the log backward.</summary>
     public bool TryFindLatestChange(ObjectId id, [NotNullWhen(true)] out LogEntry? entry)
     {
-        var encoded = new ArrayBufferWriter<byte>(128);
+        var encoded = new ArrayBufferWriter<byte>(initialCapacity: 128);
         PgCodec.Write(new ByteWriter(encoded), id);
         for (int i = _slots.Count - 1; i >= DupCount; i--)
         {
@@ -174,27 +175,46 @@ internal sealed class PgLog
             return ObjectChanges.All;
         }
 
+        // Each entry names the object's prior version, which leads from the newer version back to the older one.
         var union = new ObjectChangesBuilder();
-        for (Eversion at = newer; at != older; )
+        Eversion version = newer;
+        while (version != older)
         {
-            int index = IndexAtOrBefore(at);
-            if (at < older || index < 0 || GetVersionAt(index) != at)
+            if (version < older)
             {
                 return ObjectChanges.All;
             }
 
-            LogEntry entry = this[index];
-            bool isRecreated = entry.PriorVersion == Eversion.Zero || entry.PriorVersion >= at;
-            if (entry.Kind != LogEntryKind.Modify || entry.Changes.IsAll || isRecreated || !entry.Object.Equals(id))
+            LogEntry? entry = FindEntry(version);
+            if (entry is null || !IsPartialChangeOf(entry, id))
             {
                 return ObjectChanges.All;
             }
 
             union.Add(entry.Changes);
-            at = entry.PriorVersion;
+            version = entry.PriorVersion;
         }
 
         return union.Build();
+    }
+
+    private LogEntry? FindEntry(Eversion version)
+    {
+        int index = IndexAtOrBefore(version);
+        bool isFound = index >= 0 && GetVersionAt(index) == version;
+        return isFound ? this[index] : null;
+    }
+
+    /// <summary>Whether the entry modified known parts of an earlier version of this object.</summary>
+    private static bool IsPartialChangeOf(LogEntry entry, ObjectId id)
+    {
+        if (entry.Kind != LogEntryKind.Modify || entry.Changes.IsAll)
+        {
+            return false;
+        }
+
+        bool isRecreated = entry.PriorVersion == Eversion.Zero || entry.PriorVersion >= entry.Version;
+        return !isRecreated && entry.Object.Equals(id);
     }
 
     /// <summary>Returns the entries after a version, oldest first.</summary>
@@ -207,10 +227,9 @@ internal sealed class PgLog
     public LogSegment GetSegmentAfter(Eversion since)
     {
         int index = IndexAtOrBefore(since);
-        return new LogSegment(index >= 0 ? GetVersionAt(index) : Tail, Head, GetEntriesFrom(index + 1), ListDups())
-        {
-            Ages = Ages,
-        };
+        Eversion tail = index >= 0 ? GetVersionAt(index) : Tail;
+        List<LogEntry> entries = GetEntriesFrom(index + 1);
+        return new LogSegment(tail, Head, entries, ListDups()) { Ages = Ages };
     }
 
     /// <summary>Removes the entries after a version.</summary>
@@ -218,12 +237,16 @@ internal sealed class PgLog
     public List<LogEntry> RewindTo(Eversion version)
     {
         List<LogEntry> rewound = GetEntriesAfter(version);
-        for (int i = rewound.Count; i > 0; i--)
+        for (int i = 0; i < rewound.Count; i++)
         {
             _slots.RemoveLast();
         }
 
-        Head = version < Head ? version : Head;
+        if (version < Head)
+        {
+            Head = version;
+        }
+
         _ageTracker.RewindTo(Head.Version);
         return rewound;
     }
@@ -239,10 +262,15 @@ internal sealed class PgLog
 
         List<LogEntry> older = segment.Entries.TakeWhile(e => e.Version <= Tail).ToList();
         Tail = segment.Tail;
-        ReplaceContents(ListDups().Where(d => d.Version <= Tail).ToList(), [.. older, .. GetEntriesFrom(0)]);
+
+        // The dups after the new tail are replaced by their entries.
+        List<DupEntry> dups = ListDups().Where(d => d.Version <= Tail).ToList();
+        List<LogEntry> entries = [.. older, .. GetEntriesFrom(0)];
+        ReplaceContents(dups, entries);
         return older;
     }
 
+    /// <summary>Adds the dups of another log whose requests this log does not track.</summary>
     /// <returns>The dups that were new to this log.</returns>
     public List<DupEntry> MergeDups(IReadOnlyList<DupEntry> dups)
     {
@@ -251,7 +279,8 @@ internal sealed class PgLog
         _slots.DropIndex();
         if (added.Count > 0)
         {
-            ReplaceContents(ListDups().Concat(added).OrderBy(static d => d.Version).ToList(), GetEntriesFrom(0));
+            List<DupEntry> allDups = ListDups().Concat(added).OrderBy(static d => d.Version).ToList();
+            ReplaceContents(allDups, GetEntriesFrom(0));
         }
 
         return added;
@@ -268,22 +297,33 @@ internal sealed class PgLog
         }
 
         Invariant.Require(version <= Head, "the log must not be trimmed beyond its head");
-        for (int trimmed = IndexAtOrBefore(version) + 1; trimmed > 0; trimmed--)
+        int trimmedCount = IndexAtOrBefore(version) + 1;
+        for (int i = 0; i < trimmedCount; i++)
         {
-            _slots.OnTrimmed(DupCount++);
+            // The oldest entry's slot directly follows the dups, and becomes the newest dup.
+            _slots.OnTrimmed(DupCount);
+            DupCount++;
         }
 
         Tail = version;
+        return DropExcessDups(dupsTracked);
+    }
+
+    /// <summary>Drops the oldest dups while the log tracks more than this number of requests.</summary>
+    /// <returns>The newest version whose dup was dropped, or null.</returns>
+    private Eversion? DropExcessDups(int dupsTracked)
+    {
         Eversion? newestDropped = null;
-        for (; DupCount > 0 && _slots.Count > dupsTracked; DupCount--)
+        while (DupCount > 0 && _slots.Count > dupsTracked)
         {
             newestDropped = _slots[0].Version;
             _slots.RemoveFirst();
+            DupCount--;
         }
 
-        if (newestDropped is { } newest)
+        if (newestDropped is not null)
         {
-            _ageTracker.Trim(newest.Version);
+            _ageTracker.Trim(newestDropped.Value.Version);
         }
 
         return newestDropped;
@@ -300,10 +340,24 @@ internal sealed class PgLog
             Head = Head,
             _ageTracker = _ageTracker.Copy(),
         };
+
+        List<LogEntry> childEntries = [];
+        List<LogEntry> parentEntries = [];
+        foreach (LogEntry entry in GetEntriesFrom(0))
+        {
+            if (belongsToChild(entry.Object))
+            {
+                childEntries.Add(entry);
+            }
+            else
+            {
+                parentEntries.Add(entry);
+            }
+        }
+
         List<DupEntry> dups = ListDups();
-        ILookup<bool, LogEntry> entries = GetEntriesFrom(0).ToLookup(e => belongsToChild(e.Object));
-        child.ReplaceContents(dups, [.. entries[true]]);
-        ReplaceContents(dups, [.. entries[false]]);
+        child.ReplaceContents(dups, childEntries);
+        ReplaceContents(dups, parentEntries);
         return child;
     }
 

@@ -27,8 +27,14 @@ internal sealed class RequestAgeTracker
     /// <summary>
     /// Each mark records that all requests up to a version had been executed by a given time. Both fields ascend.
     /// </summary>
-    private readonly List<(ulong UpTo, long AtMs)> _marks = [];
+    private readonly List<Mark> _marks = [];
+
+    /// <summary>
+    /// The time by which all requests that are no longer tracked had been executed, or null if there are none.
+    /// </summary>
     private long? _lastTrimmedAtMs;
+
+    /// <summary>When the newest mark was added. Writes update that mark for <see cref="StepMs"/> from then.</summary>
     private long _newestMarkStartMs = NeverMs;
 
     public PgTime Now { get; set; }
@@ -39,8 +45,17 @@ internal sealed class RequestAgeTracker
     /// <summary>
     /// Whether every executed request that was first sent this long ago or more recently is still tracked.
     /// </summary>
-    public bool CanDetectDupsWithin(long ageMs) =>
-        _lastTrimmedAtMs is not { } atMs || ageMs + (ageMs / PgTime.DriftDivisor) < Now.MonotonicMs - atMs;
+    public bool CanDetectDupsWithin(long ageMs)
+    {
+        if (_lastTrimmedAtMs is null)
+        {
+            return true;
+        }
+
+        long ageWithDriftMs = ageMs + (ageMs / PgTime.DriftDivisor);
+        long untrackedAgeMs = Now.MonotonicMs - _lastTrimmedAtMs.Value;
+        return ageWithDriftMs < untrackedAgeMs;
+    }
 
     /// <summary>Records that the log contains this version as of now.</summary>
     public void Record(ulong version)
@@ -48,7 +63,7 @@ internal sealed class RequestAgeTracker
         long nowMs = Now.MonotonicMs;
         if (_marks.Count > 0 && nowMs - _newestMarkStartMs < StepMs)
         {
-            _marks[^1] = (version, nowMs);
+            _marks[^1] = new Mark(version, nowMs);
             return;
         }
 
@@ -58,15 +73,22 @@ internal sealed class RequestAgeTracker
         }
 
         _newestMarkStartMs = nowMs;
-        _marks.Add((version, nowMs));
+        _marks.Add(new Mark(version, nowMs));
     }
 
     /// <summary>Records that the log no longer tracks the requests up to this version.</summary>
     public void Trim(ulong version)
     {
-        int covers = _marks.FindIndex(m => m.UpTo >= version);
-        RecordTrimmed(covers < 0 ? Now.MonotonicMs : _marks[covers].AtMs);
-        _marks.RemoveRange(0, covers < 0 ? _marks.Count : covers);
+        int covering = _marks.FindIndex(m => m.UpTo >= version);
+        if (covering < 0)
+        {
+            RecordTrimmed(Now.MonotonicMs);
+            _marks.Clear();
+            return;
+        }
+
+        RecordTrimmed(_marks[covering].AtMs);
+        _marks.RemoveRange(0, covering);
     }
 
     /// <summary>
@@ -74,26 +96,37 @@ internal sealed class RequestAgeTracker
     /// </summary>
     public void RewindTo(ulong version)
     {
-        int after = _marks.FindIndex(m => m.UpTo > version);
-        if (after >= 0)
+        int firstNewer = _marks.FindIndex(m => m.UpTo > version);
+        if (firstNewer < 0)
         {
-            _marks[after] = (version, _marks[after].AtMs);
-            _marks.RemoveRange(after + 1, _marks.Count - after - 1);
-            _newestMarkStartMs = NeverMs;
+            return;
         }
+
+        // The first newer mark may also cover versions that remain, so it is shortened instead of dropped.
+        _marks[firstNewer] = new Mark(version, _marks[firstNewer].AtMs);
+        int keptCount = firstNewer + 1;
+        _marks.RemoveRange(keptCount, _marks.Count - keptCount);
+        _newestMarkStartMs = NeverMs;
     }
 
+    /// <summary>Converts the marks to ages, which can be stored or sent to another replica.</summary>
     public IReadOnlyList<RequestAge> ListAges()
     {
+        long nowMs = Now.MonotonicMs;
         List<RequestAge> ages = new(_marks.Count + 1);
-        if (_lastTrimmedAtMs is { } atMs)
+        if (_lastTrimmedAtMs is not null)
         {
-            ages.Add(new RequestAge(0, Now.MonotonicMs - atMs));
+            ages.Add(new RequestAge(UpTo: 0, nowMs - _lastTrimmedAtMs.Value));
         }
 
-        ages.AddRange(
-            _marks.Where(static m => m.UpTo > 0).Select(m => new RequestAge(m.UpTo, Now.MonotonicMs - m.AtMs))
-        );
+        foreach (Mark mark in _marks)
+        {
+            if (mark.UpTo > 0)
+            {
+                ages.Add(new RequestAge(mark.UpTo, nowMs - mark.AtMs));
+            }
+        }
+
         return ages;
     }
 
@@ -109,26 +142,12 @@ internal sealed class RequestAgeTracker
             }
             else
             {
-                _marks.Add((age.UpTo, atMs));
+                _marks.Add(new Mark(age.UpTo, atMs));
             }
         }
 
-        // If a later version is known to have been executed by an earlier time, that time also holds for all versions
-        // before it.
-        _marks.Sort(static (a, b) => a.UpTo != b.UpTo ? a.UpTo.CompareTo(b.UpTo) : b.AtMs.CompareTo(a.AtMs));
-        long earliest = long.MaxValue;
-        for (int i = _marks.Count - 1; i >= 0; i--)
-        {
-            if (_marks[i].AtMs < earliest)
-            {
-                earliest = _marks[i].AtMs;
-            }
-            else
-            {
-                _marks.RemoveAt(i);
-            }
-        }
-
+        _marks.Sort(CompareByVersionThenLatestFirst);
+        RemoveRedundantMarks();
         _newestMarkStartMs = NeverMs;
     }
 
@@ -141,18 +160,50 @@ internal sealed class RequestAgeTracker
 
     private void RecordTrimmed(long atMs) => _lastTrimmedAtMs = Math.Max(_lastTrimmedAtMs ?? long.MinValue, atMs);
 
+    private static int CompareByVersionThenLatestFirst(Mark a, Mark b) =>
+        a.UpTo != b.UpTo ? a.UpTo.CompareTo(b.UpTo) : b.AtMs.CompareTo(a.AtMs);
+
+    /// <summary>
+    /// Removes each mark whose time is not earlier than that of a mark after it. If a later version is known to have
+    /// been executed by some time, that time also holds for all versions before it.
+    /// </summary>
+    private void RemoveRedundantMarks()
+    {
+        long earliestMs = long.MaxValue;
+        for (int i = _marks.Count - 1; i >= 0; i--)
+        {
+            if (_marks[i].AtMs < earliestMs)
+            {
+                earliestMs = _marks[i].AtMs;
+            }
+            else
+            {
+                _marks.RemoveAt(i);
+            }
+        }
+    }
+
     /// <summary>Drops each mark that the next one can replace without making its requests look much younger.</summary>
     private void Compact()
     {
-        int kept = _marks.Count - 1;
-        for (int i = kept - 1; i >= 0; i--)
+        // The marks that are kept are collected at the end of the list, starting with the newest.
+        int oldestKept = _marks.Count - 1;
+        for (int i = oldestKept - 1; i >= 0; i--)
         {
-            if (_marks[kept].AtMs - _marks[i].AtMs > (Now.MonotonicMs - _marks[kept].AtMs) / SpreadDivisor)
+            Mark next = _marks[oldestKept];
+            long gapMs = next.AtMs - _marks[i].AtMs;
+            long allowedGapMs = (Now.MonotonicMs - next.AtMs) / SpreadDivisor;
+            if (gapMs > allowedGapMs)
             {
-                _marks[--kept] = _marks[i];
+                oldestKept--;
+                _marks[oldestKept] = _marks[i];
             }
         }
 
-        _marks.RemoveRange(0, kept);
+        _marks.RemoveRange(0, oldestKept);
     }
+
+    /// <param name="UpTo">The <see cref="Eversion.Version"/> up to which the mark applies.</param>
+    /// <param name="AtMs">The monotonic time by which those requests had been executed.</param>
+    private readonly record struct Mark(ulong UpTo, long AtMs);
 }

@@ -40,15 +40,16 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
         }
     }
 
+    /// <summary>Computes a peer's missing set from its reply, so that the peer can be a source for recovery.</summary>
     /// <returns>Whether the reply provided the peer's missing set.</returns>
     public bool TryAddSource(PeerId from, PgLogReply message)
     {
-        if (
-            !pg.Peers.TryGet(from, out Peer? peer)
-            || peer.Missing is not null
-            || !pg.CanRecoverFromLog(peer)
-            || message.Info.LastUpdate < pg.Log.Tail
-        )
+        if (!pg.Peers.TryGet(from, out Peer? peer) || !NeedsMissingQuery(peer))
+        {
+            return false;
+        }
+
+        if (!message.Info.IsContiguousWith(pg.Log.Tail))
         {
             return false;
         }
@@ -65,9 +66,9 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
             return;
         }
 
-        if (peer.Missing is { } missing && peer.Info.LastBackfill.Covers(id))
+        if (peer.Missing is not null && peer.Info.LastBackfill.Covers(id))
         {
-            missing.Set(new MissingItem(id, version, Eversion.Zero));
+            peer.Missing.Set(new MissingItem(id, version, Eversion.Zero));
         }
         else
         {
@@ -86,9 +87,11 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     public void MarkMissing(ObjectId id, Eversion need)
     {
         pg.Missing.Set(new MissingItem(id, need, Eversion.Zero));
+
         var transaction = new StoreTransaction();
         PgStorage.AddMissingUpdate(transaction, pg.Missing, id);
         pg.Save(transaction);
+
         locks.OnLocalCopyFailed(id);
     }
 
@@ -97,13 +100,20 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     /// log, or is about to be backfilled again, still has its old objects, possibly the only copy of a version written
     /// by a primary that then failed. Versions are unique, so a copy with the right version is the right one.
     /// </summary>
-    public bool MightHaveObject(Peer peer, ObjectId id, Eversion need) =>
-        !peer.IsKnownAbsent(id, need)
-        && (
-            peer.Missing is null
-                ? !peer.Info.IsEmpty && !pg.CanRecoverFromLog(peer)
-                : !peer.Info.LastBackfill.Covers(id)
-        );
+    public bool MightHaveObject(Peer peer, ObjectId id, Eversion need)
+    {
+        if (peer.IsKnownAbsent(id, need))
+        {
+            return false;
+        }
+
+        if (peer.Missing is null)
+        {
+            return !peer.Info.IsEmpty && !pg.CanRecoverFromLog(peer);
+        }
+
+        return !peer.Info.LastBackfill.Covers(id);
+    }
 
     private bool NeedsMissingQuery(Peer peer) => peer.Missing is null && pg.CanRecoverFromLog(peer);
 }

@@ -31,6 +31,7 @@ internal sealed class MissingSet
     /// <summary>The missing objects, in log order.</summary>
     public IEnumerable<ObjectId> InLogOrder => _byNeed.Values;
 
+    /// <summary>The oldest version that is needed, or <see cref="Eversion.Max"/> if nothing is missing.</summary>
     public Eversion OldestNeed => _byNeed.Count == 0 ? Eversion.Max : _byNeed.First().Key;
 
     public bool Contains(ObjectId id) => _items.Count > 0 && _items.ContainsKey(id);
@@ -72,15 +73,13 @@ internal sealed class MissingSet
     /// <summary>
     /// Records that the object changed on another OSD, so that this replica now needs the entry's version.
     /// </summary>
-    public void AddNextEvent(LogEntry entry) =>
-        Set(
-            new MissingItem(
-                entry.Object,
-                entry.Version,
-                _items.TryGetValue(entry.Object, out MissingItem item) ? item.Have : entry.PriorVersion
-            )
-        );
+    public void AddNextEvent(LogEntry entry)
+    {
+        Eversion have = _items.TryGetValue(entry.Object, out MissingItem item) ? item.Have : entry.PriorVersion;
+        Set(new MissingItem(entry.Object, entry.Version, have));
+    }
 
+    /// <summary>Changes the version that this replica has of an object, if that object is missing.</summary>
     public void ReviseHave(ObjectId id, Eversion have)
     {
         if (_items.TryGetValue(id, out MissingItem item))

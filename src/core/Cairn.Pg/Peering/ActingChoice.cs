@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Objects;
 using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 
@@ -20,6 +21,7 @@ internal sealed record ActingChoice(
     (Epoch Epoch, Epoch Interval) Started
 )
 {
+    /// <summary>Finds the replica with the authoritative log.</summary>
     /// <remarks>
     /// Source: Ceph, <c>find_best_info</c>. The replicas of the last activation bound what may have been acknowledged.
     /// A replica behind that bound is not eligible, and neither is one whose backfill is incomplete. Among the rest we
@@ -32,29 +34,30 @@ internal sealed record ActingChoice(
     public static PeerId? FindBestInfo(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, PeerId whoami)
     {
         Epoch lastEpochStarted = GetMaxLastEpochStarted(copies).Epoch;
-        var bounds = copies
-            .Where(c => c.Info.LastEpochStarted >= lastEpochStarted)
-            .Select(static c => c.Info.LastUpdate)
-            .ToList();
-        if (bounds.Count == 0)
+        var latestActivated = copies.Where(c => c.Info.LastEpochStarted >= lastEpochStarted).ToList();
+        if (latestActivated.Count == 0)
         {
             return null;
         }
 
-        var eligible = copies.Where(c => !c.Info.IsIncomplete && c.Info.LastUpdate >= bounds.Min()).ToList();
-        return eligible.Count == 0
-            ? null
-            : eligible
-                .OrderByDescending(static c => c.Info.LastEpochStarted)
-                .ThenByDescending(static c => c.Info.HasNoMissing)
-                .ThenByDescending(static c => c.Info.LastUpdate)
-                .ThenBy(static c => c.Info.LogTail)
-                .ThenBy(c => c.Osd == whoami ? 0 : 1)
-                .ThenBy(static c => c.Osd)
-                .First()
-                .Osd;
+        Eversion minLastUpdate = latestActivated.Min(static c => c.Info.LastUpdate);
+        var eligible = copies.Where(c => !c.Info.IsIncomplete && c.Info.LastUpdate >= minLastUpdate).ToList();
+        if (eligible.Count == 0)
+        {
+            return null;
+        }
+
+        var bestFirst = eligible
+            .OrderByDescending(static c => c.Info.LastEpochStarted)
+            .ThenByDescending(static c => c.Info.HasNoMissing)
+            .ThenByDescending(static c => c.Info.LastUpdate)
+            .ThenBy(static c => c.Info.LogTail)
+            .ThenByDescending(c => c.Osd == whoami)
+            .ThenBy(static c => c.Osd);
+        return bestFirst.First().Osd;
     }
 
+    /// <summary>Chooses the acting set and the backfill targets of a replicated PG.</summary>
     /// <param name="maxBehind">
     /// A replica that is behind by more changes than this does not become the primary yet, because clients would wait
     /// for each missing object.
@@ -74,24 +77,20 @@ internal sealed record ActingChoice(
     {
         var infos = copies.ToDictionary(static c => c.Osd, static c => c.Info);
         PgInfo best = infos[authority];
-        PeerId primary =
-            infos.TryGetValue(interval.UpPrimary, out PgInfo? up)
-            && CanRecoverFromLog(up, best)
-            && (!up.IsEmpty || best.IsEmpty)
-            && CountChangesBehind(up, best) <= maxBehind
-                ? interval.UpPrimary
-                : authority;
+        bool HasData(PeerId osd) => infos.TryGetValue(osd, out PgInfo? info) && !info.IsEmpty;
+        bool CanCatchUp(PeerId osd) => infos.TryGetValue(osd, out PgInfo? info) && CanRecoverFromLog(info, best);
+
+        PgInfo? upPrimaryInfo = infos.GetValueOrDefault(interval.UpPrimary);
+        PeerId primary = CanBePrimary(upPrimaryInfo, best, maxBehind) ? interval.UpPrimary : authority;
         var acting = new List<PeerId> { primary };
         var backfill = ImmutableSortedSet.CreateBuilder<PeerId>();
+
         // Empty replicas come last. If a stray is the primary, the up set has one member too many, and an empty replica
         // loses least by being backfilled outside the acting set.
-        foreach (
-            PeerId osd in interval
-                .Up.Where(o => o.IsValid && o != primary)
-                .OrderBy(o => infos.TryGetValue(o, out PgInfo? i) && !i.IsEmpty ? 0 : 1)
-        )
+        IEnumerable<PeerId> upReplicas = interval.Up.Where(o => o.IsValid && o != primary).OrderByDescending(HasData);
+        foreach (PeerId osd in upReplicas)
         {
-            if (acting.Count < size && infos.TryGetValue(osd, out PgInfo? info) && CanRecoverFromLog(info, best))
+            if (acting.Count < size && CanCatchUp(osd))
             {
                 acting.Add(osd);
             }
@@ -101,24 +100,10 @@ internal sealed record ActingChoice(
             }
         }
 
-        var others = interval
-            .Acting.Where(static o => o.IsValid)
-            .Concat(
-                copies
-                    .OrderByDescending(static c => c.Info.LastUpdate)
-                    .ThenBy(static c => c.Osd)
-                    .Select(static c => c.Osd)
-            )
-            .Where(o => !interval.Up.Contains(o));
-        foreach (PeerId osd in others)
+        foreach (PeerId osd in ListCandidatesOutsideUpSet(copies, interval))
         {
-            if (
-                acting.Count < size
-                && !acting.Contains(osd)
-                && infos.TryGetValue(osd, out PgInfo? info)
-                && CanRecoverFromLog(info, best)
-                && !info.IsEmpty
-            )
+            bool isUsable = CanCatchUp(osd) && HasData(osd);
+            if (isUsable && acting.Count < size && !acting.Contains(osd))
             {
                 acting.Add(osd);
             }
@@ -127,6 +112,7 @@ internal sealed record ActingChoice(
         return new ActingChoice(authority, [.. acting], backfill.ToImmutable(), GetMaxLastEpochStarted(copies));
     }
 
+    /// <summary>Whether the chosen acting set is the one that the interval already has.</summary>
     public bool MatchesActingSet(Interval interval) => Matches(interval.Acting, interval.Primary);
 
     /// <summary>
@@ -135,14 +121,54 @@ internal sealed record ActingChoice(
     public ImmutableArray<PeerId> GetPgTemp(Interval interval) =>
         Matches(interval.Up, interval.UpPrimary) ? [] : Acting;
 
+    /// <summary>Whether the chosen acting set is equivalent to an up or acting set with this primary.</summary>
+    private bool Matches(ImmutableArray<PeerId> set, PeerId primary)
+    {
+        IEnumerable<PeerId> members = set.Where(static o => o.IsValid);
+
+        // Each shard has its position, and any of them can be the primary.
+        bool isSharded = Acting[0].Shard.IsValid;
+        if (isSharded)
+        {
+            return Acting.Where(static o => o.IsValid).SequenceEqual(members);
+        }
+
+        // The order of replicas matters only for the primary.
+        return primary == Acting[0] && Acting.Order().SequenceEqual(members.Order());
+    }
+
+    /// <param name="info">The replica's info, or null if it has not sent one.</param>
+    private static bool CanBePrimary(PgInfo? info, PgInfo best, int maxBehind)
+    {
+        if (info is null || !CanRecoverFromLog(info, best))
+        {
+            return false;
+        }
+
+        if (info.IsEmpty && !best.IsEmpty)
+        {
+            return false;
+        }
+
+        return CountChangesBehind(info, best) <= maxBehind;
+    }
+
     /// <summary>
-    /// The order of replicas matters only for the primary. Shards have their positions, and any of them can be the
-    /// primary.
+    /// Lists the OSDs that could fill the rest of the acting set: its current members, then all copies with the newest
+    /// first. An OSD can appear twice.
     /// </summary>
-    private bool Matches(ImmutableArray<PeerId> set, PeerId primary) =>
-        Acting[0].Shard.IsValid
-            ? Acting.Where(static o => o.IsValid).SequenceEqual(set.Where(static o => o.IsValid))
-            : primary == Acting[0] && Acting.Order().SequenceEqual(set.Where(static o => o.IsValid).Order());
+    private static IEnumerable<PeerId> ListCandidatesOutsideUpSet(
+        IReadOnlyList<(PeerId Osd, PgInfo Info)> copies,
+        Interval interval
+    )
+    {
+        IEnumerable<PeerId> currentMembers = interval.Acting.Where(static o => o.IsValid);
+        IEnumerable<PeerId> newestFirst = copies
+            .OrderByDescending(static c => c.Info.LastUpdate)
+            .ThenBy(static c => c.Osd)
+            .Select(static c => c.Osd);
+        return currentMembers.Concat(newestFirst).Where(o => !interval.Up.Contains(o));
+    }
 
     /// <summary>
     /// Whether the replica's log overlaps the authoritative log, so that it can catch up by log-based recovery.
@@ -150,18 +176,28 @@ internal sealed record ActingChoice(
     private static bool CanRecoverFromLog(PgInfo info, PgInfo best) =>
         !info.IsIncomplete && info.IsContiguousWith(best.LogTail);
 
-    private static long CountChangesBehind(PgInfo info, PgInfo best) =>
-        (long)best.LastUpdate.Version - (long)Math.Min(info.LastUpdate.Version, info.LastComplete.Version);
+    private static long CountChangesBehind(PgInfo info, PgInfo best)
+    {
+        ulong appliedThrough = Math.Min(info.LastUpdate.Version, info.LastComplete.Version);
+        return (long)best.LastUpdate.Version - (long)appliedThrough;
+    }
 
-    public static (Epoch Epoch, Epoch Interval) GetMaxLastEpochStarted(
-        IReadOnlyList<(PeerId Osd, PgInfo Info)> copies
-    ) =>
-        copies
-            .Select(static c => (c.Info.History.LastEpochStarted, c.Info.History.LastIntervalStarted))
-            .Concat(
-                copies
-                    .Where(static c => !c.Info.IsIncomplete)
-                    .Select(static c => (c.Info.LastEpochStarted, c.Info.LastIntervalStarted))
-            )
-            .Max();
+    /// <summary>
+    /// Returns the newest activation that any history records or that any fully backfilled copy has stored, and the
+    /// first epoch of its interval.
+    /// </summary>
+    public static (Epoch Epoch, Epoch Interval) GetMaxLastEpochStarted(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies)
+    {
+        List<(Epoch Epoch, Epoch Interval)> activations = [];
+        foreach ((_, PgInfo info) in copies)
+        {
+            activations.Add((info.History.LastEpochStarted, info.History.LastIntervalStarted));
+            if (!info.IsIncomplete)
+            {
+                activations.Add((info.LastEpochStarted, info.LastIntervalStarted));
+            }
+        }
+
+        return activations.Max();
+    }
 }

@@ -2,6 +2,7 @@ using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
@@ -12,10 +13,19 @@ namespace Cairn.Pg.Peering;
 /// Instructs every replica to adopt the log and go active, and advances once the log is durable on all of them and on
 /// the primary.
 /// </summary>
+/// <remarks>
+/// Each copy stores the activation in its own info first. The shared history records it only after all copies have done
+/// so. After a crash in between, the next peering therefore still considers the earlier intervals.
+/// </remarks>
 internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeeringState(pg, prior)
 {
+    /// <summary>Whether the activation is durable on the primary.</summary>
     private bool _isDurable;
+
+    /// <summary>Whether this activation settles the log, so that later peering must build on it.</summary>
     private bool _isBinding;
+
+    /// <summary>The epoch of this activation. The replicas repeat it in their acknowledgements.</summary>
     private Epoch _started;
 
     public override IEnumerable<PeerId> BlockedBy => GetPendingPeers();
@@ -24,16 +34,16 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
     {
         _started = Pg.Map.Epoch;
         _isBinding = Pg.Backend.IsActivationBinding;
-        var (epoch, interval) = _isBinding ? (_started, Pg.Interval.Since) : choice.Started;
-        Pg.SetLastEpochStarted(epoch, interval);
-        Pg.Save(new StoreTransaction(), () =>
+        if (_isBinding)
         {
-            _isDurable = true;
-            if (Pg.State == this)
-            {
-                AdvanceIfAllActive();
-            }
-        });
+            Pg.SetLastEpochStarted(_started, Pg.Interval.Since);
+        }
+        else
+        {
+            Pg.SetLastEpochStarted(choice.Started.Epoch, choice.Started.Interval);
+        }
+
+        Pg.Save(new StoreTransaction(), OnDurable);
         SendRequests();
     }
 
@@ -85,37 +95,67 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
         }
     }
 
+    private void OnDurable()
+    {
+        _isDurable = true;
+
+        // Peering may have restarted while the transaction was in flight.
+        if (Pg.State == this)
+        {
+            AdvanceIfAllActive();
+        }
+    }
+
     private void Activate(Peer peer)
     {
         peer.BeginActivation();
-        LogSegment log =
-            peer.RestartsBackfill ? Pg.Log.GetSegmentAfter(Pg.Log.Tail)
-            : peer.Common == Pg.Log.Head ? new LogSegment(Pg.Log.Head, Pg.Log.Head, [], [])
-            : Pg.Log.GetSegmentAfter(peer.Common);
-        Pg.Send(
-            peer.Id,
-            new PgActivate(
-                Pg.BuildInfo(),
-                Pg.PastIntervals,
-                log,
-                peer.RestartsBackfill,
-                Pg.Lease.GetUnexpiredBounds(),
-                _started
-            )
-            {
-                Pg = Pg.Id,
-                Epoch = Pg.Map.Epoch,
-            }
-        );
+
+        LogSegment log = GetLogToSend(peer);
+        PgInfo info = Pg.BuildInfo();
+        var leases = Pg.Lease.GetUnexpiredBounds();
+        var message = new PgActivate(info, Pg.PastIntervals, log, peer.RestartsBackfill, leases, _started)
+        {
+            Pg = Pg.Id,
+            Epoch = Pg.Map.Epoch,
+        };
+        Pg.Send(peer.Id, message);
+    }
+
+    /// <summary>
+    /// Returns the part of our log that the peer lacks. A peer that restarts backfill gets all of it.
+    /// </summary>
+    private LogSegment GetLogToSend(Peer peer)
+    {
+        if (peer.RestartsBackfill)
+        {
+            return Pg.Log.GetSegmentAfter(Pg.Log.Tail);
+        }
+
+        if (peer.Common == Pg.Log.Head)
+        {
+            return new LogSegment(Tail: Pg.Log.Head, Head: Pg.Log.Head, Entries: [], Dups: []);
+        }
+
+        return Pg.Log.GetSegmentAfter(peer.Common);
     }
 
     private IEnumerable<PeerId> GetPendingPeers() => Pg.Replicas.Where(o => Pg.Peers[o].State != PeerState.Active);
 
     private void AdvanceIfAllActive()
     {
-        if (!_isDurable || GetPendingPeers().Any() || (_isBinding && !Pg.Backend.TryCommit(Pg.Log.Head)))
+        if (!_isDurable || GetPendingPeers().Any())
         {
             return;
+        }
+
+        if (_isBinding)
+        {
+            // If the committed writes are not visible in the catalog yet, a tick follows at once and tries again.
+            bool areWritesVisible = Pg.Backend.TryCommit(Pg.Log.Head);
+            if (!areWritesVisible)
+            {
+                return;
+            }
         }
 
         foreach (PeerId osd in Pg.Replicas)

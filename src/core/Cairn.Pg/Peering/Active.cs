@@ -26,7 +26,8 @@ internal sealed class Active(PgCore pg) : PeeringState(pg)
     {
         if (Pg.Interval.IsMember(from))
         {
-            return; // The member sent this before it went active.
+            // A member sends notifies only until it is activated, so this one is outdated.
+            return;
         }
 
         Pg.ProcessNotify(from, message);

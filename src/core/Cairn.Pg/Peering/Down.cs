@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Pg.Effects;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
 
@@ -14,7 +15,7 @@ internal sealed class Down(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg, 
 
     public override void Enter() =>
         Pg.LogEvent(
-            Effects.PgEventLevel.Warning,
+            PgEventLevel.Warning,
             $"is down: waiting for {string.Join(", ", Prior.BlockedBy)}, which may have writes that no other OSD has"
         );
 

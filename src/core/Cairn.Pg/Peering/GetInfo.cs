@@ -22,7 +22,8 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPrior
 
         if (!Pg.HasUpThru)
         {
-            Pg.RequestUpThru(); // Request it early, so that it has usually arrived by the time it is needed.
+            // The request is made early, so that up_thru has usually been raised by the time activation needs it.
+            Pg.RequestUpThru();
         }
 
         SendRequests();
@@ -55,7 +56,7 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPrior
     {
         foreach (PeerId osd in GetPendingPeers())
         {
-            Pg.Send(osd, new PgQuery(QueryKind.Info, default) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
+            Pg.Send(osd, new PgQuery(QueryKind.Info, Since: default) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
         }
     }
 

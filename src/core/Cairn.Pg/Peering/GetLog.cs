@@ -1,7 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
-using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
@@ -14,12 +13,15 @@ namespace Cairn.Pg.Peering;
 internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg, prior)
 {
     private ActingChoice? _choice;
+
+    /// <summary>Whether a first reply was too short, so that the log is requested back to the tail of ours.</summary>
     private bool _needsFullLog;
 
     public override void Enter()
     {
-        // They were computed against the log that was authoritative before peering restarted.
+        // The peers' missing sets were computed against the log that was authoritative before peering restarted.
         Pg.Peers.ResetMissingSets();
+
         _choice = Pg.ChooseActing();
         if (_choice is null)
         {
@@ -56,7 +58,8 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
 
         if (!_needsFullLog && !Pg.IsCommonVersion(message.Log.Tail))
         {
-            _needsFullLog = true; // The segment does not reach back to where the two logs diverge.
+            // The reply does not reach back to where the two logs diverge.
+            _needsFullLog = true;
             SendRequests();
             return;
         }
@@ -74,28 +77,40 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
     {
         if (!Pg.Peers.Contains(_choice!.Authority))
         {
-            RestartPeering(); // The authoritative OSD went down. It must be a stray, or the interval would have ended.
+            // The authoritative OSD went down. It must be a stray, or the interval would have ended.
+            RestartPeering();
         }
     }
 
     protected override void SendPendingRequests()
     {
-        // Request the log back to the replica that is furthest behind but can still catch up, so that our log can bring
-        // it up to date.
-        PgInfo best = Pg.Peers[_choice!.Authority].Info;
-        Eversion since = _needsFullLog ? Pg.Log.Tail : Pg.Log.Head;
-        foreach (PeerId osd in _choice.Acting.Concat(_choice.Backfill))
+        ActingChoice choice = _choice!;
+        Eversion since = GetOldestNeededVersion(choice);
+        Pg.Send(choice.Authority, new PgQuery(QueryKind.Log, since) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
+    }
+
+    /// <summary>
+    /// Returns the version after which the authoritative log is needed. It reaches back to the replica that is furthest
+    /// behind but can still catch up, so that our log can bring that replica up to date.
+    /// </summary>
+    private Eversion GetOldestNeededVersion(ActingChoice choice)
+    {
+        Eversion authoritativeTail = Pg.Peers[choice.Authority].Info.LogTail;
+        Eversion oldest = _needsFullLog ? Pg.Log.Tail : Pg.Log.Head;
+        foreach (PeerId osd in choice.Acting.Concat(choice.Backfill))
         {
-            if (
-                Pg.Peers.TryGet(osd, out Peer? peer)
-                && peer.Info.IsContiguousWith(best.LogTail)
-                && peer.Info.LastUpdate < since
-            )
+            if (!Pg.Peers.TryGet(osd, out Peer? peer))
             {
-                since = peer.Info.LastUpdate;
+                continue;
+            }
+
+            bool canCatchUp = peer.Info.IsContiguousWith(authoritativeTail);
+            if (canCatchUp && peer.Info.LastUpdate < oldest)
+            {
+                oldest = peer.Info.LastUpdate;
             }
         }
 
-        Pg.Send(_choice.Authority, new PgQuery(QueryKind.Log, since) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
+        return oldest;
     }
 }

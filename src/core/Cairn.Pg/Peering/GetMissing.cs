@@ -20,18 +20,15 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
             Peer peer = Pg.GetOrAddPeer(osd);
             if (peer.State != PeerState.InfoReceived)
             {
-                continue; // The authoritative OSD already sent its missing set with its log.
+                // The authoritative OSD already sent its missing set with its log.
+                continue;
             }
 
-            // An empty shard that adopted the log would look current to the next peering, and displace its complete
-            // predecessor.
-            if (
-                !Pg.CanRecoverFromLog(peer) || (osd.Shard.IsValid && peer.Info.IsEmpty && choice.Backfill.Contains(osd))
-            )
+            if (MustRestartBackfill(peer))
             {
                 peer.RestartBackfill();
             }
-            else if (peer.Info.LastUpdate == Pg.Log.Head && peer.Info.LastComplete == Pg.Log.Head)
+            else if (IsUpToDate(peer))
             {
                 peer.SetMissing(peer.Info, new MissingSet(), Pg.Log.Head);
             }
@@ -68,14 +65,41 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
         }
     }
 
+    private bool MustRestartBackfill(Peer peer)
+    {
+        if (!Pg.CanRecoverFromLog(peer))
+        {
+            return true;
+        }
+
+        // An empty shard that adopted the log would look current to the next peering, and displace its complete
+        // predecessor.
+        bool isEmptyShard = peer.Id.Shard.IsValid && peer.Info.IsEmpty;
+        return isEmptyShard && choice.Backfill.Contains(peer.Id);
+    }
+
+    /// <summary>
+    /// Whether the peer's info shows that it has our log and no missing objects, so that it needs no query.
+    /// </summary>
+    private bool IsUpToDate(Peer peer) => peer.Info.LastUpdate == Pg.Log.Head && peer.Info.LastComplete == Pg.Log.Head;
+
     private IEnumerable<PeerId> GetPendingPeers() =>
         Pg.Replicas.Where(o => Pg.Peers[o].State == PeerState.InfoReceived);
 
     private void AdvanceIfAllMissingKnown()
     {
-        if (!GetPendingPeers().Any())
+        if (GetPendingPeers().Any())
         {
-            Pg.TransitionTo(Pg.HasUpThru ? new Activating(Pg, Prior, choice) : new WaitUpThru(Pg, Prior, choice));
+            return;
+        }
+
+        if (Pg.HasUpThru)
+        {
+            Pg.TransitionTo(new Activating(Pg, Prior, choice));
+        }
+        else
+        {
+            Pg.TransitionTo(new WaitUpThru(Pg, Prior, choice));
         }
     }
 }

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Pg.Effects;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
 
@@ -10,10 +11,7 @@ namespace Cairn.Pg.Peering;
 internal sealed class Incomplete(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg, prior)
 {
     public override void Enter() =>
-        Pg.LogEvent(
-            Effects.PgEventLevel.Warning,
-            "is incomplete: no responding OSD has a complete, up-to-date replica"
-        );
+        Pg.LogEvent(PgEventLevel.Warning, "is incomplete: no responding OSD has a complete, up-to-date replica");
 
     public override void OnNotify(PeerId from, PgNotify message)
     {

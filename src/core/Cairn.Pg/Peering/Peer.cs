@@ -22,6 +22,7 @@ internal enum PeerState
 /// <summary>The primary's view of another replica of the PG.</summary>
 internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
 {
+    /// <summary>The versions of objects that were requested from the peer, and that it does not have.</summary>
     private readonly HashSet<(ObjectId, Eversion)> _absent = [];
 
     public PeerId Id { get; } = osd;
@@ -70,14 +71,17 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
     public void SetMissing(PgInfo reported, MissingSet missing, Eversion common)
     {
         Invariant.Require(State == PeerState.InfoReceived, $"the missing set of {Id} must be set only once");
-        (Info, Missing, Common) = (reported, missing, common);
+        Info = reported;
+        Missing = missing;
+        Common = common;
         State = PeerState.MissingKnown;
     }
 
     /// <summary>Marks the peer for backfill from the start, because our log cannot bring it up to date.</summary>
     public void RestartBackfill()
     {
-        SetMissing(Info, new MissingSet(), Eversion.Zero); // Backfill compares its objects one by one.
+        // The missing set is empty, because backfill compares the peer's objects one by one.
+        SetMissing(Info, new MissingSet(), Eversion.Zero);
         RestartsBackfill = true;
     }
 
@@ -88,7 +92,9 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
             State != PeerState.Active,
             $"{Id} must be queried again before its missing set is recomputed"
         );
-        (State, Missing, RestartsBackfill) = (PeerState.InfoReceived, null, false);
+        State = PeerState.InfoReceived;
+        Missing = null;
+        RestartsBackfill = false;
     }
 
     /// <summary>Called when the peer is instructed to adopt our log.</summary>
@@ -156,11 +162,16 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
     /// <summary>
     /// Whether the peer has a complete copy of the object at that version, or at a newer one from the log.
     /// </summary>
-    public bool HasObject(ObjectId id, Eversion need) =>
-        Missing is not null
-        && !Missing.Contains(id)
-        && (Info.LastUpdate >= need || Committed >= need)
-        && Info.LastBackfill.Covers(id);
+    public bool HasObject(ObjectId id, Eversion need)
+    {
+        if (Missing is null || Missing.Contains(id))
+        {
+            return false;
+        }
+
+        bool hasLoggedVersion = Info.LastUpdate >= need || Committed >= need;
+        return hasLoggedVersion && Info.LastBackfill.Covers(id);
+    }
 
     /// <summary>Records that this version was requested from the peer, which does not have it.</summary>
     public void RecordAbsent(ObjectId id, Eversion version) => _absent.Add((id, version));

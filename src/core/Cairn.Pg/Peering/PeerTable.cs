@@ -13,8 +13,18 @@ internal sealed class PeerTable
 
     public IEnumerable<Peer> All => _peers;
 
-    public Peer this[PeerId osd] =>
-        TryGet(osd, out Peer? peer) ? peer : throw new InvariantException($"{osd} has not sent its PG info");
+    public Peer this[PeerId osd]
+    {
+        get
+        {
+            if (!TryGet(osd, out Peer? peer))
+            {
+                throw new InvariantException($"{osd} has not sent its PG info");
+            }
+
+            return peer;
+        }
+    }
 
     public bool TryGet(PeerId osd, [NotNullWhen(true)] out Peer? found)
     {
@@ -33,9 +43,13 @@ internal sealed class PeerTable
 
     public bool Contains(PeerId osd) => TryGet(osd, out _);
 
-    /// <summary>Records the info that a peer sent.</summary>
-    public void SetInfo(PeerId osd, PgInfo info, Epoch epoch) =>
-        _peers = [.. _peers.Where(p => p.Id != osd).Append(new Peer(osd, info, epoch)).OrderBy(static p => p.Id)];
+    /// <summary>Records the info that a peer sent, and discards anything else that was known about that peer.</summary>
+    public void SetInfo(PeerId osd, PgInfo info, Epoch epoch)
+    {
+        IEnumerable<Peer> others = _peers.Where(p => p.Id != osd);
+        var peer = new Peer(osd, info, epoch);
+        _peers = [.. others.Append(peer).OrderBy(static p => p.Id)];
+    }
 
     public void Remove(PeerId osd) => _peers = [.. _peers.Where(p => p.Id != osd)];
 
@@ -51,8 +65,13 @@ internal sealed class PeerTable
     /// Removes the peers that went down or restarted since they reported, because they may have lost what they
     /// reported.
     /// </summary>
-    public void RemoveStale(OsdMap map) =>
-        _peers = [.. _peers.Where(p => map.GetOsd(p.Id.Osd) is { Up: true } state && state.UpFrom <= p.InfoEpoch)];
+    public void RemoveStale(OsdMap map) => _peers = [.. _peers.Where(p => HasStayedUp(p, map))];
 
     public void Clear() => _peers = [];
+
+    private static bool HasStayedUp(Peer peer, OsdMap map)
+    {
+        OsdState? state = map.GetOsd(peer.Id.Osd);
+        return state is not null && state.Up && state.UpFrom <= peer.InfoEpoch;
+    }
 }

@@ -9,12 +9,15 @@ namespace Cairn.Pg.Peering;
 /// </summary>
 /// <remarks>
 /// Source: Ceph documentation, "Peering". A new interval starts again from <see cref="GetInfo"/> or
-/// <see cref="Stray"/>.
+/// <see cref="Stray"/>. The primary normally passes through <see cref="GetInfo"/>, <see cref="GetLog"/>,
+/// <see cref="GetMissing"/>, <see cref="WaitUpThru"/> if necessary, and <see cref="Activating"/> to
+/// <see cref="Active"/>. A replica goes from <see cref="Stray"/> to <see cref="ReplicaActive"/>.
 /// </remarks>
 internal abstract class PeeringState(PgCore pg)
 {
     protected PgCore Pg { get; } = pg;
 
+    /// <summary>The peers that this state is waiting for, as reported in the stats.</summary>
     public virtual IEnumerable<PeerId> BlockedBy => [];
 
     public virtual void Enter() { }

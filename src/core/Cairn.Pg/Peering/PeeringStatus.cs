@@ -13,14 +13,17 @@ public sealed record PeeringStatus(
     string State,
     PgInfo Info,
     PastIntervals Past,
-    IReadOnlyList<(PeerId Osd, PgInfo Info, int? Missing)> Peers
+    IReadOnlyList<PeeringStatus.KnownPeer> Peers
 )
 {
-    public static PeeringStatus From(PlacementGroup pg) =>
-        new(
-            pg.Core.State.GetType().Name,
-            pg.Info,
-            pg.Core.PastIntervals,
-            [.. pg.Core.Peers.All.Select(static p => (p.Id, p.Info, p.Missing?.Count))]
-        );
+    public static PeeringStatus From(PlacementGroup pg)
+    {
+        string state = pg.Core.State.GetType().Name;
+        KnownPeer[] peers = [.. pg.Core.Peers.All.Select(static p => new KnownPeer(p.Id, p.Info, p.Missing?.Count))];
+        return new PeeringStatus(state, pg.Info, pg.Core.PastIntervals, peers);
+    }
+
+    /// <summary>A peer that has sent its info.</summary>
+    /// <param name="Missing">The number of objects that the peer is missing, or null if that is not known yet.</param>
+    public readonly record struct KnownPeer(PeerId Osd, PgInfo Info, int? Missing);
 }

@@ -16,8 +16,8 @@ internal abstract class PrimaryPeeringState(PgCore pg, PriorSet prior) : Peering
 
     public override void OnActMap()
     {
-        PriorSet now = Pg.BuildPriorSet();
-        if (!now.IsSameAs(Prior) || now.Probe.Any(o => o != Pg.Whoami && IsInfoStale(o)))
+        PriorSet current = Pg.BuildPriorSet();
+        if (!current.IsSameAs(Prior) || HasStaleInfo(current))
         {
             RestartPeering();
             return;
@@ -30,13 +30,15 @@ internal abstract class PrimaryPeeringState(PgCore pg, PriorSet prior) : Peering
     {
         if (Pg.Peers.Contains(from))
         {
-            return; // This is a duplicate, and nothing can have changed since.
+            // The notify is a duplicate, and the peer cannot have changed since its first one.
+            return;
         }
 
         Pg.ProcessNotify(from, message);
         if (!message.Info.IsEmpty)
         {
-            RestartPeering(); // Another replica has appeared, and it may have a better log.
+            // Another replica has appeared, and it may have a better log.
+            RestartPeering();
         }
     }
 
@@ -62,8 +64,11 @@ internal abstract class PrimaryPeeringState(PgCore pg, PriorSet prior) : Peering
 
     protected virtual void SendPendingRequests() { }
 
+    /// <summary>Called for a new map that does not restart peering.</summary>
     protected virtual void OnPriorSetUnchanged() { }
 
     /// <summary>Whether a member has restarted since it replied.</summary>
     protected virtual bool IsInfoStale(PeerId osd) => !Pg.Peers.Contains(osd);
+
+    private bool HasStaleInfo(PriorSet current) => current.Probe.Any(o => o != Pg.Whoami && IsInfoStale(o));
 }

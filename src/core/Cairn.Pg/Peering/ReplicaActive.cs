@@ -5,6 +5,7 @@ using Cairn.Pg.Messages;
 namespace Cairn.Pg.Peering;
 
 /// <summary>A replica or backfill target that accepts writes and recovery pushes from the primary.</summary>
+/// <param name="started">The epoch of the activation that this replica has accepted.</param>
 internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
 {
     private bool _isDurable;
@@ -39,6 +40,7 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
         }
     }
 
+    /// <summary>Called when the activation is durable on this replica.</summary>
     public void OnDurable()
     {
         _isDurable = true;
@@ -57,7 +59,8 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
     {
         if (Pg.Fullness == StoreFullness.Full)
         {
-            Pg.ReplicaWrites.OnFullnessChanged(); // The primary must know before it sends any write.
+            // The primary must know that this replica is full before it sends any write.
+            Pg.ReplicaWrites.OnFullnessChanged();
         }
 
         Pg.Send(Pg.Interval.Primary, new PgActivateAck(started) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });

@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Info;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Storage;
@@ -12,7 +13,10 @@ namespace Cairn.Pg.Peering;
 /// </summary>
 internal class Stray(PgCore pg) : PeeringState(pg)
 {
-    // Notifies are repeated rarely. A repeat only matters if a message was lost, or if the PG was not clean yet.
+    /// <summary>
+    /// The time between notifies, as a multiple of <see cref="PgOptions.ResendMs"/>. It is long, because a repeated
+    /// notify only matters if a message was lost, or if the PG was not clean yet.
+    /// </summary>
     private const int ResendsPerNotify = 5;
 
     private long _notifyAtMs;
@@ -42,17 +46,18 @@ internal class Stray(PgCore pg) : PeeringState(pg)
             return;
         }
 
-        Pg.Send(
-            from,
-            new PgLogReply(Pg.BuildInfo(), Pg.Log.GetSegmentAfter(message.Since), [.. Pg.Missing.Items])
-            {
-                Pg = Pg.Id,
-                Epoch = Pg.Map.Epoch,
-                Pending = Pg.Backend.PendingVersions,
-            }
-        );
+        PgInfo info = Pg.BuildInfo();
+        LogSegment log = Pg.Log.GetSegmentAfter(message.Since);
+        var reply = new PgLogReply(info, log, [.. Pg.Missing.Items])
+        {
+            Pg = Pg.Id,
+            Epoch = Pg.Map.Epoch,
+            Pending = Pg.Backend.PendingVersions,
+        };
+        Pg.Send(from, reply);
     }
 
+    /// <summary>Adopts the primary's log and history. The activation is acknowledged once they are durable.</summary>
     public override void OnActivate(PeerId from, PgActivate message)
     {
         if (from != Pg.Interval.Primary || !Pg.Interval.IsMember(Pg.Whoami))
@@ -75,6 +80,7 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         Pg.MergeHistory(message.Info.History, message.PastIntervals);
         Pg.SetLastEpochStarted(message.Info.LastEpochStarted, message.Info.LastIntervalStarted);
         Pg.Lease.MergeBounds(message.Leases);
+
         var active = new ReplicaActive(Pg, message.Started);
         Pg.TransitionTo(active);
         Pg.Save(transaction, active.OnDurable);
@@ -88,19 +94,22 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         }
     }
 
+    /// <summary>Sends this replica's info to the primary, and schedules the next notify.</summary>
     protected void Notify()
     {
         _notifyAtMs = Pg.NowMs + (ResendsPerNotify * Pg.Options.ResendMs);
-        if (Pg.Interval.Primary.IsValid && Pg.Interval.Primary != Pg.Whoami)
+
+        PeerId primary = Pg.Interval.Primary;
+        if (!primary.IsValid || primary == Pg.Whoami)
         {
-            Pg.Send(
-                Pg.Interval.Primary,
-                new PgNotify(Pg.BuildInfo(), Pg.PastIntervals, Pg.Lease.GetUnexpiredBounds())
-                {
-                    Pg = Pg.Id,
-                    Epoch = Pg.Map.Epoch,
-                }
-            );
+            return;
         }
+
+        var notify = new PgNotify(Pg.BuildInfo(), Pg.PastIntervals, Pg.Lease.GetUnexpiredBounds())
+        {
+            Pg = Pg.Id,
+            Epoch = Pg.Map.Epoch,
+        };
+        Pg.Send(primary, notify);
     }
 }

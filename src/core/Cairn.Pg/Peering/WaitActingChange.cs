@@ -17,7 +17,8 @@ internal sealed class WaitActingChange(PgCore pg, PriorSet prior, ImmutableArray
 
     protected override void OnPriorSetUnchanged()
     {
-        if (wanted.Any(o => o.IsValid && !Pg.Map.IsUp(o.Osd)))
+        bool isAnyWantedOsdDown = wanted.Any(o => o.IsValid && !Pg.Map.IsUp(o.Osd));
+        if (isAnyWantedOsdDown)
         {
             Pg.TransitionTo(new GetInfo(Pg));
         }

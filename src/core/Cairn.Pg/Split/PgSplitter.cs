@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Effects;
 using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Log;
@@ -22,49 +23,60 @@ namespace Cairn.Pg.Split;
 /// </remarks>
 internal static class PgSplitter
 {
+    /// <summary>Splits the parent, which has already advanced to the map with the larger pg_num.</summary>
+    /// <returns>
+    /// The children, whose transactions are held until they receive <see cref="Inputs.SplitDurable"/>.
+    /// </returns>
     public static ImmutableArray<PgCore> Split(PgCore parent, IReadOnlyList<PgId> children)
     {
         uint pgNum = parent.Pool.PgNum;
-        uint mask = ObjectHash.GetPgNumMask(pgNum);
 
-        // Counting would take time in proportion to the PG. These estimates add up, and are replaced before the PGs
-        // become clean.
-        (long count, long bytes) = (parent.ObjectCount / (children.Count + 1), parent.Bytes / (children.Count + 1));
+        // Counting would take time in proportion to the size of the PG. These estimates add up to the parent's totals,
+        // and are replaced before the PGs become clean.
+        long objectsPerChild = parent.ObjectCount / (children.Count + 1);
+        long bytesPerChild = parent.Bytes / (children.Count + 1);
         parent.History = parent.History with { LastEpochSplit = parent.Map.Epoch };
 
-        var cores = ImmutableArray.CreateBuilder<PgCore>();
-        var move = new StoreTransaction();
-        int unstored = children.Count;
+        // The parent's transaction is held back until the metadata of every child is durable.
         parent.Durability.Hold();
+        int unstoredChildren = children.Count;
+        Action onChildStored = () =>
+        {
+            unstoredChildren--;
+            if (unstoredChildren == 0)
+            {
+                parent.Durability.Release();
+            }
+        };
+
+        var cores = ImmutableArray.CreateBuilder<PgCore>();
+        var parentTransaction = new StoreTransaction();
         foreach (PgId child in children)
         {
-            bool BelongsToChild(ObjectId id) => ObjectHash.StableMod(id.Hash, pgNum, mask) == child.Seed;
-            PgCore core = CreateChild(parent, child, BelongsToChild, count, bytes);
+            Func<ObjectId, bool> belongsToChild = id => BelongsTo(id, child, pgNum);
+            PgCore core = CreateChild(parent, child, belongsToChild, objectsPerChild, bytesPerChild);
             cores.Add(core);
+
             StoreTransaction childTransaction = BuildChildTransaction(parent, core);
-            parent.Backend.SplitOut(core.Backend, BelongsToChild, childTransaction, move);
-            parent.Durability.PersistToChild(childTransaction, child, () =>
-            {
-                if (--unstored == 0)
-                {
-                    parent.Durability.Release();
-                }
-            });
-            move.Add(new SplitCollection(child, pgNum));
+            parent.Backend.SplitOut(core.Backend, belongsToChild, childTransaction, parentTransaction);
+            parent.Durability.PersistToChild(childTransaction, child, onChildStored);
+            parentTransaction.Add(new SplitCollection(child, pgNum));
         }
 
-        parent.ApplySplit(
-            new MissingSet(
-                parent.Missing.Items.Where(m => ObjectHash.StableMod(m.Object.Hash, pgNum, mask) == parent.Id.Seed)
-            ),
-            parent.ObjectCount - (count * children.Count),
-            parent.Bytes - (bytes * children.Count)
-        );
-        PgStorage.AddLogRewrite(move, parent.Log, parent.Missing);
-        parent.SaveAcrossIntervals(move, () => parent.Effects.Add(new Effects.SplitCompleted([.. children])));
+        var remainingMissing = new MissingSet(parent.Missing.Items.Where(m => BelongsTo(m.Object, parent.Id, pgNum)));
+        long remainingObjects = parent.ObjectCount - (objectsPerChild * children.Count);
+        long remainingBytes = parent.Bytes - (bytesPerChild * children.Count);
+        parent.ApplySplit(remainingMissing, remainingObjects, remainingBytes);
+
+        PgStorage.AddLogRewrite(parentTransaction, parent.Log, parent.Missing);
+        parent.SaveAcrossIntervals(parentTransaction, () => parent.Effects.Add(new SplitCompleted([.. children])));
         return cores.ToImmutable();
     }
 
+    private static bool BelongsTo(ObjectId id, PgId pg, uint pgNum) =>
+        ObjectHash.StableMod(id.Hash, pgNum, ObjectHash.GetPgNumMask(pgNum)) == pg.Seed;
+
+    /// <summary>Creates a child in memory, and moves its entries out of the parent's log.</summary>
     private static PgCore CreateChild(
         PgCore parent,
         PgId child,
@@ -83,12 +95,9 @@ internal static class PgSplitter
             ObjectCount = objectCount,
             Bytes = bytes,
         };
-        var core = new PgCore(
-            child,
-            parent.Environment,
-            tracker,
-            new StoredPg(info, parent.Map.Epoch, parent.Pool.PgNum, parent.PastIntervals, log, missing)
-        );
+        var stored = new StoredPg(info, parent.Map.Epoch, parent.Pool.PgNum, parent.PastIntervals, log, missing);
+
+        var core = new PgCore(child, parent.Environment, tracker, stored);
         core.Lease.CopyFrom(parent.Lease);
         core.Durability.Hold();
         return core;

@@ -1,5 +1,6 @@
 using System.Text;
 using Cairn.Maps;
+using Cairn.Pg.Intervals;
 using Cairn.Pg.Leases;
 using Cairn.Pg.Peering;
 using Cairn.Pg.RecoveryControl;
@@ -22,50 +23,78 @@ internal static class PgStateFormatter
         int scrubErrors
     )
     {
+        bool isActive = pg.State is Active;
+        bool wasEverActivated = pg.History.LastEpochStarted != Epoch.None;
         var text = new StringBuilder();
-        void Add(bool condition, string word)
+
+        AppendIf(text, !isActive && !wasEverActivated, "creating");
+        AppendIf(text, isActive && pg.HasMinSize, "active");
+        AppendIf(text, pg.State is Activating, "activating");
+        AppendIf(text, isActive && pg.IsClean, "clean");
+        if (isActive && coordinator.Work == RecoveryPhase.Recovery)
         {
-            if (condition)
-            {
-                text.Append(text.Length == 0 ? "" : "+").Append(word);
-            }
+            AppendRecoveryStates(text, coordinator);
         }
 
-        bool isActive = pg.State is Active;
-        Add(pg.State is not Active && pg.History.LastEpochStarted == Epoch.None, "creating");
-        Add(pg.State is Active && pg.HasMinSize, "active");
-        Add(pg.State is Activating, "activating");
-        Add(isActive && pg.IsClean, "clean");
-        Add(
-            isActive && coordinator.Work == RecoveryPhase.Recovery && !coordinator.IsReserved && !coordinator.IsTooFull,
-            "recovery_wait"
-        );
-        Add(isActive && coordinator.Work == RecoveryPhase.Recovery && coordinator.IsReserved, "recovering");
-        Add(isActive && coordinator.Work == RecoveryPhase.Recovery && coordinator.IsTooFull, "recovery_toofull");
-        Add(isActive && coordinator.IsForced && coordinator.Work == RecoveryPhase.Recovery, "forced_recovery");
-        Add(pg.State is Down, "down");
-        Add(isActive && coordinator.IsWaitingForUnfound, "recovery_unfound");
-        Add(isUndersized, "undersized");
-        Add(isDegraded, "degraded");
-        Add(
-            pg.Interval.Primary.IsValid && !pg.Interval.Up.AsSpan().SequenceEqual(pg.Interval.Acting.AsSpan()),
-            "remapped"
-        );
-        Add(scrub.IsScrubbing, "scrubbing");
-        Add(scrub.IsDeep, "deep");
-        Add(scrubErrors > 0, "inconsistent");
-        Add(pg.State is GetInfo or GetLog or GetMissing or WaitUpThru or WaitActingChange or Reset, "peering");
-        Add(scrub.IsRepairing, "repair");
-        Add(
-            isActive && coordinator.Work == RecoveryPhase.Backfill && !coordinator.IsReserved && !coordinator.IsTooFull,
-            "backfill_wait"
-        );
-        Add(isActive && coordinator.Work == RecoveryPhase.Backfill && coordinator.IsReserved, "backfilling");
-        Add(isActive && coordinator.Work == RecoveryPhase.Backfill && coordinator.IsTooFull, "backfill_toofull");
-        Add(pg.State is Incomplete, "incomplete");
-        Add(isActive && !pg.HasMinSize, "peered");
-        Add(isActive && !lease.CanServe, "wait");
-        Add(isActive && lease.IsLaggy, "laggy");
+        AppendIf(text, pg.State is Down, "down");
+        AppendIf(text, isActive && coordinator.IsWaitingForUnfound, "recovery_unfound");
+        AppendIf(text, isUndersized, "undersized");
+        AppendIf(text, isDegraded, "degraded");
+        AppendIf(text, IsRemapped(pg.Interval), "remapped");
+        AppendIf(text, scrub.IsScrubbing, "scrubbing");
+        AppendIf(text, scrub.IsDeep, "deep");
+        AppendIf(text, scrubErrors > 0, "inconsistent");
+        AppendIf(text, IsPeering(pg.State), "peering");
+        AppendIf(text, scrub.IsRepairing, "repair");
+        if (isActive && coordinator.Work == RecoveryPhase.Backfill)
+        {
+            AppendBackfillStates(text, coordinator);
+        }
+
+        AppendIf(text, pg.State is Incomplete, "incomplete");
+        if (isActive)
+        {
+            AppendIf(text, !pg.HasMinSize, "peered");
+            AppendIf(text, !lease.CanServe, "wait");
+            AppendIf(text, lease.IsLaggy, "laggy");
+        }
+
         return text.ToString();
+    }
+
+    private static void AppendRecoveryStates(StringBuilder text, RecoveryCoordinator coordinator)
+    {
+        AppendIf(text, !coordinator.IsReserved && !coordinator.IsTooFull, "recovery_wait");
+        AppendIf(text, coordinator.IsReserved, "recovering");
+        AppendIf(text, coordinator.IsTooFull, "recovery_toofull");
+        AppendIf(text, coordinator.IsForced, "forced_recovery");
+    }
+
+    private static void AppendBackfillStates(StringBuilder text, RecoveryCoordinator coordinator)
+    {
+        AppendIf(text, !coordinator.IsReserved && !coordinator.IsTooFull, "backfill_wait");
+        AppendIf(text, coordinator.IsReserved, "backfilling");
+        AppendIf(text, coordinator.IsTooFull, "backfill_toofull");
+    }
+
+    private static bool IsRemapped(Interval interval) =>
+        interval.Primary.IsValid && !interval.Up.AsSpan().SequenceEqual(interval.Acting.AsSpan());
+
+    private static bool IsPeering(PeeringState state) =>
+        state is GetInfo or GetLog or GetMissing or WaitUpThru or WaitActingChange or Reset;
+
+    private static void AppendIf(StringBuilder text, bool condition, string word)
+    {
+        if (!condition)
+        {
+            return;
+        }
+
+        if (text.Length > 0)
+        {
+            text.Append('+');
+        }
+
+        text.Append(word);
     }
 }

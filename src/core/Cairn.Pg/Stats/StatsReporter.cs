@@ -1,8 +1,10 @@
+using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Pg.Backfill;
 using Cairn.Pg.Clients;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Info;
+using Cairn.Pg.Intervals;
 using Cairn.Pg.Leases;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
@@ -26,24 +28,22 @@ internal sealed class StatsReporter(
     ClientOpDispatcher clients
 )
 {
-    private ulong _sequence;
-    private long _lastActiveUnixMs;
-    private long _lastCleanUnixMs;
-    private long _publishedAtMs;
-
     /// <summary>
     /// An idle primary publishes at least this often, because the monitors lose the stats when their leader changes.
     /// </summary>
     private const long PublishIntervalMs = 5000;
 
+    private ulong _sequence;
+    private long _lastActiveUnixMs;
+    private long _lastCleanUnixMs;
+    private long _publishedAtMs;
+
     public void OnTick()
     {
-        if (
-            clients.Counters.TestAndClearChanged()
-            || recoveryManager.Count > 0
-            || backfills.Count > 0
-            || pg.NowMs - _publishedAtMs >= PublishIntervalMs
-        )
+        bool hadClientIo = clients.Counters.TestAndClearChanged();
+        bool isRecovering = recoveryManager.Count > 0 || backfills.Count > 0;
+        bool isOverdue = pg.NowMs - _publishedAtMs >= PublishIntervalMs;
+        if (hadClientIo || isRecovering || isOverdue)
         {
             pg.MarkStatsDirty();
         }
@@ -59,37 +59,50 @@ internal sealed class StatsReporter(
         }
     }
 
+    /// <summary>Builds the next report, which takes the next sequence number.</summary>
     public PgStats Build()
     {
-        int acting = pg.Interval.ActingCount;
-        int shortfall = Math.Max(0, pg.Pool.Size - acting);
-        long missingOnReplicas = pg.Replicas.Sum(o =>
-            pg.Peers.TryGet(o, out Peer? peer) ? peer.Missing?.Count ?? 0 : 0
-        );
-        long backfilled = backfills.BackfilledCount;
-        long objects = Math.Max(0, pg.ObjectCount); // Removals can exceed the estimates of a split.
-        long incomplete = pg.IsActive ? pg.BackfillTargets.Count(o => pg.Peers[o].Info.IsIncomplete) * objects : 0;
-        long toBackfill = Math.Max(0, incomplete - backfilled);
-        long degraded = (shortfall * objects) + missingOnReplicas + pg.Missing.Count;
+        // A split only estimates the counts, so later removals can make them negative.
+        long objects = Math.Max(0, pg.ObjectCount);
+        long bytes = Math.Max(0, pg.Bytes);
+        CopyCounts copies = CountCopies(objects);
+
+        if (pg.IsActive)
+        {
+            _lastActiveUnixMs = pg.Now.UnixMs;
+        }
+
+        if (pg.IsClean)
+        {
+            _lastCleanUnixMs = pg.Now.UnixMs;
+        }
+
+        _sequence++;
+
         int scrubErrors = scrub.ErrorCount;
-        bool isActive = pg.State is Active;
-        _lastActiveUnixMs = isActive ? pg.Now.UnixMs : _lastActiveUnixMs;
-        _lastCleanUnixMs = pg.IsClean ? pg.Now.UnixMs : _lastCleanUnixMs;
+        bool hasTooFewMembers = pg.Interval.ActingCount < pg.Pool.Size;
+        bool isDegraded = pg.IsActive && (copies.Missing > 0 || hasTooFewMembers);
+        string state = PgStateFormatter.Format(
+            pg,
+            lease,
+            coordinator,
+            scrub,
+            isDegraded,
+            coordinator.IsUndersized,
+            scrubErrors
+        );
+
+        // The other shards are assumed to hold as many bytes of clones as this one.
+        long snapshotBytes = pg.Catalog.GetCloneBytes(pg.Id) * pg.Backend.DataShards;
+        long unfound = pg.IsActive && copies.Missing > 0 ? missingLocator.Unfound.Count() : 0;
+
         return new PgStats
         {
             Pg = pg.Id.WithoutShard,
             ReportedBy = pg.Whoami.Osd,
             ReportedEpoch = pg.Map.Epoch,
-            ReportedSequence = ++_sequence,
-            State = PgStateFormatter.Format(
-                pg,
-                lease,
-                coordinator,
-                scrub,
-                isActive && (degraded > 0 || shortfall > 0),
-                coordinator.IsUndersized,
-                scrubErrors
-            ),
+            ReportedSequence = _sequence,
+            State = state,
             Up = pg.Interval.UpOsds,
             Acting = pg.Interval.ActingOsds,
             ActingPrimary = pg.Interval.Primary.Osd,
@@ -97,12 +110,11 @@ internal sealed class StatsReporter(
             LogTail = pg.Log.Tail,
             LogSize = pg.Log.Count,
             Objects = objects,
-            Bytes = Math.Max(0, pg.Bytes),
-            // Other shards are assumed to hold as much.
-            SnapshotBytes = pg.Catalog.GetCloneBytes(pg.Id) * pg.Backend.DataShards,
-            Degraded = shortfall > 0 ? Math.Max(0, degraded - backfilled) : degraded,
-            Misplaced = shortfall > 0 ? 0 : toBackfill,
-            Unfound = isActive && missingOnReplicas + pg.Missing.Count > 0 ? missingLocator.Unfound.Count() : 0,
+            Bytes = bytes,
+            SnapshotBytes = snapshotBytes,
+            Degraded = copies.Degraded,
+            Misplaced = copies.Misplaced,
+            Unfound = unfound,
             Created = pg.History.EpochCreated,
             LastEpochClean = pg.IsClean ? pg.StoredEpoch : pg.History.LastEpochClean,
             LastActiveUnixMs = _lastActiveUnixMs,
@@ -111,13 +123,11 @@ internal sealed class StatsReporter(
             LastDeepScrubUnixMs = pg.History.LastDeepScrubUnixMs,
             ScrubErrors = scrubErrors,
             ScrubErrorsByOsd = [.. scrub.ErrorsByOsd],
-            CompleteReplicas = isActive
-                ? [.. pg.Interval.Acting.Where(HasAllObjects).Select(static p => p.Osd).Order()]
-                : [],
+            CompleteReplicas = ListCompleteReplicas(),
             TrimmedThrough = snapshotTrimmer.TrimmedThrough,
             WaitingOps = clients.WaitingCount,
             BlockedBy = [.. pg.State.BlockedBy.Select(static p => p.Osd).Distinct().Order()],
-            MissingShards = pg.Id.Shard.IsValid && pg.State is (Down or Incomplete) ? [.. FindMissingShards()] : [],
+            MissingShards = ListMissingShards(),
             ReadOps = clients.Counters.ReadOps,
             WriteOps = clients.Counters.WriteOps,
             ReadBytes = clients.Counters.ReadBytes,
@@ -127,31 +137,136 @@ internal sealed class StatsReporter(
         };
     }
 
-    /// <summary>
-    /// A shard is missing unless a complete copy of the latest activation has replied, or its OSD may still do so.
-    /// </summary>
-    private IEnumerable<PeerId> FindMissingShards()
+    private CopyCounts CountCopies(long objects)
     {
-        HashSet<ShardId> current =
-        [
-            .. pg
-                .Peers.All.Select(static p => (p.Id, p.Info))
-                .Append((Id: pg.Whoami, Info: pg.BuildInfo()))
-                .Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= pg.History.LastEpochStarted)
-                .Select(static c => c.Id.Shard),
-        ];
-        return from position in Enumerable.Range(0, pg.Pool.Size)
-            where !current.Contains(new ShardId(position))
-            let holders = pg
-                .PastIntervals.Intervals.Where(i => i.MaybeWentRw && i.Acting.Length > position)
-                .Select(i => i.Acting[position])
-            let last = new PeerId(holders.LastOrDefault(static o => o.IsValid, OsdId.None), new ShardId(position))
-            where !last.IsValid || !pg.Map.IsUp(last.Osd) || last == pg.Whoami || pg.Peers.Contains(last)
-            select last;
+        long missing = pg.Missing.Count + CountMissingOnReplicas();
+        long backfilled = backfills.BackfilledCount;
+        int incompleteTargets = pg.IsActive ? pg.BackfillTargets.Count(o => pg.Peers[o].Info.IsIncomplete) : 0;
+
+        // If the acting set is too small, backfill creates copies that the PG lacks. Otherwise it only moves copies.
+        int absentMembers = pg.Pool.Size - pg.Interval.ActingCount;
+        if (absentMembers > 0)
+        {
+            long degraded = (absentMembers * objects) + missing - backfilled;
+            return new CopyCounts(missing, Degraded: Math.Max(0, degraded), Misplaced: 0);
+        }
+
+        long toBackfill = (incompleteTargets * objects) - backfilled;
+        return new CopyCounts(missing, Degraded: missing, Misplaced: Math.Max(0, toBackfill));
     }
 
-    private bool HasAllObjects(PeerId osd) =>
-        osd == pg.Whoami
-            ? pg.Missing.IsEmpty
-            : pg.Peers.TryGet(osd, out Peer? peer) && peer is { Missing.IsEmpty: true, Info.IsIncomplete: false };
+    private long CountMissingOnReplicas()
+    {
+        long count = 0;
+        foreach (PeerId osd in pg.Replicas)
+        {
+            if (pg.Peers.TryGet(osd, out Peer? peer) && peer.Missing is not null)
+            {
+                count += peer.Missing.Count;
+            }
+        }
+
+        return count;
+    }
+
+    private ImmutableArray<OsdId> ListCompleteReplicas()
+    {
+        if (!pg.IsActive)
+        {
+            return [];
+        }
+
+        return [.. pg.Interval.Acting.Where(HasAllObjects).Select(static p => p.Osd).Order()];
+    }
+
+    private bool HasAllObjects(PeerId osd)
+    {
+        if (osd == pg.Whoami)
+        {
+            return pg.Missing.IsEmpty;
+        }
+
+        if (!pg.Peers.TryGet(osd, out Peer? peer) || peer.Missing is null)
+        {
+            return false;
+        }
+
+        return peer.Missing.IsEmpty && !peer.Info.IsIncomplete;
+    }
+
+    /// <summary>
+    /// Lists the shards that keep an erasure-coded PG from peering. A shard is missing unless a complete copy of the
+    /// latest activation has replied, or the OSD that last had it may still do so.
+    /// </summary>
+    private ImmutableArray<PeerId> ListMissingShards()
+    {
+        bool isBlocked = pg.State is Down or Incomplete;
+        if (!pg.Id.Shard.IsValid || !isBlocked)
+        {
+            return [];
+        }
+
+        HashSet<ShardId> current = FindCurrentShards();
+        var missing = ImmutableArray.CreateBuilder<PeerId>();
+        for (int position = 0; position < pg.Pool.Size; position++)
+        {
+            var shard = new ShardId(position);
+            if (current.Contains(shard))
+            {
+                continue;
+            }
+
+            var lastHolder = new PeerId(FindLastHolder(position), shard);
+            if (!MayStillReply(lastHolder))
+            {
+                missing.Add(lastHolder);
+            }
+        }
+
+        return missing.ToImmutable();
+    }
+
+    /// <summary>Finds the shards for which a complete copy of the latest activation is known.</summary>
+    private HashSet<ShardId> FindCurrentShards()
+    {
+        HashSet<ShardId> shards = [.. pg.Peers.All.Where(p => IsCurrent(p.Info)).Select(static p => p.Id.Shard)];
+        if (IsCurrent(pg.BuildInfo()))
+        {
+            shards.Add(pg.Whoami.Shard);
+        }
+
+        return shards;
+    }
+
+    private bool IsCurrent(PgInfo info) => !info.IsIncomplete && info.LastEpochStarted >= pg.History.LastEpochStarted;
+
+    /// <summary>
+    /// Finds the last OSD that had this position in an interval that may have accepted writes, or returns
+    /// <see cref="OsdId.None"/>.
+    /// </summary>
+    private OsdId FindLastHolder(int position)
+    {
+        OsdId last = OsdId.None;
+        foreach (PastInterval interval in pg.PastIntervals.Intervals)
+        {
+            if (interval.MaybeWentRw && position < interval.Acting.Length && interval.Acting[position].IsValid)
+            {
+                last = interval.Acting[position];
+            }
+        }
+
+        return last;
+    }
+
+    private bool MayStillReply(PeerId osd)
+    {
+        bool hasReplied = osd == pg.Whoami || pg.Peers.Contains(osd);
+        return osd.IsValid && pg.Map.IsUp(osd.Osd) && !hasReplied;
+    }
+
+    /// <summary>The numbers of object copies that are not where they should be.</summary>
+    /// <param name="Missing">The copies in the missing sets of the primary and its replicas.</param>
+    /// <param name="Degraded">See <see cref="PgStats.Degraded"/>.</param>
+    /// <param name="Misplaced">See <see cref="PgStats.Misplaced"/>.</param>
+    private readonly record struct CopyCounts(long Missing, long Degraded, long Misplaced);
 }
