@@ -1,7 +1,5 @@
-using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
-using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
@@ -11,7 +9,6 @@ using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Reservations;
-using Cairn.Pg.Storage;
 using Cairn.Pg.Writes;
 
 namespace Cairn.Pg.Scrub;
@@ -20,7 +17,7 @@ namespace Cairn.Pg.Scrub;
 /// Compares the replicas of a clean PG, one chunk of objects at a time. It compares metadata, and in a deep scrub all
 /// data. A write to the current chunk preempts it, and it is scrubbed again in smaller chunks. Writes are only blocked
 /// after several preemptions. A new interval cancels the scrub, which is then due again. The OSD's scrub reserver
-/// limits how many of its PGs scrub concurrently.
+/// limits how many of its PGs scrub concurrently. <see cref="ScrubErrorTracker"/> keeps what the scrubs find.
 /// </summary>
 /// <param name="findings">The stored findings of earlier scrubs.</param>
 /// <remarks>
@@ -45,21 +42,7 @@ internal sealed class Scrubber(
     /// </summary>
     private const ulong MaxChunkBytes = 16 << 20;
 
-    /// <summary>The maximum number of objects that are listed individually. Further ones are only counted.</summary>
-    private const int MaxReported = 1000;
-
-    private readonly List<InconsistentObject> _inconsistencies = [];
-
-    /// <summary>
-    /// The inconsistent objects that have not been written since. The log may not reach back far enough to determine
-    /// that.
-    /// </summary>
-    private readonly HashSet<ObjectId> _unwritten = [];
-
-    /// <summary>
-    /// The objects being repaired. They count as errors until the repair completes, because a new interval cancels it.
-    /// </summary>
-    private InconsistentObject[] _repairing = [];
+    private readonly ScrubErrorTracker _errors = new(pg, locks, missingLocator, findings);
 
     /// <summary>
     /// The administrator's command. It is kept until the scrub completes, because a new interval may interrupt it.
@@ -74,10 +57,15 @@ internal sealed class Scrubber(
 
     private ScrubCommand? _running;
     private ScrubChunk? _chunk;
+
+    /// <summary>How many times in a row writes have preempted the chunk at the current position.</summary>
     private int _preemptions;
-    private ulong _sequence;
+    private ulong _chunkSequence;
+
+    /// <summary>The serial number of the last input in which scrub maps were requested for a new chunk.</summary>
     private ulong _requestedInInput;
-    private readonly SortedDictionary<OsdId, (int Errors, int Deep)> _errorsByOsd = [];
+
+    /// <summary>Whether the OSD's scrub reserver has a request from this PG, either waiting or granted.</summary>
     private bool _isReserving;
     private bool _isReserved;
 
@@ -92,30 +80,27 @@ internal sealed class Scrubber(
     public bool IsDeep => _running is { Deep: true };
 
     /// <summary>Whether a repair is looking for errors, or is waiting for recovery to replace the bad copies.</summary>
-    public bool IsRepairing => _running is { Repair: true } || _repairing.Length > 0;
+    public bool IsRepairing => _running is { Repair: true } || _errors.HasPendingRepairs;
 
-    /// <summary>The number of errors that scrubs found and that have not been repaired.</summary>
-    public int ErrorCount => findings.GetErrorCount(pg.History);
+    /// <inheritdoc cref="ScrubErrorTracker.ErrorCount"/>
+    public int ErrorCount => _errors.ErrorCount;
 
-    /// <summary>The number of errors per OSD, where known.</summary>
-    public IEnumerable<KeyValuePair<OsdId, int>> ErrorsByOsd =>
-        findings
-            .ByOsd.Select(c => KeyValuePair.Create(c.Osd, findings.CountErrors(c, pg.History)))
-            .Where(static c => c.Value > 0);
+    /// <inheritdoc cref="ScrubErrorTracker.ErrorsByOsd"/>
+    public IEnumerable<KeyValuePair<OsdId, int>> ErrorsByOsd => _errors.ErrorsByOsd;
 
-    /// <summary>The objects behind <see cref="ErrorCount"/> that this primary found, up to a limit.</summary>
-    public IReadOnlyList<InconsistentObject> Inconsistencies { get; private set; } = [];
+    /// <inheritdoc cref="ScrubErrorTracker.Inconsistencies"/>
+    public IReadOnlyList<InconsistentObject> Inconsistencies => _errors.Inconsistencies;
 
-    /// <summary>Called when the object is written, which makes the findings about it out of date.</summary>
-    public void OnWrite(ObjectId id) => _unwritten.Remove(id);
+    /// <inheritdoc cref="ScrubErrorTracker.OnWrite"/>
+    public void OnWrite(ObjectId id) => _errors.OnWrite(id);
 
     /// <summary>
     /// Whether a write to the object must wait. It must if it is in the current chunk and writes have preempted that
-    /// too often.
+    /// too often. Until then, this call marks the chunk as preempted and lets the write proceed.
     /// </summary>
     public bool BlocksWrite(ObjectId id)
     {
-        if (_chunk is null or { IsClonePass: true } || !_chunk.Contains(id))
+        if (_chunk is null || _chunk.IsClonePass || !_chunk.Contains(id))
         {
             return false;
         }
@@ -132,59 +117,39 @@ internal sealed class Scrubber(
 
     public void EndInterval()
     {
-        _chunk = null; // The writes that wait for it start over in the new interval.
+        // The writes that wait for the chunk need not be resumed, because they start over in the new interval.
+        _chunk = null;
         _running = null;
         _buildingSequence = null;
-        _inconsistencies.Clear();
-        _unwritten.Clear();
-        _repairing = [];
-
-        // A replica is not notified of which objects are repaired.
-        Inconsistencies = pg.IsPrimary ? Inconsistencies : [];
+        _errors.EndInterval();
         ReleaseReservation();
     }
 
     /// <summary>Called when this PG gets a scrub reservation. Releases it if there is nothing left to do.</summary>
     public void OnReserved()
     {
-        if (_isReserving)
+        if (!_isReserving)
         {
-            _isReserved = true;
-            StartIfDue();
-            if (!IsScrubbing)
-            {
-                ReleaseReservation();
-            }
+            return;
+        }
+
+        _isReserved = true;
+        StartIfDue();
+        if (!IsScrubbing)
+        {
+            ReleaseReservation();
         }
     }
 
-    /// <summary>
-    /// Discards errors on replicas that no longer matter: strays, and those that were rebuilt on a new disk.
-    /// </summary>
+    /// <summary>Called when the PG becomes clean. Discards the errors that are repaired or no longer matter.</summary>
     public void OnClean()
     {
-        CompleteRepairs();
-        ScrubFindings left = findings.WithoutObsoleteErrors(c =>
-            !pg.Interval.UpOsds.Concat(pg.Interval.ActingOsds).Contains(c.Osd) || pg.Map.GetOsd(c.Osd)?.Uuid != c.Store
-        );
-        if (!left.HasSameCounts(findings))
-        {
-            Inconsistencies =
-            [
-                .. Inconsistencies.Where(i => i.ErrorsByOsd.Keys.Any(o => left.ByOsd.Any(c => c.Osd == o.Osd))),
-            ];
-            SaveFindings(left);
-            SendScrubErrors(left);
-        }
+        _errors.CompleteRepairs();
+        _errors.DiscardObsoleteErrors();
     }
 
-    public void ShareFindings()
-    {
-        if (ErrorCount > 0)
-        {
-            SendScrubErrors(findings);
-        }
-    }
+    /// <inheritdoc cref="ScrubErrorTracker.ShareFindings"/>
+    public void ShareFindings() => _errors.ShareFindings();
 
     public void OnCommand(AdminCommand command)
     {
@@ -195,18 +160,39 @@ internal sealed class Scrubber(
         }
     }
 
-    private bool IsDuplicate(ScrubCommand scrub) =>
-        scrub.FirstRequestedUnixMs > 0
-        && (
-            (_requested is { } pending && (pending.Deep || !scrub.Deep) && (pending.Repair || !scrub.Repair))
-            || (scrub.Deep ? pg.History.LastDeepScrubUnixMs : pg.History.LastScrubUnixMs) >= scrub.FirstRequestedUnixMs
-        );
+    /// <summary>
+    /// Whether a pending scrub, or one that has completed since the first request, satisfies a command.
+    /// </summary>
+    private bool IsDuplicate(ScrubCommand scrub)
+    {
+        if (scrub.FirstRequestedUnixMs <= 0)
+        {
+            return false;
+        }
+
+        if (_requested is not null && Includes(_requested, scrub))
+        {
+            return true;
+        }
+
+        long lastScrubUnixMs = scrub.Deep ? pg.History.LastDeepScrubUnixMs : pg.History.LastScrubUnixMs;
+        return lastScrubUnixMs >= scrub.FirstRequestedUnixMs;
+    }
+
+    /// <summary>Whether a pending command does everything that another one asks for.</summary>
+    private static bool Includes(ScrubCommand pending, ScrubCommand other)
+    {
+        bool lacksDeep = other.Deep && !pending.Deep;
+        bool lacksRepair = other.Repair && !pending.Repair;
+        return !lacksDeep && !lacksRepair;
+    }
 
     public void OnTick()
     {
-        if (_chunk is { IsRequested: true } chunk && pg.NowMs - chunk.RequestedAtMs >= pg.Options.ResendMs)
+        // The request for a scrub map, or the reply, may have been lost.
+        if (_chunk is { IsRequested: true } && pg.NowMs - _chunk.RequestedAtMs >= pg.Options.ResendMs)
         {
-            RequestScrubMaps(chunk); // A reply may have been lost.
+            RequestScrubMaps(_chunk);
         }
 
         StartIfDue();
@@ -222,35 +208,56 @@ internal sealed class Scrubber(
         }
     }
 
+    /// <summary>Handles a scrub message. Those that are stale or duplicates are ignored.</summary>
     public void OnMessage(PeerId from, PgMessage message)
     {
         switch (message)
         {
-            case ScrubRequest request
-                when pg.State is ReplicaActive && from == pg.Interval.Primary && request.Sequence != _buildingSequence:
-                SendScrubMap(from, request);
+            case ScrubRequest request:
+                OnScrubRequest(from, request);
                 break;
-            case ScrubReport report
-                when pg.State is ReplicaActive
-                    && from == pg.Interval.Primary
-                    && !report.Findings.HasSameCounts(findings):
-                SaveFindings(report.Findings);
+            case ScrubReport report:
+                OnScrubReport(from, report);
                 break;
-            case ScrubMap map when _chunk is { IsRequested: true } chunk && chunk.Sequence == map.Sequence:
-                OnScrubMapReceived(chunk, from, map.Entries);
+            case ScrubMap map:
+                OnScrubMap(from, map);
                 break;
             default:
-                break; // The message is stale or a duplicate.
+                break;
         }
     }
 
-    private void SendScrubMap(PeerId primary, ScrubRequest request)
+    private bool IsFromPrimary(PeerId from) => pg.State is ReplicaActive && from == pg.Interval.Primary;
+
+    private void OnScrubReport(PeerId from, ScrubReport report)
     {
+        if (IsFromPrimary(from))
+        {
+            _errors.AdoptFindings(report.Findings);
+        }
+    }
+
+    private void OnScrubMap(PeerId from, ScrubMap map)
+    {
+        if (_chunk is { IsRequested: true } && _chunk.Sequence == map.Sequence)
+        {
+            OnScrubMapReceived(_chunk, from, map.Entries);
+        }
+    }
+
+    /// <summary>Builds this replica's scrub map of a chunk, and sends it to the primary.</summary>
+    private void OnScrubRequest(PeerId from, ScrubRequest request)
+    {
+        if (!IsFromPrimary(from) || request.Sequence == _buildingSequence)
+        {
+            return;
+        }
+
         _buildingSequence = request.Sequence;
         ScrubMapBuilder.Build(pg, request, entries =>
         {
             _buildingSequence = null;
-            pg.Send(primary, new ScrubMap(request.Sequence, entries) { Pg = pg.Id, Epoch = pg.Map.Epoch });
+            pg.Send(from, new ScrubMap(request.Sequence, entries) { Pg = pg.Id, Epoch = pg.Map.Epoch });
         });
     }
 
@@ -268,8 +275,7 @@ internal sealed class Scrubber(
             return;
         }
 
-        bool? due = NeedsScrubToLocateErrors() ? true : IsDeepDue(pg.History);
-        ScrubCommand? next = _requested ?? (due is { } deep ? new ScrubCommand(deep, Repair: false) : null);
+        ScrubCommand? next = _requested ?? GetScheduledScrub();
         if (next is null)
         {
             return;
@@ -282,9 +288,7 @@ internal sealed class Scrubber(
         }
 
         _running = next;
-        _errorsByOsd.Clear();
-        _inconsistencies.Clear();
-        _unwritten.Clear();
+        _errors.BeginScrub();
         _preemptions = 0;
         _clonesReadTo = null;
         _badClones.Clear();
@@ -292,13 +296,36 @@ internal sealed class Scrubber(
         StartChunk(after: null);
     }
 
+    /// <summary>Returns the scrub that is due without an administrator's command, or null if none is.</summary>
+    private ScrubCommand? GetScheduledScrub()
+    {
+        if (NeedsScrubToLocateErrors())
+        {
+            return new ScrubCommand(Deep: true, Repair: false);
+        }
+
+        bool? isDeep = IsDeepDue(pg.History);
+        return isDeep is null ? null : new ScrubCommand(isDeep.Value, Repair: false);
+    }
+
     /// <summary>
     /// Whether a scrub is needed to find out which OSDs have the errors that another primary found. Their disks may
     /// have been replaced since.
     /// </summary>
-    private bool NeedsScrubToLocateErrors() =>
-        ErrorCount > ErrorsByOsd.Sum(static c => c.Value) && IsDeepDue(new PgHistory()) == true;
+    private bool NeedsScrubToLocateErrors()
+    {
+        int locatedErrors = ErrorsByOsd.Sum(static osdAndCount => osdAndCount.Value);
+        if (ErrorCount <= locatedErrors)
+        {
+            return false;
+        }
 
+        // For a PG that was never scrubbed, a deep scrub is due unless the flags or the time of day forbid one.
+        var neverScrubbed = new PgHistory();
+        return IsDeepDue(neverScrubbed) == true;
+    }
+
+    /// <returns>True if a deep scrub is due, false if a shallow one is, and null if neither is.</returns>
     private bool? IsDeepDue(PgHistory history) =>
         ScrubSchedule.IsDeepDue(pg.Id, history, pg.Map.Flags, pg.Pool, pg.Options.ScrubTimeOptions, pg.Now.UnixMs);
 
@@ -316,50 +343,69 @@ internal sealed class Scrubber(
     {
         if (_isReserving)
         {
-            _isReserving = _isReserved = false;
+            _isReserving = false;
+            _isReserved = false;
             pg.Effects.Add(new ReleaseReservation(ReservationKind.Scrub));
         }
     }
 
+    /// <summary>
+    /// Chooses the next chunk. In a deep scrub, objects whose clones have not been read yet first get a pass that reads
+    /// only those.
+    /// </summary>
     private void StartChunk(ObjectId? after)
     {
-        int max = Math.Max(1, MaxChunkObjects >> _preemptions);
-        var objects = pg.Catalog.ListObjects(pg.Id, after, max);
+        int maxObjects = Math.Max(1, MaxChunkObjects >> _preemptions);
+        var objects = pg.Catalog.ListObjects(pg.Id, after, maxObjects);
         int count = IsDeep ? CountObjectsWithinLimit(objects) : objects.Count;
-        ObjectId? upTo = count == objects.Count && count < max ? null : objects[count - 1].Id;
-        bool hasClones =
-            IsDeep
-            && objects
-                .Take(count)
-                .Any(o => o.Stat.OlderClone != 0 && (_clonesReadTo is null || o.Id.CompareTo(_clonesReadTo) > 0));
-        _chunk = new ScrubChunk(++_sequence, after, hasClones ? objects[count - 1].Id : upTo, pg.Log.Head)
-        {
-            IsClonePass = hasClones,
-        };
+
+        bool isClonePass = IsDeep && objects.Take(count).Any(o => HasUnreadClones(o.Id, o.Stat));
+        bool reachesEndOfPg = count == objects.Count && count < maxObjects;
+        ObjectId? upTo = reachesEndOfPg && !isClonePass ? null : objects[count - 1].Id;
+
+        _chunkSequence++;
+        _chunk = new ScrubChunk(_chunkSequence, after, upTo, pg.Log.Head) { IsClonePass = isClonePass };
         RequestScrubMapsIfReady();
     }
 
-    private int CountObjectsWithinLimit(IReadOnlyList<(ObjectId Id, ObjectStat Stat)> objects)
+    private bool HasUnreadClones(ObjectId id, ObjectStat stat)
     {
-        ulong bytes = 0;
-        int count = 0;
-        while (
-            count < objects.Count
-            && ((bytes += objects[count].Stat.Size) <= MaxChunkBytes >> _preemptions || count == 0)
-        )
+        if (stat.OlderClone == 0)
         {
-            count++;
+            return false;
         }
 
-        return count;
+        return _clonesReadTo is null || id.CompareTo(_clonesReadTo) > 0;
+    }
+
+    /// <summary>Returns how many of the objects fit in a deep scrub's chunk. The first one always does.</summary>
+    private int CountObjectsWithinLimit(IReadOnlyList<(ObjectId Id, ObjectStat Stat)> objects)
+    {
+        ulong maxBytes = MaxChunkBytes >> _preemptions;
+        ulong bytes = 0;
+        for (int i = 0; i < objects.Count; i++)
+        {
+            bytes += objects[i].Stat.Size;
+            if (bytes > maxBytes && i > 0)
+            {
+                return i;
+            }
+        }
+
+        return objects.Count;
     }
 
     private void RequestScrubMapsIfReady()
     {
+        ScrubChunk? chunk = _chunk;
+        if (chunk is null || chunk.IsRequested)
+        {
+            return;
+        }
+
         // Writes that began before the chunk was chosen must be on every replica, and in every catalog.
-        bool isSettled =
-            writeReplicator.InFlightCount == 0 || (_chunk is not null && writeReplicator.Committed >= _chunk.Head);
-        if (_chunk is not { IsRequested: false } chunk || !isSettled)
+        bool isSettled = writeReplicator.InFlightCount == 0 || writeReplicator.Committed >= chunk.Head;
+        if (!isSettled)
         {
             return;
         }
@@ -378,6 +424,7 @@ internal sealed class Scrubber(
         ScrubMapBuilder.Build(pg, CreateRequest(chunk), entries => OnScrubMapReceived(chunk, pg.Whoami, entries));
     }
 
+    /// <summary>Asks the replicas that have not sent their scrub map of the chunk yet.</summary>
     private void RequestScrubMaps(ScrubChunk chunk)
     {
         chunk.RequestedAtMs = pg.NowMs;
@@ -405,232 +452,152 @@ internal sealed class Scrubber(
             return;
         }
 
-        chunk.Maps = chunk.Maps.SetItem(
-            from,
-            _badClones.Count == 0
-                ? entries
-                :
-                [
-                    .. entries.Select(e =>
-                        e with
-                        {
-                            ReadFailed = e.ReadFailed || _badClones.Contains((from, e.Object)),
-                        }
-                    ),
-                ]
-        );
-        if (chunk.Maps.Count < pg.Replicas.Length + 1)
+        chunk.Maps = chunk.Maps.SetItem(from, MarkBadClones(from, entries));
+        bool hasAllMaps = chunk.Maps.Count >= pg.Replicas.Length + 1;
+        if (!hasAllMaps)
         {
             return;
         }
 
         if (chunk.IsClonePass)
         {
-            foreach ((PeerId osd, IReadOnlyList<ScrubEntry> found) in chunk.Maps)
-            {
-                _badClones.UnionWith(found.Where(static e => e.ReadFailed).Select(e => (osd, e.Object)));
-            }
-
-            // Shards of an object that was written meanwhile differ in their versions, and are not compared.
-            _badClones.UnionWith(
-                from found in pg.Backend.HasWholeCopies
-                    ? []
-                    : ScrubMapComparer.Compare(pg.Backend, chunk.Maps, static _ => false)
-                from copy in found.ErrorsByOsd
-                where copy.Value == ScrubErrors.DataMismatch
-                select (copy.Key, found.Object)
-            );
-            _clonesReadTo = chunk.UpTo;
-            StartChunk(chunk.After);
-            return;
-        }
-
-        // If a write preempted the chunk, the maps may show different versions. That includes a write that was still
-        // reading when the chunk was chosen.
-        bool wasWritten =
-            chunk.IsPreempted
-            || pg.Log.GetEntriesAfter(chunk.Head).Exists(e => e.ChangesObject && chunk.Contains(e.Object));
-        if (!wasWritten)
-        {
-            RecordInconsistencies(ScrubMapComparer.Compare(pg.Backend, chunk.Maps, IsRemoved));
-        }
-
-        _chunk = null;
-        _preemptions = !wasWritten ? 0 : Math.Min(_preemptions + 1, MaxPreemptions);
-        if (wasWritten)
-        {
-            StartChunk(chunk.After);
-        }
-        else if (chunk.UpTo is { } last)
-        {
-            StartChunk(last);
+            CompleteClonePass(chunk);
         }
         else
         {
-            Finish(); // Finish before the waiting writes resume, so that they cannot change what needs repair.
+            CompleteChunk(chunk);
+        }
+    }
+
+    /// <summary>Returns an OSD's entries, with those marked as unreadable that a clone pass found to be bad.</summary>
+    private IReadOnlyList<ScrubEntry> MarkBadClones(PeerId osd, IReadOnlyList<ScrubEntry> entries)
+    {
+        if (_badClones.Count == 0)
+        {
+            return entries;
         }
 
+        List<ScrubEntry> marked = [];
+        foreach (ScrubEntry entry in entries)
+        {
+            bool hasBadClone = _badClones.Contains((osd, entry.Object));
+            marked.Add(hasBadClone ? entry with { ReadFailed = true } : entry);
+        }
+
+        return marked;
+    }
+
+    /// <summary>
+    /// Remembers which copies have bad clones, and starts the pass over the heads of the same objects.
+    /// </summary>
+    private void CompleteClonePass(ScrubChunk chunk)
+    {
+        foreach ((PeerId osd, IReadOnlyList<ScrubEntry> entries) in chunk.Maps)
+        {
+            foreach (ScrubEntry unreadable in entries.Where(static entry => entry.ReadFailed))
+            {
+                _badClones.Add((osd, unreadable.Object));
+            }
+        }
+
+        if (!pg.Backend.HasWholeCopies)
+        {
+            RecordMismatchedShards(chunk);
+        }
+
+        _clonesReadTo = chunk.UpTo;
+        StartChunk(chunk.After);
+    }
+
+    /// <summary>Remembers the shards whose clones do not fit those of the other shards.</summary>
+    private void RecordMismatchedShards(ScrubChunk chunk)
+    {
+        // Shards of an object that was written meanwhile differ in their versions, and are not compared.
+        var inconsistencies = ScrubMapComparer.Compare(pg.Backend, chunk.Maps, isRemoved: static _ => false);
+        foreach (InconsistentObject item in inconsistencies)
+        {
+            foreach ((PeerId osd, ScrubErrors errors) in item.ErrorsByOsd)
+            {
+                if (errors == ScrubErrors.DataMismatch)
+                {
+                    _badClones.Add((osd, item.Object));
+                }
+            }
+        }
+    }
+
+    /// <summary>
+    /// Compares the maps and moves on, or repeats the chunk if it was written. Then resumes its writes.
+    /// </summary>
+    private void CompleteChunk(ScrubChunk chunk)
+    {
+        // If a write preempted the chunk, the maps may show different versions.
+        if (WasWritten(chunk))
+        {
+            _chunk = null;
+            _preemptions = Math.Min(_preemptions + 1, MaxPreemptions);
+            StartChunk(chunk.After);
+        }
+        else
+        {
+            _errors.Record(ScrubMapComparer.Compare(pg.Backend, chunk.Maps, IsRemoved));
+            _chunk = null;
+            _preemptions = 0;
+            ContinueAfter(chunk);
+        }
+
+        // The waiting writes resume last, so that they cannot change what needs repair before the scrub has finished.
         foreach (ObjectId id in chunk.BlockedObjects)
         {
             locks.RetryWaiting(id);
         }
     }
 
-    private void RecordInconsistencies(IReadOnlyList<InconsistentObject> found)
+    private bool WasWritten(ScrubChunk chunk)
     {
-        foreach (InconsistentObject item in found)
+        if (chunk.IsPreempted)
         {
-            if (
-                pg.Missing.Contains(item.Object)
-                || pg.Replicas.Any(o => pg.Peers[o].Missing is { } missing && missing.Contains(item.Object))
-            )
-            {
-                continue; // The object is known to be missing, and will be recovered.
-            }
-
-            AdjustErrorCounts(item, 1);
-            pg.LogEvent(PgEventLevel.Error, $"scrub: {item}");
-            if (_inconsistencies.Count < MaxReported)
-            {
-                _inconsistencies.Add(item);
-                _unwritten.Add(item.Object);
-            }
+            return true;
         }
-    }
 
-    private void AdjustErrorCounts(InconsistentObject item, int sign)
-    {
-        foreach ((OsdId osd, _) in item.ErrorsByOsd.Keys)
-        {
-            (int errors, int deep) = _errorsByOsd.GetValueOrDefault(osd);
-            _errorsByOsd[osd] = item.IsDeepOnly ? (errors, deep + sign) : (errors + sign, deep);
-        }
+        // A write that was still reading when the chunk was chosen has not marked it as preempted, but it is in the
+        // log.
+        return pg.Log.GetEntriesAfter(chunk.Head).Exists(entry => entry.ChangesObject && chunk.Contains(entry.Object));
     }
 
     private bool IsRemoved(ObjectId id) => pg.Log.TryFindLatestChange(id, out LogEntry? entry) && entry.IsDelete;
 
+    private void ContinueAfter(ScrubChunk chunk)
+    {
+        if (chunk.UpTo is null)
+        {
+            Finish();
+        }
+        else
+        {
+            StartChunk(after: chunk.UpTo);
+        }
+    }
+
     private void Finish()
     {
-        ScrubCommand done = _running!;
+        ScrubCommand finished = _running!;
         _running = null;
-        _requested = ReferenceEquals(_requested, done) ? null : _requested;
-        ReleaseReservation();
-        int count = CountErrors();
-        _repairing = done.Repair
-            ?
-            [
-                .. _inconsistencies.Where(f =>
-                    ScrubRepairer.TryStartRepair(
-                        pg,
-                        locks,
-                        missingLocator,
-                        f,
-                        isWritten: !_unwritten.Contains(f.Object)
-                    )
-                ),
-            ]
-            : [];
-        int repaired = _repairing.Sum(static r => r.ErrorsByOsd.Count);
-        long now = pg.Now.UnixMs;
-        Inconsistencies =
-        [
-            .. _inconsistencies
-                .Concat(done.Deep ? [] : Inconsistencies.Where(static i => i.IsDeepOnly))
-                .Take(MaxReported),
-        ];
-        pg.History = pg.History with
+
+        // A command that arrived during the scrub is still to be executed.
+        if (ReferenceEquals(_requested, finished))
         {
-            LastScrubUnixMs = now,
-            LastDeepScrubUnixMs = done.Deep ? now : pg.History.LastDeepScrubUnixMs,
-        };
-        SaveFindings(BuildFindings(done.Deep, now));
-        pg.ShareHistory();
-        pg.MarkStatsDirty();
-        pg.LogEvent(
-            count > 0 ? PgEventLevel.Error : PgEventLevel.Info,
-            $"{(done.Deep ? "deep scrub" : "scrub")} found {count} error(s){(done.Repair ? $", repairing {repaired}" : "")}"
-        );
+            _requested = null;
+        }
+
+        ReleaseReservation();
+        _errors.CompleteScrub(finished);
         pg.ReevaluateRecovery();
+
+        // If the PG is still clean, the repairs did not have to copy any object.
         if (pg.IsClean)
         {
-            CompleteRepairs(); // No object had to be copied.
-        }
-    }
-
-    /// <summary>Removes the repaired objects from the findings, now that every replica is complete.</summary>
-    private void CompleteRepairs()
-    {
-        if (_repairing.Length == 0)
-        {
-            return;
-        }
-
-        Array.ForEach(_repairing, item => AdjustErrorCounts(item, -1));
-        Inconsistencies = [.. Inconsistencies.Except(_repairing)];
-        _repairing = [];
-        SaveFindings(BuildFindings(isDeep: true, findings.ScrubUnixMs));
-        SendScrubErrors(findings);
-        pg.MarkStatsDirty();
-    }
-
-    private void SendScrubErrors(ScrubFindings found)
-    {
-        foreach (PeerId osd in pg.Replicas)
-        {
-            pg.Send(osd, new ScrubReport(found) { Pg = pg.Id, Epoch = pg.Map.Epoch });
-        }
-    }
-
-    private int CountErrors() => _errorsByOsd.Values.Sum(static b => b.Errors + b.Deep);
-
-    private ScrubFindings BuildFindings(bool isDeep, long nowUnixMs)
-    {
-        // Errors that only a deep scrub can find are kept until the next deep scrub.
-        Dictionary<OsdId, int> deepBefore = isDeep
-            ? []
-            : findings.ByOsd.ToDictionary(static c => c.Osd, static c => c.DeepErrors);
-        OsdScrubErrors GetOsdErrors(OsdId osd)
-        {
-            (int errors, int deep) = _errorsByOsd.GetValueOrDefault(osd);
-            return new OsdScrubErrors(
-                osd,
-                pg.Map.GetOsd(osd)?.Uuid ?? default,
-                errors,
-                isDeep ? deep : deepBefore.GetValueOrDefault(osd)
-            );
-        }
-
-        ImmutableArray<OsdScrubErrors> byOsd =
-        [
-            .. _errorsByOsd
-                .Keys.Union(deepBefore.Keys)
-                .Order()
-                .Select(GetOsdErrors)
-                .Where(static c => c.Errors + c.DeepErrors > 0),
-        ];
-        int errors = _errorsByOsd.Values.Sum(static b => b.Errors);
-        return isDeep
-            ? new ScrubFindings(nowUnixMs, errors, nowUnixMs, _errorsByOsd.Values.Sum(static b => b.Deep))
-            {
-                ByOsd = byOsd,
-            }
-            : findings with
-            {
-                ScrubUnixMs = nowUnixMs,
-                Errors = errors,
-                ByOsd = byOsd,
-            };
-    }
-
-    private void SaveFindings(ScrubFindings found)
-    {
-        bool hadErrors = ErrorCount > 0;
-        findings = found;
-        if (hadErrors || ErrorCount > 0)
-        {
-            var transaction = new StoreTransaction();
-            PgStorage.AddScrubFindings(transaction, found);
-            pg.Save(transaction);
+            _errors.CompleteRepairs();
         }
     }
 }

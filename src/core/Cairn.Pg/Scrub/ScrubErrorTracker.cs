@@ -1,0 +1,333 @@
+using System.Collections.Immutable;
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+using Cairn.Pg.Effects;
+using Cairn.Pg.Inputs;
+using Cairn.Pg.Locking;
+using Cairn.Pg.Missing;
+using Cairn.Pg.Storage;
+
+namespace Cairn.Pg.Scrub;
+
+/// <summary>
+/// Keeps track of the errors that scrubs find, until they are repaired. It collects the inconsistencies of the running
+/// scrub in memory. When the scrub completes, it starts the repairs, and stores the counts as the PG's findings.
+/// </summary>
+/// <param name="findings">The stored findings of earlier scrubs.</param>
+/// <remarks>
+/// An object that is being repaired stays in the stored findings until its repair is complete, so a crash or a new
+/// interval that cancels the repair does not hide the error.
+/// </remarks>
+internal sealed class ScrubErrorTracker(
+    PgContext pg,
+    ObjectLockTable locks,
+    MissingLocator missingLocator,
+    ScrubFindings findings
+)
+{
+    /// <summary>The maximum number of objects that are listed individually. Further ones are only counted.</summary>
+    private const int MaxReported = 1000;
+
+    /// <summary>The inconsistent objects that the latest scrub has found so far, up to the limit.</summary>
+    private readonly List<InconsistentObject> _found = [];
+
+    /// <summary>The errors that the latest scrub has found so far, including those beyond the limit.</summary>
+    private readonly SortedDictionary<OsdId, ErrorCounts> _countsByOsd = [];
+
+    /// <summary>
+    /// The inconsistent objects that have not been written since. The log may not reach back far enough to determine
+    /// that.
+    /// </summary>
+    private readonly HashSet<ObjectId> _unwritten = [];
+
+    /// <summary>
+    /// The objects being repaired. They count as errors until the repair completes, because a new interval cancels it.
+    /// </summary>
+    private List<InconsistentObject> _repairing = [];
+
+    /// <summary>Whether recovery has yet to replace bad copies.</summary>
+    public bool HasPendingRepairs => _repairing.Count > 0;
+
+    /// <summary>The number of errors that scrubs found and that have not been repaired.</summary>
+    public int ErrorCount => findings.GetErrorCount(pg.History);
+
+    /// <summary>The number of errors per OSD, where known.</summary>
+    public IEnumerable<KeyValuePair<OsdId, int>> ErrorsByOsd =>
+        findings.ByOsd.Select(CountCurrentErrors).Where(static osdAndCount => osdAndCount.Value > 0);
+
+    /// <summary>The objects behind <see cref="ErrorCount"/> that this primary found, up to a limit.</summary>
+    public IReadOnlyList<InconsistentObject> Inconsistencies { get; private set; } = [];
+
+    /// <summary>Called when the object is written, which makes the findings about it out of date.</summary>
+    public void OnWrite(ObjectId id) => _unwritten.Remove(id);
+
+    public void EndInterval()
+    {
+        _found.Clear();
+        _unwritten.Clear();
+        _repairing = [];
+
+        // A replica is not notified of which objects are repaired, so its list would become stale.
+        if (!pg.IsPrimary)
+        {
+            Inconsistencies = [];
+        }
+    }
+
+    public void BeginScrub()
+    {
+        _countsByOsd.Clear();
+        _found.Clear();
+        _unwritten.Clear();
+    }
+
+    /// <summary>Records and logs the inconsistencies in one chunk of the running scrub.</summary>
+    public void Record(IReadOnlyList<InconsistentObject> inconsistencies)
+    {
+        foreach (InconsistentObject item in inconsistencies)
+        {
+            // An object that is known to be missing will be recovered anyway.
+            if (IsMissingAnywhere(item.Object))
+            {
+                continue;
+            }
+
+            AdjustErrorCounts(item, delta: 1);
+            pg.LogEvent(PgEventLevel.Error, $"scrub: {item}");
+            if (_found.Count < MaxReported)
+            {
+                _found.Add(item);
+                _unwritten.Add(item.Object);
+            }
+        }
+    }
+
+    /// <summary>Starts the repairs if the scrub was to make any, and stores and logs its result.</summary>
+    public void CompleteScrub(ScrubCommand scrub)
+    {
+        int errorCount = _countsByOsd.Values.Sum(static counts => counts.Shallow + counts.Deep);
+        _repairing = scrub.Repair ? StartRepairs() : [];
+        int repairCount = _repairing.Sum(static item => item.ErrorsByOsd.Count);
+
+        long now = pg.Now.UnixMs;
+        if (scrub.Deep)
+        {
+            Inconsistencies = [.. _found];
+            pg.History = pg.History with { LastScrubUnixMs = now, LastDeepScrubUnixMs = now };
+            SaveFindings(BuildDeepFindings(now));
+        }
+        else
+        {
+            // Errors that only a deep scrub can find are kept until the next deep scrub.
+            IEnumerable<InconsistentObject> deepOnly = Inconsistencies.Where(static item => item.IsDeepOnly);
+            Inconsistencies = [.. _found.Concat(deepOnly).Take(MaxReported)];
+            pg.History = pg.History with { LastScrubUnixMs = now };
+            SaveFindings(BuildShallowFindings(now));
+        }
+
+        pg.ShareHistory();
+        pg.MarkStatsDirty();
+        LogResult(scrub, errorCount, repairCount);
+    }
+
+    /// <summary>Removes the repaired objects from the findings, now that every replica is complete.</summary>
+    public void CompleteRepairs()
+    {
+        if (!HasPendingRepairs)
+        {
+            return;
+        }
+
+        foreach (InconsistentObject item in _repairing)
+        {
+            AdjustErrorCounts(item, delta: -1);
+        }
+
+        Inconsistencies = [.. Inconsistencies.Except(_repairing)];
+        _repairing = [];
+
+        SaveFindings(BuildDeepFindings(findings.ScrubUnixMs));
+        SendToReplicas(findings);
+        pg.MarkStatsDirty();
+    }
+
+    /// <summary>
+    /// Discards errors on replicas that no longer matter: strays, and those that were rebuilt on a new disk.
+    /// </summary>
+    public void DiscardObsoleteErrors()
+    {
+        ScrubFindings remaining = findings.WithoutObsoleteErrors(IsObsolete);
+        if (remaining.HasSameCounts(findings))
+        {
+            return;
+        }
+
+        Inconsistencies = [.. Inconsistencies.Where(item => AffectsListedOsd(item, remaining))];
+        SaveFindings(remaining);
+        SendToReplicas(remaining);
+    }
+
+    /// <summary>Sends the findings to the replicas, if there are any errors.</summary>
+    public void ShareFindings()
+    {
+        if (ErrorCount > 0)
+        {
+            SendToReplicas(findings);
+        }
+    }
+
+    /// <summary>Stores the primary's findings on a replica.</summary>
+    public void AdoptFindings(ScrubFindings reported)
+    {
+        if (!reported.HasSameCounts(findings))
+        {
+            SaveFindings(reported);
+        }
+    }
+
+    private KeyValuePair<OsdId, int> CountCurrentErrors(OsdScrubErrors errors) =>
+        KeyValuePair.Create(errors.Osd, findings.CountErrors(errors, pg.History));
+
+    private bool IsMissingAnywhere(ObjectId id) =>
+        pg.Missing.Contains(id) || pg.Replicas.Any(osd => pg.Peers[osd].Missing?.Contains(id) == true);
+
+    private bool IsObsolete(OsdScrubErrors errors)
+    {
+        bool isMember = pg.Interval.UpOsds.Contains(errors.Osd) || pg.Interval.ActingOsds.Contains(errors.Osd);
+        if (!isMember)
+        {
+            return true;
+        }
+
+        return pg.Map.GetOsd(errors.Osd)?.Uuid != errors.Store;
+    }
+
+    /// <summary>Whether the object has a bad copy on one of the OSDs that the findings list.</summary>
+    private static bool AffectsListedOsd(InconsistentObject item, ScrubFindings listed)
+    {
+        foreach (PeerId badCopy in item.ErrorsByOsd.Keys)
+        {
+            if (listed.ByOsd.Any(errors => errors.Osd == badCopy.Osd))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    private void AdjustErrorCounts(InconsistentObject item, int delta)
+    {
+        foreach (PeerId badCopy in item.ErrorsByOsd.Keys)
+        {
+            ErrorCounts counts = _countsByOsd.GetValueOrDefault(badCopy.Osd);
+            if (item.IsDeepOnly)
+            {
+                _countsByOsd[badCopy.Osd] = counts with { Deep = counts.Deep + delta };
+            }
+            else
+            {
+                _countsByOsd[badCopy.Osd] = counts with { Shallow = counts.Shallow + delta };
+            }
+        }
+    }
+
+    /// <returns>The objects that will be repaired.</returns>
+    private List<InconsistentObject> StartRepairs()
+    {
+        List<InconsistentObject> started = [];
+        foreach (InconsistentObject item in _found)
+        {
+            bool isWritten = !_unwritten.Contains(item.Object);
+            if (ScrubRepairer.TryStartRepair(pg, locks, missingLocator, item, isWritten))
+            {
+                started.Add(item);
+            }
+        }
+
+        return started;
+    }
+
+    private void LogResult(ScrubCommand scrub, int errorCount, int repairCount)
+    {
+        PgEventLevel level = errorCount > 0 ? PgEventLevel.Error : PgEventLevel.Info;
+        string kind = scrub.Deep ? "deep scrub" : "scrub";
+        string repairs = scrub.Repair ? $", repairing {repairCount}" : "";
+        pg.LogEvent(level, $"{kind} found {errorCount} error(s){repairs}");
+    }
+
+    /// <summary>Builds the findings of a deep scrub, which replace all earlier ones.</summary>
+    private ScrubFindings BuildDeepFindings(long scrubUnixMs)
+    {
+        Dictionary<OsdId, int> deepErrorsByOsd = _countsByOsd.ToDictionary(static c => c.Key, static c => c.Value.Deep);
+        return new ScrubFindings
+        {
+            ScrubUnixMs = scrubUnixMs,
+            Errors = CountShallowErrors(),
+            DeepScrubUnixMs = scrubUnixMs,
+            DeepErrors = deepErrorsByOsd.Values.Sum(),
+            ByOsd = ListErrorsByOsd(deepErrorsByOsd),
+        };
+    }
+
+    /// <summary>Builds the findings of a shallow scrub, which keep the errors that only a deep one can find.</summary>
+    private ScrubFindings BuildShallowFindings(long scrubUnixMs)
+    {
+        Dictionary<OsdId, int> deepErrorsByOsd = findings.ByOsd.ToDictionary(
+            static e => e.Osd,
+            static e => e.DeepErrors
+        );
+        return findings with
+        {
+            ScrubUnixMs = scrubUnixMs,
+            Errors = CountShallowErrors(),
+            ByOsd = ListErrorsByOsd(deepErrorsByOsd),
+        };
+    }
+
+    private int CountShallowErrors() => _countsByOsd.Values.Sum(static counts => counts.Shallow);
+
+    /// <summary>Lists the OSDs that have shallow errors from the latest scrub, or any of these deep errors.</summary>
+    private ImmutableArray<OsdScrubErrors> ListErrorsByOsd(Dictionary<OsdId, int> deepErrorsByOsd)
+    {
+        List<OsdScrubErrors> byOsd = [];
+        foreach (OsdId osd in _countsByOsd.Keys.Union(deepErrorsByOsd.Keys).Order())
+        {
+            int shallowErrors = _countsByOsd.GetValueOrDefault(osd).Shallow;
+            int deepErrors = deepErrorsByOsd.GetValueOrDefault(osd);
+            if (shallowErrors + deepErrors > 0)
+            {
+                Guid store = pg.Map.GetOsd(osd)?.Uuid ?? Guid.Empty;
+                byOsd.Add(new OsdScrubErrors(osd, store, shallowErrors, deepErrors));
+            }
+        }
+
+        return [.. byOsd];
+    }
+
+    /// <summary>Replaces the findings. They are stored only if there are errors now or were before.</summary>
+    private void SaveFindings(ScrubFindings updated)
+    {
+        bool hadErrors = ErrorCount > 0;
+        findings = updated;
+        if (hadErrors || ErrorCount > 0)
+        {
+            var transaction = new StoreTransaction();
+            PgStorage.AddScrubFindings(transaction, updated);
+            pg.Save(transaction);
+        }
+    }
+
+    private void SendToReplicas(ScrubFindings current)
+    {
+        foreach (PeerId osd in pg.Replicas)
+        {
+            pg.Send(osd, new ScrubReport(current) { Pg = pg.Id, Epoch = pg.Map.Epoch });
+        }
+    }
+
+    /// <param name="Shallow">The errors that any scrub finds.</param>
+    /// <param name="Deep">The errors that only a deep scrub finds.</param>
+    private readonly record struct ErrorCounts(int Shallow, int Deep);
+}
