@@ -15,7 +15,8 @@ internal sealed class AdminCommandHandler(
 {
     public void OnCommand(AdminCommand command)
     {
-        bool canWait = command is ScrubCommand && pg.IsPrimary; // A scrub waits until the PG is clean.
+        // A scrub waits until the PG is clean anyway, so a primary accepts it even before it is active.
+        bool canWait = command is ScrubCommand && pg.IsPrimary;
         if (!pg.IsActive && !canWait)
         {
             pg.LogEvent(

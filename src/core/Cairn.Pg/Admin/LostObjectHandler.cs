@@ -90,6 +90,7 @@ internal sealed class LostObjectHandler(
         pg.LogEvent(PgEventLevel.Warning, $"marked {objectCount} unfound object(s) as lost ({action})");
     }
 
+    /// <summary>Takes the next step for as many objects as possible, if a revert is running.</summary>
     private void ContinueRevert()
     {
         if (_lostVersions.Count == 0)
@@ -98,7 +99,8 @@ internal sealed class LostObjectHandler(
         }
 
         _expectedPeers.UnionWith(pg.Peers.All.Select(static peer => peer.Id));
-        if (!_expectedPeers.All(pg.Peers.Contains))
+        bool areAllPeersUp = _expectedPeers.All(pg.Peers.Contains);
+        if (!areAllPeersUp)
         {
             CancelRevert("an OSD that may have older versions went down");
             return;
@@ -190,6 +192,10 @@ internal sealed class LostObjectHandler(
         _expectedPeers.Clear();
     }
 
+    /// <summary>
+    /// Advances the revert of one object. Its newest older copy is first read, then pulled to the primary, and finally
+    /// given a new version. An object without older copies is deleted.
+    /// </summary>
     private void TakeNextStep(MissingItem item)
     {
         OlderCopy[] copies = [.. ListOlderCopies(item)];
@@ -206,7 +212,8 @@ internal sealed class LostObjectHandler(
             return;
         }
 
-        if (!_isReadable.ContainsKey(best))
+        bool hasBeenRead = _isReadable.ContainsKey(best);
+        if (!hasBeenRead)
         {
             recoveryManager.StartCheck(best.Object, best.Version, best.Holder, isReadable =>
                 OnCopyRead(best, isReadable)
@@ -281,14 +288,7 @@ internal sealed class LostObjectHandler(
 
     private void Delete(MissingItem item)
     {
-        var entry = new LogEntry(
-            LogEntryKind.LostDelete,
-            item.Object,
-            writeReplicator.NextVersion,
-            item.Need,
-            default,
-            pg.Now.UnixMs
-        );
+        LogEntry entry = CreateLogEntry(LogEntryKind.LostDelete, item);
         foreach (PeerId osd in pg.Replicas)
         {
             pg.Peers[osd].Missing?.Remove(item.Object);
@@ -300,14 +300,7 @@ internal sealed class LostObjectHandler(
     /// <summary>Gives the primary's copy a new version, because its old version is no longer in the log.</summary>
     private void RevertToLocalCopy(MissingItem item)
     {
-        var entry = new LogEntry(
-            LogEntryKind.LostRevert,
-            item.Object,
-            writeReplicator.NextVersion,
-            item.Need,
-            default,
-            pg.Now.UnixMs
-        );
+        LogEntry entry = CreateLogEntry(LogEntryKind.LostRevert, item);
         foreach (PeerId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
@@ -320,6 +313,9 @@ internal sealed class LostObjectHandler(
         Submit(entry, new SetVersion(item.Object, entry.Version, pg.Now.UnixMs), objectDelta: 0);
     }
 
+    private LogEntry CreateLogEntry(LogEntryKind kind, MissingItem item) =>
+        new(kind, item.Object, writeReplicator.NextVersion, PriorVersion: item.Need, default, pg.Now.UnixMs);
+
     private void Submit(LogEntry entry, StoreOp change, long objectDelta)
     {
         // The missing set is stored atomically with the change. Otherwise a crash could leave the object neither
@@ -329,13 +325,10 @@ internal sealed class LostObjectHandler(
         var missingUpdate = new StoreTransaction();
         PgStorage.AddMissingUpdate(missingUpdate, pg.Missing, entry.Object);
 
-        writeReplicator.SubmitInternal(
-            entry,
-            new StoreTransaction().Add(change),
-            objectDelta,
-            byteDelta: 0,
-            missingUpdate
-        );
+        var changes = new StoreTransaction();
+        changes.Add(change);
+        writeReplicator.SubmitInternal(entry, changes, objectDelta, byteDelta: 0, missingUpdate);
+
         pg.Recount = null;
         writeReplicator.DeferCleanUntilCommitted(entry.Version);
         locks.RetryWaiting(entry.Object);

@@ -32,20 +32,26 @@ internal sealed class BackfillManager(
 
     public void EndInterval() => _tasks.Clear();
 
-    public void Start() =>
-        _tasks.AddRange(
-            IncompleteTargets
-                .Where(o => FindTask(o) is null)
-                .Select(o => new BackfillTask(
+    /// <summary>Creates a task for each incomplete target that has none yet.</summary>
+    public void Start()
+    {
+        foreach (PeerId osd in IncompleteTargets)
+        {
+            if (FindTask(osd) is null)
+            {
+                var task = new BackfillTask(
                     pg,
                     locks,
                     writeReplicator,
                     recoveryManager,
                     scheduler,
                     this,
-                    pg.Peers[o]
-                ))
-        );
+                    pg.Peers[osd]
+                );
+                _tasks.Add(task);
+            }
+        }
+    }
 
     public BackfillTask? FindTask(PeerId osd) => _tasks.Find(t => t.Osd == osd);
 
@@ -65,6 +71,7 @@ internal sealed class BackfillManager(
         }
     }
 
+    /// <summary>Whether writes to the object must wait for the backfill of any target.</summary>
     public bool IsBackfilling(ObjectId id)
     {
         foreach (BackfillTask task in _tasks)

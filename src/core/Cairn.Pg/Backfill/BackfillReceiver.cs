@@ -20,18 +20,12 @@ internal sealed class BackfillReceiver(PgContext pg)
         }
 
         var objects = pg.Catalog.ListObjects(pg.Id, message.After, message.Max);
-        pg.Send(
-            from,
-            new BackfillDigest(
-                message.After,
-                [.. objects.Select(static o => new ObjectVersion(o.Id, o.Stat.Version))],
-                objects.Count < message.Max
-            )
-            {
-                Pg = pg.Id,
-                Epoch = pg.Map.Epoch,
-            }
-        );
+        IReadOnlyList<ObjectVersion> versions =
+        [
+            .. objects.Select(static o => new ObjectVersion(o.Id, o.Stat.Version)),
+        ];
+        bool isAtEnd = objects.Count < message.Max;
+        pg.Send(from, new BackfillDigest(message.After, versions, isAtEnd) { Pg = pg.Id, Epoch = pg.Map.Epoch });
     }
 
     public void OnRemove(PeerId from, BackfillRemove message)
@@ -52,6 +46,10 @@ internal sealed class BackfillReceiver(PgContext pg)
         );
     }
 
+    /// <summary>
+    /// Stores the new <c>last_backfill</c>, and replies when it is durable. A target that is now complete also adopts
+    /// the primary's counts.
+    /// </summary>
     public void OnProgress(PeerId from, BackfillProgress message)
     {
         if (!IsFromPrimary(from))

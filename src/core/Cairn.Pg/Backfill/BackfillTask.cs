@@ -18,7 +18,8 @@ namespace Cairn.Pg.Backfill;
 /// <remarks>
 /// Source: Ceph documentation, "Backfill". The local objects are listed again at each step, so no write can occur
 /// between the scan and the push. The target's list cannot change beyond the cursor. The target stores the position up
-/// to which backfill is complete (<c>last_backfill</c>).
+/// to which backfill is complete (<c>last_backfill</c>). That position passes an object only after the target has
+/// acknowledged it, so after a crash of either side, backfill can resume there.
 /// </remarks>
 internal sealed class BackfillTask
 {
@@ -31,21 +32,41 @@ internal sealed class BackfillTask
     private readonly RecoveryScheduler _scheduler;
     private readonly BackfillManager _manager;
     private readonly Peer _target;
+
+    /// <summary>The objects that the scan has passed and <see cref="_completedUpTo"/> has not, in order.</summary>
     private readonly Queue<ObjectId> _scanned = [];
+
+    /// <summary>The objects that are being pushed to the target or removed from it.</summary>
     private readonly SortedSet<ObjectId> _outstanding = [];
-    private readonly SortedDictionary<ulong, (IReadOnlyList<ObjectId> Objects, long SentAtMs)> _removals = [];
+
+    /// <summary>The removals that the target has not acknowledged, by sequence number.</summary>
+    private readonly SortedDictionary<ulong, PendingRemoval> _removals = [];
+    private ulong _removalSequence;
+
+    /// <summary>
+    /// The latest batch of the target's objects. Those before <see cref="_digestIndex"/> are handled.
+    /// </summary>
     private IReadOnlyList<ObjectVersion> _digest = [];
     private int _digestIndex;
     private bool _digestAtEnd;
+
+    /// <summary>The object after which the target's next batch begins; null at the start.</summary>
     private ObjectId? _digestUpTo;
+
+    /// <summary>Whether the target has been asked for its next batch and has not answered yet.</summary>
     private bool _isScanning;
     private long _scanSentAtMs;
+
+    /// <summary>The position up to which the target has all objects.</summary>
     private BackfillCursor _completedUpTo;
     private BackfillCursor _reportedUpTo;
     private int _completedSinceReport;
+    private long _progressSentAtMs;
+
+    /// <summary>Whether the target has been sent the report that backfill is complete.</summary>
     private bool _isFinishing;
-    private long _finishSentAtMs;
-    private ulong _removalSequence;
+
+    /// <summary>The object that the scan is waiting for. New writes to it are blocked.</summary>
     private ObjectId? _blockedOn;
     private bool _isPushingClones;
 
@@ -62,16 +83,16 @@ internal sealed class BackfillTask
         Peer target
     )
     {
-        (_pg, _locks, _writeReplicator, _recoveryManager, _scheduler, _manager, _target) = (
-            pg,
-            locks,
-            writeReplicator,
-            recoveryManager,
-            scheduler,
-            manager,
-            target
-        );
-        _completedUpTo = _reportedUpTo = target.Info.LastBackfill;
+        _pg = pg;
+        _locks = locks;
+        _writeReplicator = writeReplicator;
+        _recoveryManager = recoveryManager;
+        _scheduler = scheduler;
+        _manager = manager;
+        _target = target;
+
+        _completedUpTo = target.Info.LastBackfill;
+        _reportedUpTo = _completedUpTo;
         target.SetLastBackfillStarted(_completedUpTo);
         _digestUpTo = _completedUpTo.Last;
     }
@@ -83,6 +104,7 @@ internal sealed class BackfillTask
     /// <summary>The number of objects that were copied or found to be identical.</summary>
     public long BackfilledCount { get; private set; }
 
+    /// <summary>Continues the scan until it must wait, or as many objects as allowed are in flight.</summary>
     public void Advance()
     {
         if (IsFinished || _isFinishing || _isScanning || _isPushingClones || !_manager.CanContinue)
@@ -92,13 +114,15 @@ internal sealed class BackfillTask
 
         if (_target.LastBackfillStarted.IsComplete)
         {
-            UpdateProgress(); // An object that could not be sent during the scan may have been recovered since.
+            // An object that could not be sent during the scan may have been recovered since.
+            UpdateProgress();
             return;
         }
 
         if (_writeReplicator.LastWriteInput == _pg.InputSerial)
         {
-            _pg.WakeAt(_pg.NowMs); // The write is not visible in the catalog yet.
+            // A write of this input is not visible in the catalog yet, so the scan continues in the next input.
+            _pg.WakeAt(_pg.NowMs);
             return;
         }
 
@@ -111,63 +135,106 @@ internal sealed class BackfillTask
         }
     }
 
+    /// <summary>Merges the sorted lists of the local objects and the target's objects, one object at a time.</summary>
     private void AdvanceScan()
     {
-        var localObjects = _pg.Catalog.ListObjects(_pg.Id, _target.LastBackfillStarted.Last, ListBatch);
-        int index = 0;
-        bool localAtEnd = localObjects.Count < ListBatch;
+        var localObjects = ListNextLocalObjects();
+        int localIndex = 0;
         while (_outstanding.Count < _pg.Options.RecoveryMaxActive)
         {
-            if (_digestIndex == _digest.Count && !_digestAtEnd)
+            bool needsNextDigest = _digestIndex == _digest.Count && !_digestAtEnd;
+            if (needsNextDigest)
             {
                 RequestScan();
                 return;
             }
 
-            if (index == localObjects.Count && !localAtEnd)
+            bool needsNextLocalBatch = localIndex == localObjects.Count && localObjects.Count >= ListBatch;
+            if (needsNextLocalBatch)
             {
-                localObjects = _pg.Catalog.ListObjects(_pg.Id, _target.LastBackfillStarted.Last, ListBatch);
-                index = 0;
-                localAtEnd = localObjects.Count < ListBatch;
+                localObjects = ListNextLocalObjects();
+                localIndex = 0;
             }
 
-            ObjectVersion? remote = _digestIndex < _digest.Count ? _digest[_digestIndex] : null;
-            ObjectVersion? local =
-                index < localObjects.Count
-                    ? new ObjectVersion(localObjects[index].Id, localObjects[index].Stat.Version)
-                    : null;
-            if (FindUncommittedRemoval(remote?.Object, local?.Object) is { } removed)
+            ObjectVersion? local = null;
+            if (localIndex < localObjects.Count)
             {
-                _blockedOn = removed;
-                break;
+                (ObjectId id, ObjectStat stat) = localObjects[localIndex];
+                local = new ObjectVersion(id, stat.Version);
             }
 
-            if (remote is null && local is null)
-            {
-                MarkScanned(BackfillCursor.Complete);
-                UpdateProgress();
-                return;
-            }
-
-            int comparison =
-                local is null ? 1
-                : remote is null ? -1
-                : local.Value.Object.CompareTo(remote.Value.Object);
-            if (comparison <= 0 && !TryBackfillObject(local!.Value, comparison == 0 ? remote : null))
+            if (!TryScanNextObject(local, ref localIndex))
             {
                 break;
             }
-
-            if (comparison > 0 && !TryRemoveOnTarget(remote!.Value.Object))
-            {
-                break;
-            }
-
-            index += comparison <= 0 ? 1 : 0;
-            _digestIndex += comparison >= 0 ? 1 : 0;
         }
 
         UpdateProgress();
+    }
+
+    private IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListNextLocalObjects() =>
+        _pg.Catalog.ListObjects(_pg.Id, _target.LastBackfillStarted.Last, ListBatch);
+
+    /// <summary>Handles the next local object or the target's next object, whichever comes first.</summary>
+    /// <param name="local">The next local object, or null if there are no more.</param>
+    /// <param name="localIndex">Incremented if the local object was handled.</param>
+    /// <returns>False if the scan must wait or has reached the end.</returns>
+    private bool TryScanNextObject(ObjectVersion? local, ref int localIndex)
+    {
+        ObjectVersion? remote = _digestIndex < _digest.Count ? _digest[_digestIndex] : null;
+        int order = CompareInScanOrder(local?.Object, remote?.Object);
+        bool isOnlyOnTarget = order > 0;
+        ObjectId? next = isOnlyOnTarget ? remote?.Object : local?.Object;
+
+        ObjectId? beingRemoved = FindUncommittedRemoval(next);
+        if (beingRemoved is not null)
+        {
+            _blockedOn = beingRemoved;
+            return false;
+        }
+
+        if (next is null)
+        {
+            MarkScanned(BackfillCursor.Complete);
+            return false;
+        }
+
+        if (isOnlyOnTarget)
+        {
+            if (!TryRemoveOnTarget(next))
+            {
+                return false;
+            }
+
+            _digestIndex++;
+            return true;
+        }
+
+        bool isOnBoth = order == 0;
+        Eversion? targetVersion = isOnBoth ? remote?.Version : null;
+        if (!TryBackfillObject(local!.Value, targetVersion))
+        {
+            return false;
+        }
+
+        localIndex++;
+        if (isOnBoth)
+        {
+            _digestIndex++;
+        }
+
+        return true;
+    }
+
+    /// <summary>Orders two objects. Null stands for the end of a list, which is after all objects.</summary>
+    private static int CompareInScanOrder(ObjectId? local, ObjectId? remote)
+    {
+        if (local is null)
+        {
+            return 1;
+        }
+
+        return remote is null ? -1 : local.CompareTo(remote);
     }
 
     /// <summary>
@@ -175,12 +242,14 @@ internal sealed class BackfillTask
     /// target may not have received the removal yet. If the target's last_backfill advanced past it and the removal
     /// were rolled back, the target would not know that the object is missing.
     /// </summary>
-    private ObjectId? FindUncommittedRemoval(ObjectId? remote, ObjectId? local)
+    /// <param name="next">The next object that either side lists, or null if there is none.</param>
+    private ObjectId? FindUncommittedRemoval(ObjectId? next)
     {
-        ObjectId? next = remote is null || (local is not null && local.CompareTo(remote) < 0) ? local : remote;
         return _locks.FindFirstUncommitted(id =>
-            !_target.LastBackfillStarted.Covers(id) && (next is null || id.CompareTo(next) < 0)
-        );
+        {
+            bool isBeforeNext = next is null || id.CompareTo(next) < 0;
+            return isBeforeNext && !_target.LastBackfillStarted.Covers(id);
+        });
     }
 
     /// <summary>
@@ -188,22 +257,24 @@ internal sealed class BackfillTask
     /// from the target, and when it is next and is waiting for in-flight writes; otherwise an object that is written
     /// continuously would never be pushed.
     /// </summary>
-    public bool IsBackfilling(ObjectId id) =>
-        (_outstanding.Count > 0 && _outstanding.Contains(id)) || (_blockedOn is not null && _blockedOn.Equals(id));
+    public bool IsBackfilling(ObjectId id) => (_outstanding.Count > 0 && _outstanding.Contains(id)) || IsBlockedOn(id);
+
+    private bool IsBlockedOn(ObjectId id) => _blockedOn is not null && _blockedOn.Equals(id);
 
     /// <summary>Unblocks writes to the next object, because backfill will not start anything for a while.</summary>
     public void Pause()
     {
-        if (_blockedOn is { } id)
+        ObjectId? wasBlockedOn = _blockedOn;
+        if (wasBlockedOn is not null)
         {
             _blockedOn = null;
-            _locks.RetryWaiting(id);
+            _locks.RetryWaiting(wasBlockedOn);
         }
     }
 
     public void OnQuiesced(ObjectId id)
     {
-        if (_blockedOn is not null && _blockedOn.Equals(id))
+        if (IsBlockedOn(id))
         {
             Advance();
         }
@@ -220,22 +291,28 @@ internal sealed class BackfillTask
         _digest = message.Objects;
         _digestIndex = 0;
         _digestAtEnd = message.AtEnd;
-        _digestUpTo = message.Objects.Count > 0 ? message.Objects[^1].Object : _digestUpTo;
+        if (message.Objects.Count > 0)
+        {
+            _digestUpTo = message.Objects[^1].Object;
+        }
+
         Advance();
     }
 
     public void OnRemoveReply(BackfillRemoveReply message)
     {
-        if (_removals.Remove(message.Sequence, out var removal))
+        if (!_removals.Remove(message.Sequence, out PendingRemoval removal))
         {
-            foreach (ObjectId id in removal.Objects)
-            {
-                CompleteObject(id);
-                _locks.RetryWaiting(id);
-            }
-
-            Advance();
+            return;
         }
+
+        foreach (ObjectId id in removal.Objects)
+        {
+            CompleteObject(id);
+            _locks.RetryWaiting(id);
+        }
+
+        Advance();
     }
 
     public void OnProgressReply(BackfillProgressReply message)
@@ -259,7 +336,7 @@ internal sealed class BackfillTask
             RequestScan();
         }
 
-        if (_isFinishing && IsOverdue(_finishSentAtMs))
+        if (_isFinishing && IsOverdue(_progressSentAtMs))
         {
             SendProgress();
         }
@@ -275,75 +352,83 @@ internal sealed class BackfillTask
 
     private bool IsOverdue(long sentAtMs) => _pg.NowMs - sentAtMs >= _pg.Options.ResendMs;
 
-    /// <returns>False if backfill must wait until the object has no writes in flight.</returns>
-    private bool TryBackfillObject(ObjectVersion local, ObjectVersion? remote)
+    /// <summary>Pushes a local object, unless the target already has the same version.</summary>
+    /// <param name="targetVersion">The version that the target has, or null if it does not have the object.</param>
+    /// <returns>False if backfill must wait for writes to the object, for its recovery, or for its clones.</returns>
+    private bool TryBackfillObject(ObjectVersion local, Eversion? targetVersion)
     {
-        if (_recoveryManager.IsPushingClones(local.Object))
+        ObjectId id = local.Object;
+        if (_recoveryManager.IsPushingClones(id))
         {
-            // Its clones are being pushed to another replica. That may take a long time, so do not block writes.
+            // The object's clones are being pushed to another replica. That may take a long time, so writes to the
+            // object are not blocked.
             return false;
         }
 
-        if (
-            !_locks.IsQuiesced(local.Object)
-            || _recoveryManager.IsActive(local.Object)
-            || _pg.Missing.Contains(local.Object)
-        )
+        bool isBusy = !_locks.IsQuiesced(id) || _recoveryManager.IsActive(id) || _pg.Missing.Contains(id);
+        if (isBusy)
         {
-            _blockedOn = local.Object;
+            _blockedOn = id;
             return false;
         }
 
-        Eversion since = remote?.Version ?? Eversion.Zero;
-        if (remote?.Version != local.Version && TryPushClones(local.Object, since))
+        if (targetVersion == local.Version)
         {
-            return false;
-        }
-
-        MarkScanned(BackfillCursor.FromObject(local.Object));
-        if (remote?.Version == local.Version)
-        {
+            MarkScanned(BackfillCursor.FromObject(id));
             BackfilledCount++;
             return true;
         }
 
-        _outstanding.Add(local.Object);
-        _recoveryManager.StartPush(local.Object, since, [_target.Id], done =>
+        Eversion since = targetVersion ?? Eversion.Zero;
+        if (TryPushClones(id, since))
         {
-            if (done)
-            {
-                BackfilledCount++;
-                CompleteObject(local.Object);
-                _locks.RetryWaiting(local.Object);
-                Advance();
-                _manager.OnObjectQuiesced(local.Object);
-            }
-            else
-            {
-                // The primary first recovers the object from another replica, then pushes it to the target like any
-                // missing object.
-                _target.Missing!.Set(new MissingItem(local.Object, local.Version, Eversion.Zero));
-                CompleteObject(local.Object);
-                _scheduler.MarkLocalCopyMissing(local.Object);
-            }
-        });
+            return false;
+        }
+
+        MarkScanned(BackfillCursor.FromObject(id));
+        _outstanding.Add(id);
+        _recoveryManager.StartPush(id, since, [_target.Id], succeeded => OnPushed(local, succeeded));
         return true;
+    }
+
+    private void OnPushed(ObjectVersion local, bool succeeded)
+    {
+        ObjectId id = local.Object;
+        if (!succeeded)
+        {
+            // The local copy is unreadable. The primary first recovers the object from another replica, then pushes it
+            // to the target like any missing object.
+            _target.Missing!.Set(new MissingItem(id, Need: local.Version, Have: Eversion.Zero));
+            CompleteObject(id);
+            _scheduler.MarkLocalCopyMissing(id);
+            return;
+        }
+
+        BackfilledCount++;
+        CompleteObject(id);
+        _locks.RetryWaiting(id);
+        Advance();
+        _manager.OnObjectQuiesced(id);
     }
 
     /// <summary>
     /// Pushes the object's clones. The cursor has not passed the object yet, so in the meantime the target only logs
     /// writes to it.
     /// </summary>
+    /// <returns>False if the clones are to be sent together with the head instead.</returns>
     private bool TryPushClones(ObjectId id, Eversion since)
     {
+        // The flag is set first, because the push may end, and clear it, before the call returns.
         _isPushingClones = true;
-        if (_recoveryManager.TryStartClonePush(id, since, [_target.Id], has => OnClonesPushed(id, has)))
+        bool isStarted = _recoveryManager.TryStartClonePush(id, since, [_target.Id], version =>
+            OnClonesPushed(id, version)
+        );
+        if (!isStarted)
         {
-            return true;
+            _isPushingClones = false;
         }
 
-        _isPushingClones = false;
-        return false;
+        return isStarted;
     }
 
     /// <summary>
@@ -353,18 +438,19 @@ internal sealed class BackfillTask
     private void OnClonesPushed(ObjectId id, Eversion pushedVersion)
     {
         _isPushingClones = false;
-        _digest =
-        [
-            new ObjectVersion(id, pushedVersion),
-            .. _digest.Skip(_digestIndex).Where(o => !o.Object.Equals(id)),
-        ];
+
+        IEnumerable<ObjectVersion> laterObjects = _digest.Skip(_digestIndex).Where(o => !o.Object.Equals(id));
+        _digest = [new ObjectVersion(id, pushedVersion), .. laterObjects];
         _digestIndex = 0;
 
         // The local copy may have been found to be corrupt, and clients may be waiting for it.
         _scheduler.OnQuiesced(id);
-        _manager.Advance(); // Another target may be waiting for the same object.
+
+        // All tasks continue, because another target may be waiting for the same object.
+        _manager.Advance();
     }
 
+    /// <summary>Removes an object from the target that the primary does not have.</summary>
     /// <returns>
     /// False if backfill must wait, because the local removal is not committed yet and may still be rolled back.
     /// </returns>
@@ -378,13 +464,14 @@ internal sealed class BackfillTask
 
         MarkScanned(BackfillCursor.FromObject(id));
         _outstanding.Add(id);
-        SendRemoval(++_removalSequence, [id]);
+        _removalSequence++;
+        SendRemoval(_removalSequence, [id]);
         return true;
     }
 
     private void SendRemoval(ulong sequence, IReadOnlyList<ObjectId> objects)
     {
-        _removals[sequence] = (objects, _pg.NowMs);
+        _removals[sequence] = new PendingRemoval(objects, _pg.NowMs);
         _pg.Send(_target.Id, new BackfillRemove(objects, sequence) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
     }
 
@@ -392,18 +479,17 @@ internal sealed class BackfillTask
     {
         _isScanning = true;
         _scanSentAtMs = _pg.NowMs;
-        _pg.Send(
-            _target.Id,
-            new BackfillScan(_digestUpTo, _pg.Options.MaxBackfillScan) { Pg = _pg.Id, Epoch = _pg.Map.Epoch }
-        );
+        var scan = new BackfillScan(_digestUpTo, _pg.Options.MaxBackfillScan) { Pg = _pg.Id, Epoch = _pg.Map.Epoch };
+        _pg.Send(_target.Id, scan);
     }
 
+    /// <summary>Moves the scan position. From now on, the target receives the writes to objects up to it.</summary>
     private void MarkScanned(BackfillCursor cursor)
     {
         _target.SetLastBackfillStarted(cursor);
-        if (cursor.Last is { } id)
+        if (cursor.Last is not null)
         {
-            _scanned.Enqueue(id);
+            _scanned.Enqueue(cursor.Last);
         }
     }
 
@@ -413,39 +499,48 @@ internal sealed class BackfillTask
         UpdateProgress();
     }
 
+    /// <summary>Advances the completed position, and reports it to the target periodically and at the end.</summary>
     private void UpdateProgress()
     {
         // The cursor must not pass an object that the target is still missing; otherwise the target would not know that
         // it is missing after this interval.
-        while (_scanned.TryPeek(out ObjectId? next) && !_outstanding.Contains(next) && !_target.Missing!.Contains(next))
+        while (_scanned.TryPeek(out ObjectId? next) && IsCompleteOnTarget(next))
         {
-            _completedUpTo = BackfillCursor.FromObject(_scanned.Dequeue());
+            _scanned.Dequeue();
+            _completedUpTo = BackfillCursor.FromObject(next);
             _completedSinceReport++;
         }
 
-        if (_target.LastBackfillStarted.IsComplete && _scanned.Count == 0 && !_isFinishing)
+        bool isEverythingComplete = _target.LastBackfillStarted.IsComplete && _scanned.Count == 0;
+        if (isEverythingComplete && !_isFinishing)
         {
             _isFinishing = true;
             _completedUpTo = BackfillCursor.Complete;
             SendProgress();
+            return;
         }
-        else if (
-            _completedSinceReport >= _pg.Options.BackfillCheckpointObjects
-            && _completedUpTo.CompareTo(_reportedUpTo) > 0
-        )
+
+        bool isCheckpointDue = _completedSinceReport >= _pg.Options.BackfillCheckpointObjects;
+        if (isCheckpointDue && _completedUpTo.CompareTo(_reportedUpTo) > 0)
         {
             SendProgress();
         }
     }
+
+    private bool IsCompleteOnTarget(ObjectId id) => !_outstanding.Contains(id) && !_target.Missing!.Contains(id);
 
     private void SendProgress()
     {
         _completedSinceReport = 0;
         _reportedUpTo = _completedUpTo;
-        _finishSentAtMs = _pg.NowMs;
-        _pg.Send(
-            _target.Id,
-            new BackfillProgress(_completedUpTo, _pg.ObjectCount, _pg.Bytes) { Pg = _pg.Id, Epoch = _pg.Map.Epoch }
-        );
+        _progressSentAtMs = _pg.NowMs;
+        var progress = new BackfillProgress(_completedUpTo, _pg.ObjectCount, _pg.Bytes)
+        {
+            Pg = _pg.Id,
+            Epoch = _pg.Map.Epoch,
+        };
+        _pg.Send(_target.Id, progress);
     }
+
+    private readonly record struct PendingRemoval(IReadOnlyList<ObjectId> Objects, long SentAtMs);
 }

@@ -16,43 +16,55 @@ internal sealed class MessageRouter(PgCore pg)
     /// </summary>
     private const int MaxWaiting = 4096;
 
-    private readonly Queue<(PeerId From, Owned<PgMessage> Message)> _waiting = [];
+    private readonly Queue<WaitingMessage> _waiting = [];
 
+    /// <param name="canAct">
+    /// False if the interval has not begun locally. The message then waits for <see cref="OnActMap"/>.
+    /// </param>
     public void OnMessage(PeerId from, PgMessage message, bool canAct)
     {
         Invariant.Require(
             message.Epoch <= pg.Map.Epoch,
             $"pg {pg.Id} must not receive a message from an epoch newer than its map"
         );
+
         if (!canAct)
         {
             if (_waiting.Count < MaxWaiting)
             {
-                _waiting.Enqueue((from, Owned.Copy(message)));
+                _waiting.Enqueue(new WaitingMessage(from, Owned.Copy(message)));
             }
+
+            return;
         }
-        else if (
-            message.Epoch >= pg.Interval.Since
-            && IsFromCurrentIncarnation(from, message)
-            && !pg.Backend.TryIntercept(from, message)
-        )
+
+        bool isCurrent = message.Epoch >= pg.Interval.Since && IsFromCurrentIncarnation(from, message);
+        if (!isCurrent)
+        {
+            return;
+        }
+
+        bool isIntercepted = pg.Backend.TryIntercept(from, message);
+        if (!isIntercepted)
         {
             Route(from, message);
         }
     }
 
+    /// <summary>Delivers the queued messages, in the order of their arrival.</summary>
     public void OnActMap()
     {
-        for (int left = _waiting.Count; left > 0; left--)
+        int count = _waiting.Count;
+        for (int i = 0; i < count; i++)
         {
-            var (from, message) = _waiting.Dequeue();
-            OnMessage(from, message.Value, canAct: true);
+            WaitingMessage waiting = _waiting.Dequeue();
+            OnMessage(waiting.From, waiting.Message.Value, canAct: true);
         }
     }
 
     /// <summary>Whether the sender is still up and has not restarted since it sent the message.</summary>
     private bool IsFromCurrentIncarnation(PeerId from, PgMessage message) =>
-        pg.Map.GetOsd(from.Osd) is { Up: true } state && state.UpFrom <= message.Epoch;
+        pg.Map.GetOsd(from.Osd) is { Up: true } sender && sender.UpFrom <= message.Epoch;
 
     private void Route(PeerId from, PgMessage message)
     {
@@ -80,15 +92,11 @@ internal sealed class MessageRouter(PgCore pg)
                 pg.State.OnLogReply(from, log);
                 break;
             case PgActivate activate:
-                if (from == pg.Interval.Primary)
-                {
-                    pg.PrimaryProtocolVersion = pg.NegotiateProtocolVersion(activate);
-                }
-
+                RecordPrimaryProtocolVersion(from, activate);
                 pg.State.OnActivate(from, activate);
                 break;
             case PgActivateAck ack when pg.IsPrimary:
-                RecordProtocolVersion(from, ack);
+                RecordPeerProtocolVersion(from, ack);
                 pg.State.OnActivateAck(from, ack);
                 break;
             case PgHistoryUpdate history:
@@ -98,14 +106,23 @@ internal sealed class MessageRouter(PgCore pg)
                 pg.State.OnRemove(from, remove);
                 break;
             case PgNotify or PgLogReply or PgActivateAck:
-                break; // These are for the primary, and this OSD is no longer the primary.
+                // These messages are for the primary, and this OSD is no longer the primary.
+                break;
             default:
                 RouteRecovery(from, message);
                 break;
         }
     }
 
-    private void RecordProtocolVersion(PeerId from, PgActivateAck ack)
+    private void RecordPrimaryProtocolVersion(PeerId from, PgActivate activate)
+    {
+        if (from == pg.Interval.Primary)
+        {
+            pg.PrimaryProtocolVersion = pg.NegotiateProtocolVersion(activate);
+        }
+    }
+
+    private void RecordPeerProtocolVersion(PeerId from, PgActivateAck ack)
     {
         if (pg.Peers.TryGet(from, out Peer? peer))
         {
@@ -113,6 +130,7 @@ internal sealed class MessageRouter(PgCore pg)
         }
     }
 
+    /// <summary>Routes the messages of recovery, backfill, reservations and scrubs.</summary>
     private void RouteRecovery(PeerId from, PgMessage message)
     {
         switch (message)
@@ -170,4 +188,6 @@ internal sealed class MessageRouter(PgCore pg)
                 break;
         }
     }
+
+    private readonly record struct WaitingMessage(PeerId From, Owned<PgMessage> Message);
 }

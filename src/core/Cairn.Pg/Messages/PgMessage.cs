@@ -56,6 +56,7 @@ public enum QueryKind : byte
 /// <summary>A query from the primary to a peer during peering.</summary>
 public sealed record PgQuery(QueryKind Kind, Eversion Since) : PgMessage;
 
+/// <summary>A read lease that the primary of a past interval may still hold.</summary>
 /// <param name="RemainingMs">
 /// An upper bound on the remaining lease time, counted from when the message was sent.
 /// </param>
@@ -146,6 +147,7 @@ public sealed record RepOp(
     public Eversion? Have { get; init; }
 }
 
+/// <summary>A replica's acknowledgment of writes.</summary>
 /// <param name="Committed">The version up to which every write is durable on the sender.</param>
 /// <param name="IsStoreFull">Whether the sender's store is full, in which case the primary must reject writes.</param>
 public sealed record RepOpReply(Eversion Committed, bool IsStoreFull = false) : PgMessage;

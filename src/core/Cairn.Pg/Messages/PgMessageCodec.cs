@@ -1,4 +1,5 @@
 using System.Buffers;
+using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Pg.Backends.Erasure;
@@ -30,7 +31,9 @@ public static class PgMessageCodec
         }
 
         writer.WriteVarUInt(message.Epoch.Value);
-        if (!ShardMessageCodec.TryEncode(message, writer, payload))
+
+        bool isEncoded = ShardMessageCodec.TryEncode(message, writer, payload);
+        if (!isEncoded)
         {
             PgMessageEncoder.Encode(message, writer, header, payload);
         }
@@ -56,21 +59,29 @@ public static class PgMessageCodec
             );
         }
 
-        byte tag = reader.ReadByte();
-        Maps.PgId pg = PgCodec.ReadPgId(ref reader);
+        var tag = (PgMessageTag)reader.ReadByte();
+        PgId pg = PgCodec.ReadPgId(ref reader);
         ShardMessageCodec.Header? shardHeader = pg.Shard.IsValid ? ShardMessageCodec.ReadHeader(ref reader) : null;
-        Maps.Epoch epoch = PgCodec.ReadEpoch(ref reader);
-        PgMessage message = (
-            shardHeader is null ? null : ShardMessageCodec.TryDecode((PgMessageTag)tag, pg, epoch, ref reader, payload)
-        ) ?? PgMessageDecoder.Decode((PgMessageTag)tag, pg, epoch, ref reader, header, payload);
+        Epoch epoch = PgCodec.ReadEpoch(ref reader);
+
+        // Erasure-coded PGs have some messages of their own, and share the others with replicated PGs.
+        PgMessage? message = null;
+        if (shardHeader is not null)
+        {
+            message = ShardMessageCodec.TryDecode(tag, pg, epoch, ref reader, payload);
+        }
+
+        message ??= PgMessageDecoder.Decode(tag, pg, epoch, ref reader, header, payload);
+
         if (message is VersionedPgMessage versioned)
         {
             message = versioned with { ProtocolVersion = ReadProtocolVersion(ref reader) };
         }
 
+        // A RepOp ends with its transaction, whose decoder has already checked that no bytes remain.
         if (message is not RepOp)
         {
-            reader.EnsureFullyConsumed(); // For a RepOp, decoding the transaction has checked this.
+            reader.EnsureFullyConsumed();
         }
 
         return shardHeader?.ApplyTo(message) ?? message;
@@ -82,7 +93,8 @@ public static class PgMessageCodec
         if (version < PgProtocol.Oldest)
         {
             throw new MalformedDataException(
-                $"the peer uses PG protocol version {version}, but this release requires at least {PgProtocol.Oldest}; upgrade the peer"
+                $"the peer uses PG protocol version {version}, but this release requires "
+                    + $"at least {PgProtocol.Oldest}; upgrade the peer"
             );
         }
 

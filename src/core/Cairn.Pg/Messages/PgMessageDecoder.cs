@@ -5,11 +5,16 @@ using Cairn.Objects.Transactions;
 using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
 using Cairn.Pg.Scrub;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Messages;
 
+/// <summary>
+/// Reads the fields of each message, which follow the common part of the header (see <see cref="PgMessageCodec"/>), in
+/// the order in which <see cref="PgMessageEncoder"/> writes them.
+/// </summary>
 internal static class PgMessageDecoder
 {
     /// <summary>
@@ -17,6 +22,9 @@ internal static class PgMessageDecoder
     /// an untrusted count.
     /// </summary>
     private const int MaxCount = 1 << 22;
+
+    /// <summary>The most elements that are allocated for a list before they have been read.</summary>
+    private const int MaxInitialCapacity = 1024;
 
     private delegate T ElementReader<out T>(ref ByteReader reader);
 
@@ -29,159 +37,70 @@ internal static class PgMessageDecoder
         ReadOnlyMemory<byte> payload
     )
     {
-        if (
-            tag is not (PgMessageTag.RepOp or PgMessageTag.Push or PgMessageTag.PushChanges or PgMessageTag.PushState)
-            && !payload.IsEmpty
-        )
+        bool mayHavePayload =
+            tag is PgMessageTag.RepOp or PgMessageTag.Push or PgMessageTag.PushChanges or PgMessageTag.PushState;
+        if (!mayHavePayload && !payload.IsEmpty)
         {
             throw new MalformedDataException($"unexpected payload of {payload.Length} bytes in a {tag} message");
         }
 
         return tag switch
         {
-            PgMessageTag.Query => new PgQuery((QueryKind)reader.ReadByte(), PgCodec.ReadEversion(ref reader))
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
-            PgMessageTag.Notify => new PgNotify(
-                PgCodec.ReadInfo(ref reader),
-                PgCodec.ReadPastIntervals(ref reader),
-                ReadLeases(ref reader)
-            )
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
-            PgMessageTag.LogReply => new PgLogReply(
-                PgCodec.ReadInfo(ref reader),
-                ReadLogSegment(ref reader),
-                ReadList(ref reader, PgCodec.ReadMissing)
-            )
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
+            PgMessageTag.Query => ReadQuery(pg, epoch, ref reader),
+            PgMessageTag.Notify => ReadNotify(pg, epoch, ref reader),
+            PgMessageTag.LogReply => ReadLogReply(pg, epoch, ref reader),
             PgMessageTag.Activate => ReadActivate(pg, epoch, ref reader),
             PgMessageTag.ActivateAck => new PgActivateAck(PgCodec.ReadEpoch(ref reader)) { Pg = pg, Epoch = epoch },
-            PgMessageTag.HistoryUpdate => new PgHistoryUpdate(PgCodec.ReadHistory(ref reader))
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
+            PgMessageTag.HistoryUpdate => ReadHistoryUpdate(pg, epoch, ref reader),
             PgMessageTag.Remove => new PgRemove { Pg = pg, Epoch = epoch },
             PgMessageTag.RepOp => ReadRepOp(pg, epoch, ref reader, header, payload),
-            PgMessageTag.RepOpReply => new RepOpReply(PgCodec.ReadEversion(ref reader), ReadBool(ref reader))
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
+            PgMessageTag.RepOpReply => ReadRepOpReply(pg, epoch, ref reader),
             PgMessageTag.LeaseRequest => new LeaseRequest(reader.ReadVarInt()) { Pg = pg, Epoch = epoch },
             PgMessageTag.LeaseAck => new LeaseAck(reader.ReadVarInt()) { Pg = pg, Epoch = epoch },
-            _ => DecodeRecovery(tag, pg, epoch, ref reader, payload),
-        };
-    }
-
-    private static PgMessage DecodeRecovery(
-        PgMessageTag tag,
-        PgId pg,
-        Epoch epoch,
-        ref ByteReader reader,
-        ReadOnlyMemory<byte> payload
-    ) =>
-        tag switch
-        {
-            PgMessageTag.Pull => new Pull(
-                PgCodec.ReadObjectId(ref reader),
-                PgCodec.ReadEversion(ref reader),
-                ReadCursor(ref reader),
-                ReadBool(ref reader)
-            )
-            {
-                Pg = pg,
-                Epoch = epoch,
-                Since = PgCodec.ReadEversion(ref reader),
-            },
-            PgMessageTag.PullRefused => new PullRefused(
-                PgCodec.ReadObjectId(ref reader),
-                PgCodec.ReadEversion(ref reader),
-                reader.ReadString()
-            )
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
-            PgMessageTag.Push => ReadPushTrailer(ReadPush(pg, epoch, ref reader, payload), ref reader),
-            PgMessageTag.PushChanges or PgMessageTag.PushState => ReadPushTrailer(
-                ReadDeltaPush(pg, epoch, ref reader, payload, hasState: tag == PgMessageTag.PushState),
-                ref reader
-            ),
-            PgMessageTag.PushReply => new PushReply(
-                PgCodec.ReadObjectId(ref reader),
-                PgCodec.ReadEversion(ref reader),
-                ReadCursor(ref reader)
-            )
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
-            PgMessageTag.ScrubRequest => new ScrubRequest(
-                reader.ReadVarUInt(),
-                ReadOptionalObjectId(ref reader),
-                ReadOptionalObjectId(ref reader),
-                ReadBool(ref reader)
-            )
-            {
-                Pg = pg,
-                Epoch = epoch,
-                ClonesOnly = ReadBool(ref reader),
-            },
-            PgMessageTag.ScrubMap => new ScrubMap(reader.ReadVarUInt(), ReadList(ref reader, ReadScrubEntry))
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
-            PgMessageTag.ScrubReport => new ScrubReport(PgCodec.ReadScrubFindings(ref reader))
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
-            PgMessageTag.BackfillScan => new BackfillScan(ReadOptionalObjectId(ref reader), reader.ReadCount(MaxCount))
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
+            PgMessageTag.Pull => ReadPull(pg, epoch, ref reader),
+            PgMessageTag.PullRefused => ReadPullRefused(pg, epoch, ref reader),
+            PgMessageTag.Push => ReadPlainPush(pg, epoch, ref reader, payload),
+            PgMessageTag.PushChanges or PgMessageTag.PushState => ReadDeltaPush(tag, pg, epoch, ref reader, payload),
+            PgMessageTag.PushReply => ReadPushReply(pg, epoch, ref reader),
+            PgMessageTag.ScrubRequest => ReadScrubRequest(pg, epoch, ref reader),
+            PgMessageTag.ScrubMap => ReadScrubMap(pg, epoch, ref reader),
+            PgMessageTag.ScrubReport => ReadScrubReport(pg, epoch, ref reader),
+            PgMessageTag.BackfillScan => ReadBackfillScan(pg, epoch, ref reader),
             PgMessageTag.BackfillDigest => ReadBackfillDigest(pg, epoch, ref reader),
             PgMessageTag.BackfillRemove => ReadBackfillRemove(pg, epoch, ref reader),
-            PgMessageTag.BackfillRemoveReply => new BackfillRemoveReply(reader.ReadVarUInt())
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
-            PgMessageTag.BackfillProgress => new BackfillProgress(
-                PgCodec.ReadCursor(ref reader),
-                reader.ReadVarInt(),
-                reader.ReadVarInt()
-            )
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
-            PgMessageTag.BackfillProgressReply => new BackfillProgressReply(PgCodec.ReadCursor(ref reader))
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
-            PgMessageTag.ReserveRequest => new ReserveRequest((int)reader.ReadVarInt(), ReadBool(ref reader))
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
+            PgMessageTag.BackfillRemoveReply => ReadBackfillRemoveReply(pg, epoch, ref reader),
+            PgMessageTag.BackfillProgress => ReadBackfillProgress(pg, epoch, ref reader),
+            PgMessageTag.BackfillProgressReply => ReadBackfillProgressReply(pg, epoch, ref reader),
+            PgMessageTag.ReserveRequest => ReadReserveRequest(pg, epoch, ref reader),
             PgMessageTag.ReserveGrant => new ReserveGrant { Pg = pg, Epoch = epoch },
             PgMessageTag.ReserveReject => new ReserveReject { Pg = pg, Epoch = epoch },
             PgMessageTag.ReserveRelease => new ReserveRelease { Pg = pg, Epoch = epoch },
             _ => throw new MalformedDataException($"unknown PG message type {(byte)tag}"),
         };
+    }
+
+    private static PgQuery ReadQuery(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        var kind = (QueryKind)reader.ReadByte();
+        Eversion since = PgCodec.ReadEversion(ref reader);
+        return new PgQuery(kind, since) { Pg = pg, Epoch = epoch };
+    }
+
+    private static PgNotify ReadNotify(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        PgInfo info = PgCodec.ReadInfo(ref reader);
+        PastIntervals past = PgCodec.ReadPastIntervals(ref reader);
+        List<LeaseBound> leases = ReadList(ref reader, ReadLeaseBound);
+        return new PgNotify(info, past, leases) { Pg = pg, Epoch = epoch };
+    }
+
+    private static PgLogReply ReadLogReply(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        PgInfo info = PgCodec.ReadInfo(ref reader);
+        LogSegment log = ReadLogSegment(ref reader);
+        List<MissingItem> missing = ReadList(ref reader, PgCodec.ReadMissing);
+        return new PgLogReply(info, log, missing) { Pg = pg, Epoch = epoch };
+    }
 
     private static PgActivate ReadActivate(PgId pg, Epoch epoch, ref ByteReader reader)
     {
@@ -189,9 +108,15 @@ internal static class PgMessageDecoder
         PastIntervals past = PgCodec.ReadPastIntervals(ref reader);
         LogSegment log = ReadLogSegment(ref reader);
         bool startsBackfill = ReadBool(ref reader);
-        List<LeaseBound> leases = ReadLeases(ref reader);
+        List<LeaseBound> leases = ReadList(ref reader, ReadLeaseBound);
         Epoch started = PgCodec.ReadEpoch(ref reader);
         return new PgActivate(info, past, log, startsBackfill, leases, started) { Pg = pg, Epoch = epoch };
+    }
+
+    private static PgHistoryUpdate ReadHistoryUpdate(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        PgHistory history = PgCodec.ReadHistory(ref reader);
+        return new PgHistoryUpdate(history) { Pg = pg, Epoch = epoch };
     }
 
     private static RepOp ReadRepOp(
@@ -209,7 +134,10 @@ internal static class PgMessageDecoder
         long objectCount = reader.ReadVarInt();
         long bytes = reader.ReadVarInt();
         Eversion? have = ReadBool(ref reader) ? PgCodec.ReadEversion(ref reader) : null;
-        StoreTransaction transaction = StoreTransactionCodec.Decode(header[^reader.Remaining..], payload);
+
+        // The transaction comes last and fills the rest of the header.
+        ReadOnlySpan<byte> restOfHeader = header[^reader.Remaining..];
+        StoreTransaction transaction = StoreTransactionCodec.Decode(restOfHeader, payload);
         return new RepOp(entry, previous, transaction, logOnly, trimTo, objectCount, bytes)
         {
             Pg = pg,
@@ -218,14 +146,45 @@ internal static class PgMessageDecoder
         };
     }
 
-    private static Push ReadPush(PgId pg, Epoch epoch, ref ByteReader reader, ReadOnlyMemory<byte> payload)
+    private static RepOpReply ReadRepOpReply(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        Eversion committed = PgCodec.ReadEversion(ref reader);
+        bool isStoreFull = ReadBool(ref reader);
+        return new RepOpReply(committed, isStoreFull) { Pg = pg, Epoch = epoch };
+    }
+
+    private static Pull ReadPull(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        ObjectId id = PgCodec.ReadObjectId(ref reader);
+        Eversion version = PgCodec.ReadEversion(ref reader);
+        TransferCursor from = ReadCursor(ref reader);
+        bool isUrgent = ReadBool(ref reader);
+        Eversion since = PgCodec.ReadEversion(ref reader);
+        return new Pull(id, version, from, isUrgent)
+        {
+            Pg = pg,
+            Epoch = epoch,
+            Since = since,
+        };
+    }
+
+    private static PullRefused ReadPullRefused(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        ObjectId id = PgCodec.ReadObjectId(ref reader);
+        Eversion version = PgCodec.ReadEversion(ref reader);
+        string reason = reader.ReadString();
+        return new PullRefused(id, version, reason) { Pg = pg, Epoch = epoch };
+    }
+
+    /// <summary>Reads a chunk of an entire object without clones.</summary>
+    private static Push ReadPlainPush(PgId pg, Epoch epoch, ref ByteReader reader, ReadOnlyMemory<byte> payload)
     {
         ObjectId id = PgCodec.ReadObjectId(ref reader);
         Eversion version = PgCodec.ReadEversion(ref reader);
         long modified = reader.ReadVarInt();
         ulong size = reader.ReadVarUInt();
         TransferCursor from = ReadCursor(ref reader);
-        TransferCursor? next = ReadBool(ref reader) ? ReadCursor(ref reader) : null;
+        TransferCursor? next = ReadOptionalCursor(ref reader);
         ulong length = reader.ReadVarUInt();
         if (length != (ulong)payload.Length)
         {
@@ -235,148 +194,255 @@ internal static class PgMessageDecoder
         }
 
         var xattrs = ReadList(ref reader, ReadKeyValuePair);
+        var omap = ReadList(ref reader, ReadKeyValuePair);
         DataPart[] data = payload.IsEmpty ? [] : [new DataPart(from.DataOffset, payload)];
-        return new Push(id, version, modified, size, from, next, data, xattrs, ReadList(ref reader, ReadKeyValuePair))
-        {
-            Pg = pg,
-            Epoch = epoch,
-        };
+        var push = new Push(id, version, modified, size, from, next, data, xattrs, omap) { Pg = pg, Epoch = epoch };
+        return ReadPushTrailer(push, ref reader);
     }
 
+    /// <summary>
+    /// Reads a push whose data is a list of extents. A <see cref="PgMessageTag.PushChanges"/> is a whole transfer in
+    /// one message. A <see cref="PgMessageTag.PushState"/> also has a position in its transfer, and clone info.
+    /// </summary>
     private static Push ReadDeltaPush(
+        PgMessageTag tag,
         PgId pg,
         Epoch epoch,
         ref ByteReader reader,
-        ReadOnlyMemory<byte> payload,
-        bool hasState
+        ReadOnlyMemory<byte> payload
     )
     {
         ObjectId id = PgCodec.ReadObjectId(ref reader);
         Eversion version = PgCodec.ReadEversion(ref reader);
         long modified = reader.ReadVarInt();
         ulong size = reader.ReadVarUInt();
-        TransferCursor from = hasState ? ReadCursor(ref reader) : TransferCursor.Start;
-        TransferCursor? next = hasState && ReadBool(ref reader) ? ReadCursor(ref reader) : null;
+
+        bool isClonePush = tag == PgMessageTag.PushState;
+        TransferCursor from = TransferCursor.Start;
+        TransferCursor? next = null;
+        if (isClonePush)
+        {
+            from = ReadCursor(ref reader);
+            next = ReadOptionalCursor(ref reader);
+        }
+
         Eversion since = PgCodec.ReadEversion(ref reader);
-        List<(ulong Offset, int Length)> parts = ReadList(ref reader, static (ref ByteReader r) =>
-            (r.ReadVarUInt(), r.ReadCount(int.MaxValue))
-        );
-        if ((since == Eversion.Zero && !hasState) || parts.Sum(static p => (long)p.Length) != payload.Length)
+        List<PayloadExtent> extents = ReadList(ref reader, ReadPayloadExtent);
+        bool lacksBaseVersion = !isClonePush && since == Eversion.Zero;
+        long declaredBytes = extents.Sum(static extent => (long)extent.Length);
+        if (lacksBaseVersion || declaredBytes != payload.Length)
         {
             throw new MalformedDataException(
-                $"invalid delta push from version {since}: the payload of {payload.Length} bytes does not match its {parts.Count} "
-                    + "extent(s)"
+                $"invalid delta push from version {since}: the payload of {payload.Length} bytes does not match "
+                    + $"its {extents.Count} extent(s)"
             );
         }
 
-        var data = new DataPart[parts.Count];
-        int at = 0;
-        for (int i = 0; i < data.Length; i++)
-        {
-            data[i] = new DataPart(parts[i].Offset, payload.Slice(at, parts[i].Length));
-            at += parts[i].Length;
-        }
-
-        var xattrs = ReadBool(ref reader) ? ReadList(ref reader, ReadKeyValuePair) : null;
-        var omap = ReadBool(ref reader) ? ReadList(ref reader, ReadKeyValuePair) : null;
-        return new Push(id, version, modified, size, from, next, data, xattrs, omap)
+        DataPart[] data = SplitPayload(payload, extents);
+        var xattrs = ReadOptionalKeyValuePairs(ref reader);
+        var omap = ReadOptionalKeyValuePairs(ref reader);
+        PushedClone? cloneInfo = isClonePush ? ReadCloneInfo(ref reader) : null;
+        var push = new Push(id, version, modified, size, from, next, data, xattrs, omap)
         {
             Pg = pg,
             Epoch = epoch,
             Since = since,
-            CloneInfo = hasState ? ReadCloneInfo(ref reader) : null,
+            CloneInfo = cloneInfo,
         };
+        return ReadPushTrailer(push, ref reader);
+    }
+
+    private static PayloadExtent ReadPayloadExtent(ref ByteReader reader)
+    {
+        ulong offset = reader.ReadVarUInt();
+        int length = reader.ReadCount(int.MaxValue);
+        return new PayloadExtent(offset, length);
+    }
+
+    private static DataPart[] SplitPayload(ReadOnlyMemory<byte> payload, List<PayloadExtent> extents)
+    {
+        var parts = new DataPart[extents.Count];
+        int position = 0;
+        for (int i = 0; i < parts.Length; i++)
+        {
+            PayloadExtent extent = extents[i];
+            parts[i] = new DataPart(extent.Offset, payload.Slice(position, extent.Length));
+            position += extent.Length;
+        }
+
+        return parts;
     }
 
     /// <summary>Reads the fields that every kind of push ends with.</summary>
-    private static Push ReadPushTrailer(Push push, ref ByteReader reader) =>
-        push with
-        {
-            Extents = ObjectChangesCodec.ReadRanges(ref reader),
-            Newest = PgCodec.ReadEversion(ref reader),
-            RemovedOmapKeys = ObjectChangesCodec.ReadKeys(ref reader),
-        };
+    private static Push ReadPushTrailer(Push push, ref ByteReader reader)
+    {
+        IReadOnlyList<DataRange> extents = ObjectChangesCodec.ReadRanges(ref reader);
+        Eversion newest = PgCodec.ReadEversion(ref reader);
+        IReadOnlyList<string>? removedOmapKeys = ObjectChangesCodec.ReadKeys(ref reader);
+        return push with { Extents = extents, Newest = newest, RemovedOmapKeys = removedOmapKeys };
+    }
 
     private static PushedClone ReadCloneInfo(ref ByteReader reader)
     {
-        ulong snapshot = unchecked(reader.ReadVarUInt() - 1);
+        ulong snapshot = ReadSnapshotId(ref reader);
         Eversion version = PgCodec.ReadEversion(ref reader);
-        return new PushedClone(
-            snapshot,
-            version,
-            reader.ReadVarUInt(),
-            ReadBool(ref reader),
-            ReadList(ref reader, static (ref ByteReader r) => r.ReadVarUInt())
-        );
+        ulong since = reader.ReadVarUInt();
+        bool isWhiteout = ReadBool(ref reader);
+        List<ulong> clones = ReadList(ref reader, static (ref ByteReader r) => r.ReadVarUInt());
+        return new PushedClone(snapshot, version, since, isWhiteout, clones);
+    }
+
+    private static PushReply ReadPushReply(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        ObjectId id = PgCodec.ReadObjectId(ref reader);
+        Eversion version = PgCodec.ReadEversion(ref reader);
+        TransferCursor from = ReadCursor(ref reader);
+        return new PushReply(id, version, from) { Pg = pg, Epoch = epoch };
+    }
+
+    private static ScrubRequest ReadScrubRequest(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        ulong sequence = reader.ReadVarUInt();
+        ObjectId? after = ReadOptionalObjectId(ref reader);
+        ObjectId? upTo = ReadOptionalObjectId(ref reader);
+        bool deep = ReadBool(ref reader);
+        bool clonesOnly = ReadBool(ref reader);
+        return new ScrubRequest(sequence, after, upTo, deep)
+        {
+            Pg = pg,
+            Epoch = epoch,
+            ClonesOnly = clonesOnly,
+        };
+    }
+
+    private static ScrubMap ReadScrubMap(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        ulong sequence = reader.ReadVarUInt();
+        List<ScrubEntry> entries = ReadList(ref reader, ReadScrubEntry);
+        return new ScrubMap(sequence, entries) { Pg = pg, Epoch = epoch };
     }
 
     private static ScrubEntry ReadScrubEntry(ref ByteReader reader)
     {
         ObjectId id = PgCodec.ReadObjectId(ref reader);
         Eversion version = PgCodec.ReadEversion(ref reader);
-        return new ScrubEntry(
-            id,
-            version,
-            reader.ReadVarUInt(),
-            reader.ReadUInt32(),
-            reader.ReadUInt32(),
-            reader.ReadUInt32(),
-            ReadBool(ref reader)
-        );
+        ulong size = reader.ReadVarUInt();
+        uint xattrDigest = reader.ReadUInt32();
+        uint omapDigest = reader.ReadUInt32();
+        uint dataDigest = reader.ReadUInt32();
+        bool readFailed = ReadBool(ref reader);
+        return new ScrubEntry(id, version, size, xattrDigest, omapDigest, dataDigest, readFailed);
+    }
+
+    private static ScrubReport ReadScrubReport(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        ScrubFindings findings = PgCodec.ReadScrubFindings(ref reader);
+        return new ScrubReport(findings) { Pg = pg, Epoch = epoch };
+    }
+
+    private static BackfillScan ReadBackfillScan(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        ObjectId? after = ReadOptionalObjectId(ref reader);
+        int max = reader.ReadCount(MaxCount);
+        return new BackfillScan(after, max) { Pg = pg, Epoch = epoch };
     }
 
     private static BackfillDigest ReadBackfillDigest(PgId pg, Epoch epoch, ref ByteReader reader)
     {
         ObjectId? after = ReadOptionalObjectId(ref reader);
         bool atEnd = ReadBool(ref reader);
-        var objects = ReadList(ref reader, static (ref ByteReader r) =>
-        {
-            ObjectId id = PgCodec.ReadObjectId(ref r);
-            return new ObjectVersion(id, PgCodec.ReadEversion(ref r));
-        });
+        List<ObjectVersion> objects = ReadList(ref reader, ReadObjectVersion);
         return new BackfillDigest(after, objects, atEnd) { Pg = pg, Epoch = epoch };
+    }
+
+    private static ObjectVersion ReadObjectVersion(ref ByteReader reader)
+    {
+        ObjectId id = PgCodec.ReadObjectId(ref reader);
+        Eversion version = PgCodec.ReadEversion(ref reader);
+        return new ObjectVersion(id, version);
     }
 
     private static BackfillRemove ReadBackfillRemove(PgId pg, Epoch epoch, ref ByteReader reader)
     {
         ulong sequence = reader.ReadVarUInt();
-        return new BackfillRemove(ReadList(ref reader, PgCodec.ReadObjectId), sequence) { Pg = pg, Epoch = epoch };
+        List<ObjectId> objects = ReadList(ref reader, PgCodec.ReadObjectId);
+        return new BackfillRemove(objects, sequence) { Pg = pg, Epoch = epoch };
+    }
+
+    private static BackfillRemoveReply ReadBackfillRemoveReply(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        ulong sequence = reader.ReadVarUInt();
+        return new BackfillRemoveReply(sequence) { Pg = pg, Epoch = epoch };
+    }
+
+    private static BackfillProgress ReadBackfillProgress(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        BackfillCursor lastBackfill = PgCodec.ReadCursor(ref reader);
+        long objectCount = reader.ReadVarInt();
+        long bytes = reader.ReadVarInt();
+        return new BackfillProgress(lastBackfill, objectCount, bytes) { Pg = pg, Epoch = epoch };
+    }
+
+    private static BackfillProgressReply ReadBackfillProgressReply(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        BackfillCursor lastBackfill = PgCodec.ReadCursor(ref reader);
+        return new BackfillProgressReply(lastBackfill) { Pg = pg, Epoch = epoch };
+    }
+
+    private static ReserveRequest ReadReserveRequest(PgId pg, Epoch epoch, ref ByteReader reader)
+    {
+        int priority = (int)reader.ReadVarInt();
+        bool isBackfill = ReadBool(ref reader);
+        return new ReserveRequest(priority, isBackfill) { Pg = pg, Epoch = epoch };
     }
 
     private static TransferCursor ReadCursor(ref ByteReader reader)
     {
         ulong offset = reader.ReadVarUInt();
-        byte flags = reader.ReadByte();
-        return new TransferCursor(offset, (flags & 1) != 0, (flags & 2) != 0 ? reader.ReadOmapKey() : null)
-        {
-            Snapshot = (flags & 4) != 0 ? unchecked(reader.ReadVarUInt() - 1) : 0,
-            OmapKeysDone = (flags & 8) != 0 ? reader.ReadCount(int.MaxValue) : 0,
-        };
+        var flags = (TransferCursorFlags)reader.ReadByte();
+        bool dataDone = flags.HasFlag(TransferCursorFlags.DataDone);
+        string? omapAfter = flags.HasFlag(TransferCursorFlags.HasOmapAfter) ? reader.ReadOmapKey() : null;
+        ulong snapshot = flags.HasFlag(TransferCursorFlags.HasSnapshot) ? ReadSnapshotId(ref reader) : 0;
+        int omapKeysDone = flags.HasFlag(TransferCursorFlags.HasOmapKeysDone) ? reader.ReadCount(int.MaxValue) : 0;
+        return new TransferCursor(offset, dataDone, omapAfter) { Snapshot = snapshot, OmapKeysDone = omapKeysDone };
     }
+
+    private static TransferCursor? ReadOptionalCursor(ref ByteReader reader) =>
+        ReadBool(ref reader) ? ReadCursor(ref reader) : null;
+
+    /// <summary>Reads a snapshot id. It is encoded as the id plus 1, so that 0 stands for the head.</summary>
+    private static ulong ReadSnapshotId(ref ByteReader reader) => unchecked(reader.ReadVarUInt() - 1);
 
     private static ObjectId? ReadOptionalObjectId(ref ByteReader reader) =>
         ReadBool(ref reader) ? PgCodec.ReadObjectId(ref reader) : null;
 
-    private static bool ReadBool(ref ByteReader reader) =>
-        reader.ReadByte() switch
+    private static bool ReadBool(ref ByteReader reader)
+    {
+        byte flag = reader.ReadByte();
+        if (flag > 1)
         {
-            0 => false,
-            1 => true,
-            var flag => throw new MalformedDataException($"invalid boolean value {flag} in a PG message"),
-        };
+            throw new MalformedDataException($"invalid boolean value {flag} in a PG message");
+        }
+
+        return flag == 1;
+    }
+
+    private static List<KeyValuePair<string, byte[]>>? ReadOptionalKeyValuePairs(ref ByteReader reader) =>
+        ReadBool(ref reader) ? ReadList(ref reader, ReadKeyValuePair) : null;
 
     private static KeyValuePair<string, byte[]> ReadKeyValuePair(ref ByteReader reader)
     {
         string key = reader.ReadOmapKey();
-        return new(key, reader.ReadBytes().ToArray());
+        byte[] value = reader.ReadBytes().ToArray();
+        return KeyValuePair.Create(key, value);
     }
 
-    private static List<LeaseBound> ReadLeases(ref ByteReader reader) =>
-        ReadList(ref reader, static (ref ByteReader r) =>
-        {
-            OsdId holder = PgCodec.ReadOsd(ref r);
-            return new LeaseBound(holder, r.ReadVarInt());
-        });
+    private static LeaseBound ReadLeaseBound(ref ByteReader reader)
+    {
+        OsdId holder = PgCodec.ReadOsd(ref reader);
+        long remainingMs = reader.ReadVarInt();
+        return new LeaseBound(holder, remainingMs);
+    }
 
     private static LogSegment ReadLogSegment(ref ByteReader reader)
     {
@@ -396,13 +462,17 @@ internal static class PgMessageDecoder
         return dup;
     }
 
-    private static RequestAge ReadRequestAge(ref ByteReader reader) =>
-        new(UpTo: reader.ReadVarUInt(), AgeMs: reader.ReadVarInt());
+    private static RequestAge ReadRequestAge(ref ByteReader reader)
+    {
+        ulong upTo = reader.ReadVarUInt();
+        long ageMs = reader.ReadVarInt();
+        return new RequestAge(UpTo: upTo, AgeMs: ageMs);
+    }
 
     private static List<T> ReadList<T>(ref ByteReader reader, ElementReader<T> read)
     {
         int count = reader.ReadCount(MaxCount);
-        var items = new List<T>(Math.Min(count, 1024));
+        var items = new List<T>(Math.Min(count, MaxInitialCapacity));
         for (int i = 0; i < count; i++)
         {
             items.Add(read(ref reader));
@@ -410,4 +480,7 @@ internal static class PgMessageDecoder
 
         return items;
     }
+
+    /// <summary>Where in the object the next bytes of a push's payload belong.</summary>
+    private readonly record struct PayloadExtent(ulong Offset, int Length);
 }

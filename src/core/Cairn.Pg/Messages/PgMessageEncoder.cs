@@ -10,6 +10,10 @@ using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Messages;
 
+/// <summary>
+/// Writes the fields of each message, which follow the common part of the header (see <see cref="PgMessageCodec"/>).
+/// <see cref="PgMessageDecoder"/> reads them in the same order.
+/// </summary>
 internal static class PgMessageEncoder
 {
     public static PgMessageTag GetTag(PgMessage message) =>
@@ -28,9 +32,7 @@ internal static class PgMessageEncoder
             LeaseAck => PgMessageTag.LeaseAck,
             Pull => PgMessageTag.Pull,
             PullRefused => PgMessageTag.PullRefused,
-            Push push => push.CloneInfo is not null ? PgMessageTag.PushState
-            : push.Since == Eversion.Zero ? PgMessageTag.Push
-            : PgMessageTag.PushChanges,
+            Push push => GetPushTag(push),
             PushReply => PgMessageTag.PushReply,
             BackfillScan => PgMessageTag.BackfillScan,
             BackfillDigest => PgMessageTag.BackfillDigest,
@@ -61,24 +63,11 @@ internal static class PgMessageEncoder
         switch (message)
         {
             case RepOp op:
-                PgCodec.Write(writer, op.Entry);
-                PgCodec.Write(writer, op.Previous);
-                writer.WriteByte(op.LogOnly ? (byte)1 : (byte)0);
-                PgCodec.Write(writer, op.TrimTo);
-                writer.WriteVarInt(op.ObjectCount);
-                writer.WriteVarInt(op.Bytes);
-                writer.WriteByte(op.Have is null ? (byte)0 : (byte)1);
-                if (op.Have is { } have)
-                {
-                    PgCodec.Write(writer, have);
-                }
-
-                // The transaction comes last and fills the rest of the header.
-                StoreTransactionCodec.Encode(op.Transaction, header, payload);
+                WriteRepOp(writer, op, header, payload);
                 break;
             case RepOpReply reply:
                 PgCodec.Write(writer, reply.Committed);
-                writer.WriteByte(reply.IsStoreFull ? (byte)1 : (byte)0);
+                WriteBool(writer, reply.IsStoreFull);
                 break;
             case LeaseRequest request:
                 writer.WriteVarInt(request.SentAtMs);
@@ -98,15 +87,10 @@ internal static class PgMessageEncoder
             case PgLogReply reply:
                 PgCodec.Write(writer, reply.Info);
                 WriteLogSegment(writer, reply.Log);
-                WriteMissing(writer, reply);
+                WriteMissing(writer, reply.Missing);
                 break;
             case PgActivate activate:
-                PgCodec.Write(writer, activate.Info);
-                PgCodec.Write(writer, activate.PastIntervals);
-                WriteLogSegment(writer, activate.Log);
-                writer.WriteByte(activate.StartsBackfill ? (byte)1 : (byte)0);
-                WriteLeases(writer, activate.Leases);
-                writer.WriteVarUInt(activate.Started.Value);
+                WriteActivate(writer, activate);
                 break;
             case PgActivateAck ack:
                 writer.WriteVarUInt(ack.Started.Value);
@@ -120,23 +104,14 @@ internal static class PgMessageEncoder
         }
     }
 
-    private static void WriteMissing(ByteWriter writer, PgLogReply reply)
-    {
-        writer.WriteVarUInt((ulong)reply.Missing.Count);
-        foreach (MissingItem item in reply.Missing)
-        {
-            PgCodec.Write(writer, item);
-        }
-    }
-
     private static void EncodeRecovery(PgMessage message, ByteWriter writer, ICollection<ReadOnlyMemory<byte>> payload)
     {
         switch (message)
         {
             case Pull pull:
                 WriteObjectIdAndVersion(writer, pull.Object, pull.Version);
-                Write(writer, pull.From);
-                writer.WriteByte(pull.IsUrgent ? (byte)1 : (byte)0);
+                WriteCursor(writer, pull.From);
+                WriteBool(writer, pull.IsUrgent);
                 PgCodec.Write(writer, pull.Since);
                 break;
             case PullRefused refused:
@@ -144,43 +119,24 @@ internal static class PgMessageEncoder
                 writer.WriteString(refused.Reason);
                 break;
             case Push push:
-                Write(writer, push);
-                ObjectChangesCodec.Write(writer, push.Extents);
-                PgCodec.Write(writer, push.Newest);
-                ObjectChangesCodec.WriteKeys(writer, push.RemovedOmapKeys);
-                foreach (DataPart part in push.Data)
-                {
-                    payload.Add(part.Bytes);
-                }
-
+                WritePush(writer, push, payload);
                 break;
             case PushReply reply:
                 WriteObjectIdAndVersion(writer, reply.Object, reply.Version);
-                Write(writer, reply.From);
+                WriteCursor(writer, reply.From);
                 break;
             case ScrubRequest request:
                 writer.WriteVarUInt(request.Sequence);
                 WriteOptional(writer, request.After);
                 WriteOptional(writer, request.UpTo);
-                writer.WriteByte(request.Deep ? (byte)1 : (byte)0);
-                writer.WriteByte(request.ClonesOnly ? (byte)1 : (byte)0);
+                WriteBool(writer, request.Deep);
+                WriteBool(writer, request.ClonesOnly);
                 break;
             case ScrubReport report:
                 PgCodec.Write(writer, report.Findings);
                 break;
             case ScrubMap map:
-                writer.WriteVarUInt(map.Sequence);
-                writer.WriteVarUInt((ulong)map.Entries.Count);
-                foreach (ScrubEntry entry in map.Entries)
-                {
-                    WriteObjectIdAndVersion(writer, entry.Object, entry.Version);
-                    writer.WriteVarUInt(entry.Size);
-                    writer.WriteUInt32(entry.XattrDigest);
-                    writer.WriteUInt32(entry.OmapDigest);
-                    writer.WriteUInt32(entry.DataDigest);
-                    writer.WriteByte(entry.ReadFailed ? (byte)1 : (byte)0);
-                }
-
+                WriteScrubMap(writer, map);
                 break;
             default:
                 EncodeBackfill(message, writer);
@@ -197,23 +153,10 @@ internal static class PgMessageEncoder
                 writer.WriteVarUInt((ulong)scan.Max);
                 break;
             case BackfillDigest digest:
-                WriteOptional(writer, digest.After);
-                writer.WriteByte(digest.AtEnd ? (byte)1 : (byte)0);
-                writer.WriteVarUInt((ulong)digest.Objects.Count);
-                foreach (ObjectVersion item in digest.Objects)
-                {
-                    WriteObjectIdAndVersion(writer, item.Object, item.Version);
-                }
-
+                WriteBackfillDigest(writer, digest);
                 break;
             case BackfillRemove remove:
-                writer.WriteVarUInt(remove.Sequence);
-                writer.WriteVarUInt((ulong)remove.Objects.Count);
-                foreach (ObjectId id in remove.Objects)
-                {
-                    PgCodec.Write(writer, id);
-                }
-
+                WriteBackfillRemove(writer, remove);
                 break;
             case BackfillRemoveReply reply:
                 writer.WriteVarUInt(reply.Sequence);
@@ -228,64 +171,163 @@ internal static class PgMessageEncoder
                 break;
             case ReserveRequest request:
                 writer.WriteVarInt(request.Priority);
-                writer.WriteByte(request.Backfill ? (byte)1 : (byte)0);
+                WriteBool(writer, request.Backfill);
                 break;
             default:
-                break; // The other messages have no fields.
+                // The other messages have no fields.
+                break;
         }
     }
 
-    private static void Write(ByteWriter writer, Push push)
+    private static void WriteRepOp(
+        ByteWriter writer,
+        RepOp op,
+        IBufferWriter<byte> header,
+        ICollection<ReadOnlyMemory<byte>> payload
+    )
+    {
+        PgCodec.Write(writer, op.Entry);
+        PgCodec.Write(writer, op.Previous);
+        WriteBool(writer, op.LogOnly);
+        PgCodec.Write(writer, op.TrimTo);
+        writer.WriteVarInt(op.ObjectCount);
+        writer.WriteVarInt(op.Bytes);
+        WriteBool(writer, op.Have is not null);
+        if (op.Have is not null)
+        {
+            PgCodec.Write(writer, op.Have.Value);
+        }
+
+        // The transaction comes last and fills the rest of the header.
+        StoreTransactionCodec.Encode(op.Transaction, header, payload);
+    }
+
+    private static void WriteActivate(ByteWriter writer, PgActivate activate)
+    {
+        PgCodec.Write(writer, activate.Info);
+        PgCodec.Write(writer, activate.PastIntervals);
+        WriteLogSegment(writer, activate.Log);
+        WriteBool(writer, activate.StartsBackfill);
+        WriteLeases(writer, activate.Leases);
+        writer.WriteVarUInt(activate.Started.Value);
+    }
+
+    private static void WriteMissing(ByteWriter writer, IReadOnlyList<MissingItem> missing)
+    {
+        writer.WriteVarUInt((ulong)missing.Count);
+        foreach (MissingItem item in missing)
+        {
+            PgCodec.Write(writer, item);
+        }
+    }
+
+    private static void WriteScrubMap(ByteWriter writer, ScrubMap map)
+    {
+        writer.WriteVarUInt(map.Sequence);
+        writer.WriteVarUInt((ulong)map.Entries.Count);
+        foreach (ScrubEntry entry in map.Entries)
+        {
+            WriteObjectIdAndVersion(writer, entry.Object, entry.Version);
+            writer.WriteVarUInt(entry.Size);
+            writer.WriteUInt32(entry.XattrDigest);
+            writer.WriteUInt32(entry.OmapDigest);
+            writer.WriteUInt32(entry.DataDigest);
+            WriteBool(writer, entry.ReadFailed);
+        }
+    }
+
+    private static void WriteBackfillDigest(ByteWriter writer, BackfillDigest digest)
+    {
+        WriteOptional(writer, digest.After);
+        WriteBool(writer, digest.AtEnd);
+        writer.WriteVarUInt((ulong)digest.Objects.Count);
+        foreach (ObjectVersion item in digest.Objects)
+        {
+            WriteObjectIdAndVersion(writer, item.Object, item.Version);
+        }
+    }
+
+    private static void WriteBackfillRemove(ByteWriter writer, BackfillRemove remove)
+    {
+        writer.WriteVarUInt(remove.Sequence);
+        writer.WriteVarUInt((ulong)remove.Objects.Count);
+        foreach (ObjectId id in remove.Objects)
+        {
+            PgCodec.Write(writer, id);
+        }
+    }
+
+    /// <summary>
+    /// A push has one of three formats: with clone info, as a delta, or as a chunk of an entire object.
+    /// </summary>
+    private static PgMessageTag GetPushTag(Push push)
+    {
+        if (push.CloneInfo is not null)
+        {
+            return PgMessageTag.PushState;
+        }
+
+        return push.Since == Eversion.Zero ? PgMessageTag.Push : PgMessageTag.PushChanges;
+    }
+
+    private static void WritePush(ByteWriter writer, Push push, ICollection<ReadOnlyMemory<byte>> payload)
     {
         WriteObjectIdAndVersion(writer, push.Object, push.Version);
         writer.WriteVarInt(push.ModifiedUnixMs);
         writer.WriteVarUInt(push.Size);
-        if (push.CloneInfo is { } state)
+
+        switch (GetPushTag(push))
         {
-            WriteClonePush(writer, push, state);
-            return;
+            case PgMessageTag.PushState:
+                WriteChunkPosition(writer, push);
+                WriteDelta(writer, push);
+                WriteCloneInfo(writer, push.CloneInfo!);
+                break;
+            case PgMessageTag.PushChanges:
+                WriteDelta(writer, push);
+                break;
+            default:
+                WriteChunkPosition(writer, push);
+                writer.WriteVarUInt((ulong)push.DataBytes);
+                WriteKeyValuePairs(writer, push.Xattrs ?? []);
+                WriteKeyValuePairs(writer, push.Omap ?? []);
+                break;
         }
 
-        if (push.Since != Eversion.Zero)
-        {
-            WriteDeltaPush(writer, push);
-            return;
-        }
+        ObjectChangesCodec.Write(writer, push.Extents);
+        PgCodec.Write(writer, push.Newest);
+        ObjectChangesCodec.WriteKeys(writer, push.RemovedOmapKeys);
 
-        Write(writer, push.From);
-        writer.WriteByte(push.Next is null ? (byte)0 : (byte)1);
-        if (push.Next is { } next)
+        foreach (DataPart part in push.Data)
         {
-            Write(writer, next);
+            payload.Add(part.Bytes);
         }
-
-        writer.WriteVarUInt((ulong)push.DataBytes);
-        WriteKeyValuePairs(writer, push.Xattrs ?? []);
-        WriteKeyValuePairs(writer, push.Omap ?? []);
     }
 
-    private static void WriteClonePush(ByteWriter writer, Push push, PushedClone state)
+    private static void WriteChunkPosition(ByteWriter writer, Push push)
     {
-        Write(writer, push.From);
-        writer.WriteByte(push.Next is null ? (byte)0 : (byte)1);
-        if (push.Next is { } next)
+        WriteCursor(writer, push.From);
+        WriteBool(writer, push.Next is not null);
+        if (push.Next is not null)
         {
-            Write(writer, next);
-        }
-
-        WriteDeltaPush(writer, push);
-        writer.WriteVarUInt(unchecked(state.Snapshot + 1)); // Add 1 so that the head is encoded in one byte.
-        PgCodec.Write(writer, state.Version);
-        writer.WriteVarUInt(state.Since);
-        writer.WriteByte(state.IsWhiteout ? (byte)1 : (byte)0);
-        writer.WriteVarUInt((ulong)state.Clones.Count);
-        foreach (ulong kept in state.Clones)
-        {
-            writer.WriteVarUInt(kept);
+            WriteCursor(writer, push.Next);
         }
     }
 
-    private static void WriteDeltaPush(ByteWriter writer, Push push)
+    private static void WriteCloneInfo(ByteWriter writer, PushedClone clone)
+    {
+        WriteSnapshotId(writer, clone.Snapshot);
+        PgCodec.Write(writer, clone.Version);
+        writer.WriteVarUInt(clone.Since);
+        WriteBool(writer, clone.IsWhiteout);
+        writer.WriteVarUInt((ulong)clone.Clones.Count);
+        foreach (ulong snapshot in clone.Clones)
+        {
+            writer.WriteVarUInt(snapshot);
+        }
+    }
+
+    private static void WriteDelta(ByteWriter writer, Push push)
     {
         PgCodec.Write(writer, push.Since);
         writer.WriteVarUInt((ulong)push.Data.Count);
@@ -301,32 +343,25 @@ internal static class PgMessageEncoder
 
     private static void WriteOptional(ByteWriter writer, IReadOnlyList<KeyValuePair<string, byte[]>>? values)
     {
-        writer.WriteByte(values is null ? (byte)0 : (byte)1);
+        WriteBool(writer, values is not null);
         if (values is not null)
         {
             WriteKeyValuePairs(writer, values);
         }
     }
 
-    private static void Write(ByteWriter writer, TransferCursor cursor)
+    private static void WriteCursor(ByteWriter writer, TransferCursor cursor)
     {
         writer.WriteVarUInt(cursor.DataOffset);
-        writer.WriteByte(
-            (byte)(
-                (cursor.DataDone ? 1 : 0)
-                | (cursor.OmapAfter is null ? 0 : 2)
-                | (cursor.Snapshot == 0 ? 0 : 4)
-                | (cursor.OmapKeysDone == 0 ? 0 : 8)
-            )
-        );
-        if (cursor.OmapAfter is { } after)
+        writer.WriteByte((byte)GetFlags(cursor));
+        if (cursor.OmapAfter is not null)
         {
-            writer.WriteOmapKey(after);
+            writer.WriteOmapKey(cursor.OmapAfter);
         }
 
         if (cursor.Snapshot != 0)
         {
-            writer.WriteVarUInt(unchecked(cursor.Snapshot + 1));
+            WriteSnapshotId(writer, cursor.Snapshot);
         }
 
         if (cursor.OmapKeysDone != 0)
@@ -334,6 +369,38 @@ internal static class PgMessageEncoder
             writer.WriteVarUInt((ulong)cursor.OmapKeysDone);
         }
     }
+
+    private static TransferCursorFlags GetFlags(TransferCursor cursor)
+    {
+        TransferCursorFlags flags = TransferCursorFlags.None;
+        if (cursor.DataDone)
+        {
+            flags |= TransferCursorFlags.DataDone;
+        }
+
+        if (cursor.OmapAfter is not null)
+        {
+            flags |= TransferCursorFlags.HasOmapAfter;
+        }
+
+        if (cursor.Snapshot != 0)
+        {
+            flags |= TransferCursorFlags.HasSnapshot;
+        }
+
+        if (cursor.OmapKeysDone != 0)
+        {
+            flags |= TransferCursorFlags.HasOmapKeysDone;
+        }
+
+        return flags;
+    }
+
+    /// <summary>Writes the id plus 1, so that the id of the head wraps around to 0 and takes only one byte.</summary>
+    private static void WriteSnapshotId(ByteWriter writer, ulong snapshot) =>
+        writer.WriteVarUInt(unchecked(snapshot + 1));
+
+    private static void WriteBool(ByteWriter writer, bool value) => writer.WriteByte(value ? (byte)1 : (byte)0);
 
     private static void WriteObjectIdAndVersion(ByteWriter writer, ObjectId id, Eversion version)
     {
@@ -343,7 +410,7 @@ internal static class PgMessageEncoder
 
     private static void WriteOptional(ByteWriter writer, ObjectId? id)
     {
-        writer.WriteByte(id is null ? (byte)0 : (byte)1);
+        WriteBool(writer, id is not null);
         if (id is not null)
         {
             PgCodec.Write(writer, id);

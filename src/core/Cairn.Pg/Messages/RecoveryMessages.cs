@@ -107,6 +107,7 @@ public sealed record PushReply(ObjectId Object, Eversion Version, TransferCursor
 /// <summary>Requests that a backfill target list its objects after a given one.</summary>
 public sealed record BackfillScan(ObjectId? After, int Max) : PgMessage;
 
+/// <summary>A backfill target's reply to a <see cref="BackfillScan"/>, with its objects in order.</summary>
 /// <param name="AtEnd">Whether the target has no objects after the last of <paramref name="Objects"/>.</param>
 public sealed record BackfillDigest(ObjectId? After, IReadOnlyList<ObjectVersion> Objects, bool AtEnd) : PgMessage;
 

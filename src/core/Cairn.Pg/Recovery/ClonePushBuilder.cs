@@ -4,12 +4,13 @@ using Cairn.Pg.Effects;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Storage;
+using HeadOrClone = (Cairn.Objects.ObjectId Id, Cairn.Objects.ObjectStat Stat);
 
 namespace Cairn.Pg.Recovery;
 
 /// <summary>
 /// Splits an object that has clones into pushes (see <see cref="PushedClone"/>). For a replica that has some version of
-/// the object, it starts with the first clone created since that version.
+/// the object, it starts with the first clone created since that version. A <i>state</i> is a clone or the head.
 /// </summary>
 internal static class ClonePushBuilder
 {
@@ -27,21 +28,20 @@ internal static class ClonePushBuilder
         && pg.Catalog.TryStat(pg.Id, id.AtSnapshot(head.OlderClone), out ObjectStat newest)
         && newest.Version >= since;
 
+    /// <summary>Returns the snapshot fields for a chunk of a head or clone.</summary>
     /// <param name="snapshotId">The snapshot id under which the receiver stores the clone.</param>
     /// <param name="isLast">Whether this is the last chunk of the entire transfer.</param>
-    public static PushedClone GetCloneInfo(
-        PgContext pg,
-        (ObjectId Id, ObjectStat Stat) state,
-        ulong snapshotId,
-        bool isLast
-    ) =>
-        new(
-            snapshotId,
-            state.Stat.Version,
-            state.Stat.Since,
-            state.Stat.IsWhiteout,
-            isLast ? [.. ListCloneChain(pg, state.Id).Skip(1).Select(static s => s.Id.Snapshot)] : []
-        );
+    public static PushedClone GetCloneInfo(PgContext pg, HeadOrClone state, ulong snapshotId, bool isLast)
+    {
+        IReadOnlyList<ulong> clones = [];
+        if (isLast)
+        {
+            IEnumerable<HeadOrClone> olderClones = ListCloneChain(pg, state.Id).Skip(1);
+            clones = [.. olderClones.Select(static clone => clone.Id.Snapshot)];
+        }
+
+        return new PushedClone(snapshotId, state.Stat.Version, state.Stat.Since, state.Stat.IsWhiteout, clones);
+    }
 
     /// <summary>
     /// Returns the newest clone, if a replica is missing too many clones to block writes until it has them all. Clones
@@ -50,15 +50,17 @@ internal static class ClonePushBuilder
     /// </summary>
     /// <param name="since">The version that the replica has; zero if it has none.</param>
     /// <returns>Null if the replica is missing few clones or none.</returns>
-    public static (ObjectId Id, ObjectStat Stat)? FindCloneToPushAhead(PgContext pg, ObjectId id, Eversion since)
+    public static HeadOrClone? FindCloneToPushAhead(PgContext pg, ObjectId id, Eversion since)
     {
-        (ObjectId Id, ObjectStat Stat)[] clones =
-        [
-            .. ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Skip(1).Take(MaxInlineClones + 1),
-        ];
-        bool isLong =
-            clones.Length > MaxInlineClones && (clones[^1].Stat.Version > since || !AreChangesLogged(pg, id, since));
-        return isLong ? clones[0] : null;
+        IEnumerable<HeadOrClone> allClones = ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Skip(1);
+        HeadOrClone[] newestClones = [.. allClones.Take(MaxInlineClones + 1)];
+        if (newestClones.Length <= MaxInlineClones)
+        {
+            return null;
+        }
+
+        bool needsAllOfThem = newestClones[^1].Stat.Version > since || !AreChangesLogged(pg, id, since);
+        return needsAllOfThem ? newestClones[0] : null;
     }
 
     /// <summary>
@@ -67,14 +69,19 @@ internal static class ClonePushBuilder
     /// </summary>
     private static bool AreChangesLogged(PgContext pg, ObjectId id, Eversion since)
     {
-        Eversion next = ObjectCloneQuery
-            .ListHeadAndClones(pg.Catalog, pg.Id, id)
-            .TakeWhile(s => s.Stat.Version >= since)
-            .LastOrDefault()
-            .Stat.Version;
-        return next != Eversion.Zero && !pg.Log.GetChangesBetween(id, since, next).IsAll;
+        IEnumerable<HeadOrClone> newestFirst = ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id);
+        HeadOrClone firstToSend = newestFirst.TakeWhile(state => state.Stat.Version >= since).LastOrDefault();
+        if (firstToSend.Stat.Version == Eversion.Zero)
+        {
+            return false;
+        }
+
+        return !pg.Log.GetChangesBetween(id, since, firstToSend.Stat.Version).IsAll;
     }
 
+    /// <summary>Reads the data for one chunk of a clone or the head, and builds the push.</summary>
+    /// <param name="since">The version that the receiver has; zero if it has none.</param>
+    /// <param name="callback">Receives the push, or null and the reason why it cannot be built.</param>
     /// <param name="newest">
     /// The clone or head that the receiver ends up with as its head. It is sent as the head even if it is a clone here.
     /// </param>
@@ -87,173 +94,269 @@ internal static class ClonePushBuilder
         ulong newest = ObjectId.Head
     )
     {
-        (ObjectId Id, ObjectStat Stat)[] states = [.. ListCloneChain(pg, id.AtSnapshot(newest)).Reverse()];
+        IEnumerable<HeadOrClone> newestFirst = ListCloneChain(pg, id.AtSnapshot(newest));
+        HeadOrClone[] states = [.. newestFirst.Reverse()];
         if (states.Length == 0 || !pg.Missing.IsCopyComplete(id, states[^1].Stat.Version))
         {
             callback(null, $"clone {newest:x} of {id} is not on this OSD");
             return;
         }
 
-        int at =
-            from.Snapshot == ObjectId.Head
-                ? states.Length - 1
-                : Array.FindIndex(states, s =>
-                    from.Snapshot == 0 ? s.Stat.Version >= since : s.Id.Snapshot == from.Snapshot
-                );
-        if (at < 0 && from.Snapshot != 0)
+        bool isStarting = from.Snapshot == 0;
+        int index = FindCurrentState(states, from, since);
+        if (index < 0 && !isStarting)
         {
             callback(null, $"clone {from.Snapshot:x} of {id} no longer exists");
             return;
         }
 
-        // The receiver's version may also come from a write that was rolled back, and then be newer than the head and
-        // all clones.
-        if (
-            from.Snapshot == 0
-            && since != Eversion.Zero
-            && (at < 0 || pg.Log.GetChangesBetween(id, since, states[at].Stat.Version).IsAll)
-        )
+        // If the log does not lead from the receiver's version to one of the states, everything is sent. That version
+        // may also come from a write that was rolled back, and then be newer than the head and all clones.
+        if (isStarting && since != Eversion.Zero)
         {
-            (since, at) = (Eversion.Zero, 0);
+            bool areChangesKnown = index >= 0 && !pg.Log.GetChangesBetween(id, since, states[index].Stat.Version).IsAll;
+            if (!areChangesKnown)
+            {
+                since = Eversion.Zero;
+                index = 0;
+            }
         }
 
-        (ObjectId Id, ObjectStat Stat) state = states[at];
-        ulong snapshotId = GetSnapshotId(at);
-        (ObjectId Id, ObjectStat Stat)? older = at > 0 ? states[at - 1] : null;
-        ObjectChanges changes = GetChanges(pg, id, state, older, since);
-
-        // The receiver has the previous clone, unless it started with a later version. No clone is trimmed during the
-        // transfer.
-        ObjectId? omapBasis = older?.Stat.Version >= since ? older.Value.Id : null;
-        (DataRange[] parts, ulong end) = from.DataDone
-            ? ([], from.DataOffset)
-            : GetNextChunkRanges(pg, changes, state.Stat.Size, from.DataOffset);
-        DeltaPushBuilder.ReadRanges(pg, state.Id, parts, (data, error) =>
-            callback(data is null ? null : CreatePush(data), error)
-        );
-
-        Push CreatePush(IReadOnlyList<DataPart> data)
+        var position = new TransferPosition(id, since, newest, states, index, from);
+        ObjectChanges changes = GetChanges(pg, position);
+        (DataRange[] ranges, ulong dataEnd) = GetNextChunkRanges(pg, changes, position.Current.Stat.Size, from);
+        DeltaPushBuilder.ReadRanges(pg, position.Current.Id, ranges, (data, error) =>
         {
-            bool isFirst = from is { DataDone: false, DataOffset: 0 };
-            bool isDataDone = end == state.Stat.Size;
-            var xattrs = isFirst && changes.HasXattrs ? pg.Catalog.GetXattrs(pg.Id, state.Id) : null;
-            TransferCursor reached = new(end, isDataDone, from.OmapAfter)
-            {
-                Snapshot = snapshotId,
-                OmapKeysDone = from.OmapKeysDone,
-            };
-            OmapBatch? omap =
-                isDataDone && changes.HasOmap
-                    ? OmapBatch.Read(pg, state.Id, changes.OmapKeys, xattrs, reached, omapBasis)
-                    : null;
-            TransferCursor? next = !isDataDone
-                ? reached
-                : omap?.Next
-                    ?? (at + 1 < states.Length ? TransferCursor.Start with { Snapshot = GetSnapshotId(at + 1) } : null);
-            return new Push(
-                id,
-                states[^1].Stat.Version,
-                state.Stat.ModifiedUnixMs,
-                state.Stat.Size,
-                from,
-                next,
-                data,
-                xattrs,
-                omap?.Entries
-            )
-            {
-                Pg = pg.Id,
-                Epoch = pg.Map.Epoch,
-                Since = since,
-                RemovedOmapKeys = omap?.RemovedKeys,
-                CloneInfo = GetCloneInfo(pg, state, snapshotId, isLast: next is null),
-                Extents = PushExtentMapper.FindDataExtents(pg, state.Id, data),
-                Newest =
-                    newest != ObjectId.Head && pg.Catalog.TryStat(pg.Id, id, out ObjectStat head)
-                        ? head.Version
-                        : Eversion.Zero,
-            };
-        }
-
-        ulong GetSnapshotId(int index) => index == states.Length - 1 ? ObjectId.Head : states[index].Id.Snapshot;
+            Push? push = data is null ? null : CreatePush(pg, position, changes, data, dataEnd);
+            callback(push, error);
+        });
     }
 
     /// <summary>
     /// Lists a head or clone and all older clones, newest first. The list is empty if it does not exist.
     /// </summary>
-    private static IEnumerable<(ObjectId Id, ObjectStat Stat)> ListCloneChain(PgContext pg, ObjectId state) =>
+    private static IEnumerable<HeadOrClone> ListCloneChain(PgContext pg, ObjectId state) =>
         ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, state.HeadId).SkipWhile(s => !s.Id.Equals(state));
+
+    /// <summary>Returns the index of the clone or head that a cursor is in, or -1 if there is none.</summary>
+    private static int FindCurrentState(HeadOrClone[] states, TransferCursor from, Eversion since)
+    {
+        if (from.Snapshot == ObjectId.Head)
+        {
+            return states.Length - 1;
+        }
+
+        // A transfer starts with the oldest state that the receiver does not have as a clone.
+        if (from.Snapshot == 0)
+        {
+            return Array.FindIndex(states, state => state.Stat.Version >= since);
+        }
+
+        return Array.FindIndex(states, state => state.Id.Snapshot == from.Snapshot);
+    }
 
     /// <summary>
     /// Returns the parts of a clone or head that must be sent. By then the receiver has the previous clone, or the
     /// version that it started with.
     /// </summary>
-    private static ObjectChanges GetChanges(
-        PgContext pg,
-        ObjectId id,
-        (ObjectId Id, ObjectStat Stat) state,
-        (ObjectId Id, ObjectStat Stat)? older,
-        Eversion since
-    )
+    private static ObjectChanges GetChanges(PgContext pg, TransferPosition position)
     {
-        if (since != Eversion.Zero && (older is null || older.Value.Stat.Version < since))
+        ObjectStat current = position.Current.Stat;
+        if (position.PreviousSent is HeadOrClone previous)
         {
-            return pg.Log.GetChangesBetween(id, since, state.Stat.Version);
+            return GetChangesSinceClone(pg, position.Object, previous, current);
         }
 
-        if (older is not { } before)
+        if (position.Since != Eversion.Zero)
         {
-            return ObjectChanges.All;
+            return pg.Log.GetChangesBetween(position.Object, position.Since, current.Version);
         }
 
+        return ObjectChanges.All;
+    }
+
+    /// <summary>The store records which data differs from a clone, and the log may know which omap keys do.</summary>
+    private static ObjectChanges GetChangesSinceClone(PgContext pg, ObjectId id, HeadOrClone clone, ObjectStat current)
+    {
         IEnumerable<StoredRange> differences = ObjectCloneQuery.ListChangesSinceClone(
             pg.Catalog,
             pg.Id,
-            before,
-            state.Stat
+            clone,
+            current
         );
-        ObjectChanges logged = pg.Log.GetChangesBetween(id, before.Stat.Version, state.Stat.Version);
-        return new ObjectChanges(
-            [.. differences.Select(static r => new DataRange(r.Offset, r.End))],
-            hasXattrs: true,
-            hasOmap: true
-        ).WithOmapKeys(logged.HasOmap ? logged.OmapKeys : []);
+        ObjectChanges logged = pg.Log.GetChangesBetween(id, clone.Stat.Version, current.Version);
+
+        IReadOnlyList<DataRange> ranges = [.. differences.Select(static r => new DataRange(r.Offset, r.End))];
+        IReadOnlyList<string>? omapKeys = logged.HasOmap ? logged.OmapKeys : [];
+        return new ObjectChanges(ranges, hasXattrs: true, hasOmap: true).WithOmapKeys(omapKeys);
     }
 
-    /// <summary>Takes as many changed ranges as fit in one chunk, starting at an offset.</summary>
+    /// <summary>Takes as many changed ranges as fit in one chunk, starting at a cursor.</summary>
     /// <returns>
     /// The ranges, and the offset where the next chunk begins, or the size if this is the last chunk.
     /// </returns>
-    private static (DataRange[] Parts, ulong End) GetNextChunkRanges(
+    private static (DataRange[] Ranges, ulong End) GetNextChunkRanges(
         PgContext pg,
         ObjectChanges changes,
         ulong size,
-        ulong from
+        TransferCursor from
     )
     {
-        List<DataRange> parts = [];
-        ulong remaining = (ulong)pg.Options.RecoveryChunkBytes;
-        foreach (DataRange range in changes.Data)
+        if (from.DataDone)
         {
-            var left = new DataRange(Math.Max(range.From, from), Math.Min(range.To, size));
-            if (left.From >= left.To)
+            return ([], from.DataOffset);
+        }
+
+        List<DataRange> ranges = [];
+        ulong remainingBytes = (ulong)pg.Options.RecoveryChunkBytes;
+        foreach (DataRange changed in changes.Data)
+        {
+            ulong start = Math.Max(changed.From, from.DataOffset);
+            ulong end = Math.Min(changed.To, size);
+            if (start >= end)
             {
                 continue;
             }
 
-            if (parts.Count == DeltaPushBuilder.MaxParts || remaining == 0)
+            bool isChunkFull = ranges.Count == DeltaPushBuilder.MaxParts || remainingBytes == 0;
+            if (isChunkFull)
             {
-                return ([.. parts], left.From);
+                return ([.. ranges], start);
             }
 
-            parts.Add(left with { To = Math.Min(left.To, left.From + remaining) });
-            remaining -= parts[^1].Length;
-            if (parts[^1].To < left.To)
+            var taken = new DataRange(start, Math.Min(end, start + remainingBytes));
+            ranges.Add(taken);
+            remainingBytes -= taken.Length;
+            if (taken.To < end)
             {
-                return ([.. parts], parts[^1].To);
+                return ([.. ranges], taken.To);
             }
         }
 
-        return ([.. parts], size);
+        return ([.. ranges], size);
+    }
+
+    /// <param name="dataEnd">The offset up to which the data has been sent, including this chunk.</param>
+    private static Push CreatePush(
+        PgContext pg,
+        TransferPosition position,
+        ObjectChanges changes,
+        IReadOnlyList<DataPart> data,
+        ulong dataEnd
+    )
+    {
+        HeadOrClone state = position.Current;
+        TransferCursor from = position.From;
+        bool isFirstChunk = !from.DataDone && from.DataOffset == 0;
+        var xattrs = isFirstChunk && changes.HasXattrs ? pg.Catalog.GetXattrs(pg.Id, state.Id) : null;
+
+        bool isDataDone = dataEnd == state.Stat.Size;
+        var reached = new TransferCursor(dataEnd, isDataDone, from.OmapAfter)
+        {
+            Snapshot = position.CurrentSnapshotId,
+            OmapKeysDone = from.OmapKeysDone,
+        };
+
+        // After the data of a state comes its omap, and then the next state.
+        OmapBatch? omap = null;
+        if (isDataDone && changes.HasOmap)
+        {
+            omap = OmapBatch.Read(pg, state.Id, changes.OmapKeys, xattrs, reached, basis: position.PreviousSent?.Id);
+        }
+
+        TransferCursor? next = reached;
+        if (isDataDone)
+        {
+            next = omap?.Next ?? position.GetStartOfNextState();
+        }
+
+        return new Push(
+            position.Object,
+            position.FinalVersion,
+            state.Stat.ModifiedUnixMs,
+            state.Stat.Size,
+            from,
+            next,
+            data,
+            xattrs,
+            omap?.Entries
+        )
+        {
+            Pg = pg.Id,
+            Epoch = pg.Map.Epoch,
+            Since = position.Since,
+            RemovedOmapKeys = omap?.RemovedKeys,
+            CloneInfo = GetCloneInfo(pg, state, position.CurrentSnapshotId, isLast: next is null),
+            Extents = PushExtentMapper.FindDataExtents(pg, state.Id, data),
+            Newest = GetUnsentHeadVersion(pg, position),
+        };
+    }
+
+    /// <summary>Returns the head's version if only clones are being sent, and otherwise zero.</summary>
+    private static Eversion GetUnsentHeadVersion(PgContext pg, TransferPosition position)
+    {
+        if (position.Newest == ObjectId.Head)
+        {
+            return Eversion.Zero;
+        }
+
+        return pg.Catalog.TryStat(pg.Id, position.Object, out ObjectStat head) ? head.Version : Eversion.Zero;
+    }
+
+    /// <summary>The place of one chunk in the transfer of an object with its clones.</summary>
+    /// <param name="Object">The object's head.</param>
+    /// <param name="Since">The version that the receiver started with; zero if it had none.</param>
+    /// <param name="Newest">The snapshot id that the last of the states has on this OSD.</param>
+    /// <param name="States">The clones, oldest first, followed by the state that becomes the receiver's head.</param>
+    /// <param name="Index">The index of the state that the chunk belongs to.</param>
+    /// <param name="From">Where the chunk starts.</param>
+    private readonly record struct TransferPosition(
+        ObjectId Object,
+        Eversion Since,
+        ulong Newest,
+        HeadOrClone[] States,
+        int Index,
+        TransferCursor From
+    )
+    {
+        public HeadOrClone Current => States[Index];
+
+        /// <summary>The snapshot id under which the receiver stores the current state.</summary>
+        public ulong CurrentSnapshotId => GetSnapshotId(Index);
+
+        /// <summary>The version that the receiver has after the transfer.</summary>
+        public Eversion FinalVersion => States[^1].Stat.Version;
+
+        /// <summary>
+        /// The clone that was sent before the current state, or null if the transfer started with this state. No clone
+        /// is trimmed during a transfer.
+        /// </summary>
+        public HeadOrClone? PreviousSent
+        {
+            get
+            {
+                bool wasSent = Index > 0 && States[Index - 1].Stat.Version >= Since;
+                return wasSent ? States[Index - 1] : null;
+            }
+        }
+
+        /// <summary>
+        /// Returns the cursor at the start of the next state, or null if the current one is the last.
+        /// </summary>
+        public TransferCursor? GetStartOfNextState()
+        {
+            if (Index == States.Length - 1)
+            {
+                return null;
+            }
+
+            return TransferCursor.Start with
+            {
+                Snapshot = GetSnapshotId(Index + 1),
+            };
+        }
+
+        private ulong GetSnapshotId(int index) =>
+            index == States.Length - 1 ? ObjectId.Head : States[index].Id.Snapshot;
     }
 }

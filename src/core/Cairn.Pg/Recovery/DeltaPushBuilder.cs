@@ -1,6 +1,7 @@
 using Cairn.Objects;
 using Cairn.Pg.Buffers;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Inputs;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 
@@ -25,23 +26,31 @@ internal static class DeltaPushBuilder
     /// <returns>False if the changes are unknown or too large.</returns>
     public static bool TryReadAhead(PgContext pg, ObjectId id, Eversion since, Action<ReadAhead?> callback)
     {
-        bool exists = pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat);
-        if (
-            !exists
-            || since == Eversion.Zero
-            || ClonePushBuilder.HasClonesSince(pg, id, stat, since)
-            || FindChangedRanges(pg, id, stat, since, readTo: DataRange.Unbounded) is not { } parts
-        )
+        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
         {
             return false;
         }
 
-        ReadRanges(pg, id, parts, (data, _) =>
-            callback(data is null ? null : new ReadAhead(stat.Version, stat.Size, Owned.Copy(data)))
-        );
+        if (since == Eversion.Zero || ClonePushBuilder.HasClonesSince(pg, id, stat, since))
+        {
+            return false;
+        }
+
+        DataRange[]? ranges = FindChangedRanges(pg, id, stat, since, readTo: DataRange.Unbounded);
+        if (ranges is null)
+        {
+            return false;
+        }
+
+        ReadRanges(pg, id, ranges, (data, _) =>
+        {
+            ReadAhead? ahead = data is null ? null : new ReadAhead(stat.Version, stat.Size, Owned.Copy(data));
+            callback(ahead);
+        });
         return true;
     }
 
+    /// <summary>Builds a single push that contains all changes since a version.</summary>
     /// <param name="ahead">
     /// The data that was read ahead. Only later changes are read now, and the receiver applies them on top.
     /// </param>
@@ -56,14 +65,21 @@ internal static class DeltaPushBuilder
         Action<Push?, string> callback
     )
     {
-        ObjectChanges changes = ClonePushBuilder.HasClonesSince(pg, id, stat, since)
-            ? ObjectChanges.All
-            : pg.Log.GetChangesBetween(id, since, stat.Version);
-        if (
-            changes.IsAll
-            || FindChangedRanges(pg, id, stat, ahead?.Version ?? since, ahead?.Size ?? DataRange.Unbounded)
-                is not { } parts
-        )
+        if (ClonePushBuilder.HasClonesSince(pg, id, stat, since))
+        {
+            return false;
+        }
+
+        ObjectChanges changes = pg.Log.GetChangesBetween(id, since, stat.Version);
+        if (changes.IsAll)
+        {
+            return false;
+        }
+
+        Eversion unreadSince = ahead?.Version ?? since;
+        ulong readTo = ahead?.Size ?? DataRange.Unbounded;
+        DataRange[]? ranges = FindChangedRanges(pg, id, stat, unreadSince, readTo);
+        if (ranges is null)
         {
             return false;
         }
@@ -72,25 +88,35 @@ internal static class DeltaPushBuilder
         OmapBatch? omap = changes.HasOmap
             ? OmapBatch.Read(pg, id, changes.OmapKeys, xattrs, TransferCursor.Start)
             : null;
-        if (omap?.Next is not null)
+        bool needsSeveralBatches = omap?.Next is not null;
+        if (needsSeveralBatches)
         {
             return false;
         }
 
-        ReadRanges(pg, id, parts, (data, error) =>
-            callback(data is null ? null : CreatePush([.. ahead?.Data.Value ?? [], .. data]), error)
-        );
+        ReadRanges(pg, id, ranges, (data, error) =>
+        {
+            Push? push = data is null ? null : CreatePush(data);
+            callback(push, error);
+        });
         return true;
 
-        Push CreatePush(IReadOnlyList<DataPart> data) =>
-            new(
+        Push CreatePush(IReadOnlyList<DataPart> laterParts)
+        {
+            IReadOnlyList<DataPart> earlierParts = ahead?.Data.Value ?? [];
+            IReadOnlyList<DataPart> parts = [.. earlierParts, .. laterParts];
+            PushedClone? cloneInfo = stat.HasSnapshotHistory
+                ? ClonePushBuilder.GetCloneInfo(pg, (id, stat), ObjectId.Head, isLast: true)
+                : null;
+
+            return new Push(
                 id,
                 stat.Version,
                 stat.ModifiedUnixMs,
                 stat.Size,
-                TransferCursor.Start,
-                null,
-                data,
+                From: TransferCursor.Start,
+                Next: null,
+                parts,
                 xattrs,
                 omap?.Entries
             )
@@ -99,11 +125,10 @@ internal static class DeltaPushBuilder
                 Epoch = pg.Map.Epoch,
                 Since = since,
                 RemovedOmapKeys = omap?.RemovedKeys,
-                CloneInfo = stat.HasSnapshotHistory
-                    ? ClonePushBuilder.GetCloneInfo(pg, (id, stat), ObjectId.Head, isLast: true)
-                    : null,
-                Extents = PushExtentMapper.FindDataExtents(pg, id, data),
+                CloneInfo = cloneInfo,
+                Extents = PushExtentMapper.FindDataExtents(pg, id, parts),
             };
+        }
     }
 
     /// <param name="readTo">
@@ -123,81 +148,115 @@ internal static class DeltaPushBuilder
         var union = new ObjectChangesBuilder();
         union.Add(changes);
         union.Add(new DataRange(readTo, DataRange.Unbounded));
-        DataRange[] parts =
-        [
-            .. union.Build().Data.Where(r => r.From < stat.Size).Select(r => r with { To = Math.Min(r.To, stat.Size) }),
-        ];
-        bool isTooMuch =
-            parts.Length > MaxParts || parts.Sum(static p => (long)p.Length) > pg.Options.RecoveryChunkBytes;
-        return changes.IsAll || isTooMuch ? null : parts;
+
+        DataRange[] ranges = ClipToSize(union.Build().Data, stat.Size);
+        bool isTooLarge =
+            ranges.Length > MaxParts || ranges.Sum(static r => (long)r.Length) > pg.Options.RecoveryChunkBytes;
+        return changes.IsAll || isTooLarge ? null : ranges;
     }
 
+    private static DataRange[] ClipToSize(IReadOnlyList<DataRange> ranges, ulong size) =>
+        [.. ranges.Where(r => r.From < size).Select(r => r with { To = Math.Min(r.To, size) })];
+
+    /// <summary>Reads sorted ranges of an object's data, and yields one part for each range.</summary>
     /// <param name="id">The object's head or one of its clones.</param>
-    /// <param name="callback">Receives the data, which is borrowed until the input ends.</param>
+    /// <param name="callback">
+    /// Receives the data, which is borrowed until the input ends, or null and the first error.
+    /// </param>
     [Borrows(Until.InputEnds)]
     public static void ReadRanges(
         PgContext pg,
         ObjectId id,
-        DataRange[] parts,
+        DataRange[] ranges,
         Action<IReadOnlyList<DataPart>?, string> callback
     )
     {
-        List<(DataRange Span, int First, int End)> reads = CoalesceReads(parts, (ulong)pg.Options.RecoveryChunkBytes);
-        var data = new DataPart[parts.Length];
+        List<CoalescedRead> reads = CoalesceReads(ranges, (ulong)pg.Options.RecoveryChunkBytes);
+        var parts = new DataPart[ranges.Length];
         if (reads.Count == 0)
         {
-            callback(data, "");
+            callback(parts, "");
             return;
         }
 
-        string? error = null;
-        int left = reads.Count;
-        foreach ((DataRange span, int first, int end) in reads)
+        string? firstError = null;
+        int pendingReads = reads.Count;
+        foreach (CoalescedRead read in reads)
         {
-            pg.Reads.Read(id, span.From, (int)span.Length, ReadPurpose.Recovery, read =>
-            {
-                if (read.Error is not null || read.Data is not { } bytes || (ulong)bytes.Length != span.Length)
-                {
-                    error ??= read.Error ?? $"short read of {id}";
-                }
-                else
-                {
-                    bool isCopied = left > 1; // Only the last read is still borrowed when the callback runs.
-                    for (int i = first; i < end; i++)
-                    {
-                        ReadOnlyMemory<byte> part = bytes.Slice((int)(parts[i].From - span.From), (int)parts[i].Length);
-                        data[i] = new DataPart(parts[i].From, isCopied ? part.ToArray() : part);
-                    }
-                }
+            pg.Reads.Read(id, read.Span.From, (int)read.Span.Length, ReadPurpose.Recovery, result =>
+                OnRead(read, result)
+            );
+        }
 
-                if (--left == 0)
-                {
-                    callback(error is null ? data : null, error ?? "");
-                }
-            });
+        void OnRead(CoalescedRead read, DataRead result)
+        {
+            string? error = PushBuilder.GetReadError(result, id, (int)read.Span.Length);
+            firstError ??= error;
+            if (error is null)
+            {
+                // Only the buffer of the last read is still valid when the callback runs.
+                SplitIntoParts(read, result.Data!.Value, ranges, parts, mustCopy: pendingReads > 1);
+            }
+
+            pendingReads--;
+            if (pendingReads == 0)
+            {
+                callback(firstError is null ? parts : null, firstError ?? "");
+            }
         }
     }
 
-    private static List<(DataRange Span, int First, int End)> CoalesceReads(DataRange[] parts, ulong maxBytes)
+    /// <summary>
+    /// Cuts the ranges that a read covers out of its bytes, and stores each at its index in the parts.
+    /// </summary>
+    private static void SplitIntoParts(
+        CoalescedRead read,
+        ReadOnlyMemory<byte> bytes,
+        DataRange[] ranges,
+        DataPart[] parts,
+        bool mustCopy
+    )
     {
-        var reads = new List<(DataRange Span, int First, int End)>();
-        for (int i = 0; i < parts.Length; i++)
+        for (int i = read.FirstIndex; i < read.EndIndex; i++)
         {
-            if (
-                reads.Count > 0
-                && reads[^1] is var last
-                && parts[i].From - last.Span.To <= MaxGap
-                && parts[i].To - last.Span.From <= maxBytes
-            )
+            DataRange range = ranges[i];
+            int offsetInRead = (int)(range.From - read.Span.From);
+            ReadOnlyMemory<byte> slice = bytes.Slice(offsetInRead, (int)range.Length);
+            parts[i] = new DataPart(range.From, mustCopy ? slice.ToArray() : slice);
+        }
+    }
+
+    private static List<CoalescedRead> CoalesceReads(DataRange[] ranges, ulong maxBytes)
+    {
+        List<CoalescedRead> reads = [];
+        for (int i = 0; i < ranges.Length; i++)
+        {
+            DataRange range = ranges[i];
+            if (reads.Count > 0 && CanExtend(reads[^1].Span, range, maxBytes))
             {
-                reads[^1] = (last.Span with { To = parts[i].To }, last.First, i + 1);
+                CoalescedRead last = reads[^1];
+                var extended = new DataRange(last.Span.From, range.To);
+                reads[^1] = new CoalescedRead(extended, last.FirstIndex, EndIndex: i + 1);
             }
             else
             {
-                reads.Add((parts[i], i, i + 1));
+                reads.Add(new CoalescedRead(range, FirstIndex: i, EndIndex: i + 1));
             }
         }
 
         return reads;
     }
+
+    private static bool CanExtend(DataRange span, DataRange next, ulong maxBytes)
+    {
+        ulong gap = next.From - span.To;
+        ulong extendedLength = next.To - span.From;
+        return gap <= MaxGap && extendedLength <= maxBytes;
+    }
+
+    /// <summary>One read from the store that covers several neighboring ranges.</summary>
+    /// <param name="Span">The bytes that are read, including the gaps between the ranges.</param>
+    /// <param name="FirstIndex">The index of the first range.</param>
+    /// <param name="EndIndex">The index after the last range.</param>
+    private readonly record struct CoalescedRead(DataRange Span, int FirstIndex, int EndIndex);
 }

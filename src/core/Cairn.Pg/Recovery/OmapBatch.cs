@@ -15,11 +15,12 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
     /// <summary>Stands for the value of a removed key. It is compared by reference.</summary>
     private static readonly byte[] Absent = [0];
 
+    /// <summary>Reads the next batch of an omap, either as a delta or as a part of the entire omap.</summary>
     /// <param name="changedKeys">
     /// The only keys in which the receiver's omap differs, in order; null if any may differ.
     /// </param>
     /// <param name="xattrs">The xattrs in the same push.</param>
-    /// <param name="start">The position, whose data is done.</param>
+    /// <param name="start">The position of the transfer, which has already sent all data.</param>
     /// <param name="basis">
     /// A clone whose omap the receiver had when this one began. It is compared if the changed keys are unknown.
     /// </param>
@@ -38,46 +39,102 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
         ObjectId? basis = null
     )
     {
-        List<Entry> taken = [];
-        TransferCursor? Scan(IEnumerable<Entry> omap) =>
-            Fill(pg, omap, xattrs ?? [], taken)
-                ? null
-                : start with
-                {
-                    OmapAfter = taken.Count > 0 ? taken[^1].Key : start.OmapAfter,
-                    OmapKeysDone = 0,
-                };
-        OmapBatch CreateDelta(IEnumerable<Entry> changes, TransferCursor? next) =>
-            new(
-                [.. changes.Where(static e => e.Value != Absent)],
-                [.. changes.Where(static e => e.Value == Absent).Select(e => e.Key)],
-                next
-            );
-
+        xattrs ??= [];
         bool mustScan = changedKeys is null || start.OmapAfter is not null;
-        if ((mustScan && basis is null) || Fill(pg, OmapReader.Read(pg, id, after: null), [], []))
+        bool canSendDelta = !mustScan || basis is not null;
+        if (!canSendDelta || FitsInOneBatch(pg, id))
         {
-            return new(taken, null, Scan(OmapReader.Read(pg, id, start.OmapAfter)));
+            return ReadAllEntries(pg, id, xattrs, start);
         }
 
         if (mustScan)
         {
-            // Unchanged entries count toward the size of the batch, so that the work of one step is bounded.
-            HashSet<string> unchanged = [];
-            TransferCursor? next = Scan(
-                Merge(OmapReader.Read(pg, id, start.OmapAfter), OmapReader.Read(pg, basis!, start.OmapAfter), unchanged)
-            );
-            return CreateDelta(taken.Where(e => !unchanged.Contains(e.Key)), next);
+            return ReadDifferences(pg, id, basis!, xattrs, start);
         }
 
-        IEnumerable<Entry> changed = changedKeys!
-            .Skip(start.OmapKeysDone)
-            .Select(key => new Entry(key, pg.Catalog.GetOmap(pg.Id, id, key) ?? Absent));
-        bool isLast = Fill(pg, changed, xattrs ?? [], taken);
-        return CreateDelta(taken, isLast ? null : start with { OmapKeysDone = start.OmapKeysDone + taken.Count });
+        return ReadChangedKeys(pg, id, changedKeys!, xattrs, start);
     }
 
-    /// <summary>Lists the keys of both omaps in order, with their values in the newer one.</summary>
+    private static bool FitsInOneBatch(PgContext pg, ObjectId id)
+    {
+        IEnumerable<Entry> omap = OmapReader.Read(pg, id, after: null);
+        return Fill(pg, omap, xattrs: [], taken: []);
+    }
+
+    /// <summary>Reads the next batch of an omap that replaces the receiver's.</summary>
+    private static OmapBatch ReadAllEntries(
+        PgContext pg,
+        ObjectId id,
+        IReadOnlyList<Entry> xattrs,
+        TransferCursor start
+    )
+    {
+        IEnumerable<Entry> omap = OmapReader.Read(pg, id, start.OmapAfter);
+        List<Entry> taken = [];
+        bool isLast = Fill(pg, omap, xattrs, taken);
+
+        TransferCursor? next = isLast ? null : GetCursorAfter(taken, start);
+        return new OmapBatch(taken, RemovedKeys: null, next);
+    }
+
+    /// <summary>Reads the next batch of the entries in which an omap differs from that of an older clone.</summary>
+    private static OmapBatch ReadDifferences(
+        PgContext pg,
+        ObjectId id,
+        ObjectId basis,
+        IReadOnlyList<Entry> xattrs,
+        TransferCursor start
+    )
+    {
+        IEnumerable<Entry> newer = OmapReader.Read(pg, id, start.OmapAfter);
+        IEnumerable<Entry> older = OmapReader.Read(pg, basis, start.OmapAfter);
+
+        // Unchanged entries count toward the size of the batch, so that the work of one step is bounded.
+        HashSet<string> unchanged = [];
+        List<Entry> taken = [];
+        bool isLast = Fill(pg, Merge(newer, older, unchanged), xattrs, taken);
+
+        TransferCursor? next = isLast ? null : GetCursorAfter(taken, start);
+        return CreateDelta(taken.Where(entry => !unchanged.Contains(entry.Key)), next);
+    }
+
+    /// <summary>Reads the next batch of the entries that the log records as changed.</summary>
+    private static OmapBatch ReadChangedKeys(
+        PgContext pg,
+        ObjectId id,
+        IReadOnlyList<string> changedKeys,
+        IReadOnlyList<Entry> xattrs,
+        TransferCursor start
+    )
+    {
+        IEnumerable<Entry> changed = changedKeys
+            .Skip(start.OmapKeysDone)
+            .Select(key => new Entry(key, pg.Catalog.GetOmap(pg.Id, id, key) ?? Absent));
+        List<Entry> taken = [];
+        bool isLast = Fill(pg, changed, xattrs, taken);
+
+        TransferCursor? next = isLast ? null : start with { OmapKeysDone = start.OmapKeysDone + taken.Count };
+        return CreateDelta(taken, next);
+    }
+
+    /// <summary>Returns the position at which a scan of the omap continues after a batch.</summary>
+    private static TransferCursor GetCursorAfter(List<Entry> taken, TransferCursor start)
+    {
+        string? lastKey = taken.Count > 0 ? taken[^1].Key : start.OmapAfter;
+        return start with { OmapAfter = lastKey, OmapKeysDone = 0 };
+    }
+
+    private static OmapBatch CreateDelta(IEnumerable<Entry> changes, TransferCursor? next)
+    {
+        IReadOnlyList<Entry> updated = [.. changes.Where(static e => e.Value != Absent)];
+        IReadOnlyList<string> removedKeys = [.. changes.Where(static e => e.Value == Absent).Select(static e => e.Key)];
+        return new OmapBatch(updated, removedKeys, next);
+    }
+
+    /// <summary>
+    /// Lists the keys of both omaps in order, with their values in the newer one, or <see cref="Absent"/> if only the
+    /// older one has the key.
+    /// </summary>
     /// <param name="unchanged">Receives the listed keys that have the same value in both.</param>
     private static IEnumerable<Entry> Merge(
         IEnumerable<Entry> newer,
@@ -85,23 +142,59 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
         HashSet<string> unchanged
     )
     {
-        using IEnumerator<Entry> now = newer.GetEnumerator(),
-            before = older.GetEnumerator();
-        for ((bool hasNow, bool hasBefore) = (now.MoveNext(), before.MoveNext()); hasNow || hasBefore; )
+        using IEnumerator<Entry> newerEntries = newer.GetEnumerator();
+        using IEnumerator<Entry> olderEntries = older.GetEnumerator();
+        Entry? newEntry = ReadNext(newerEntries);
+        Entry? oldEntry = ReadNext(olderEntries);
+        while (newEntry is not null || oldEntry is not null)
         {
-            int order =
-                !hasBefore ? -1
-                : !hasNow ? 1
-                : Utf8Order.Instance.Compare(now.Current.Key, before.Current.Key);
-            if (order == 0 && now.Current.Value.AsSpan().SequenceEqual(before.Current.Value))
+            int order = CompareKeys(newEntry, oldEntry);
+            if (order < 0)
             {
-                unchanged.Add(now.Current.Key);
+                yield return newEntry!.Value;
+                newEntry = ReadNext(newerEntries);
+                continue;
             }
 
-            yield return order <= 0 ? now.Current : new Entry(before.Current.Key, Absent);
-            (hasNow, hasBefore) = (order <= 0 ? now.MoveNext() : hasNow, order >= 0 ? before.MoveNext() : hasBefore);
+            if (order > 0)
+            {
+                yield return new Entry(oldEntry!.Value.Key, Absent);
+                oldEntry = ReadNext(olderEntries);
+                continue;
+            }
+
+            Entry common = newEntry!.Value;
+            if (HaveSameValue(common, oldEntry!.Value))
+            {
+                unchanged.Add(common.Key);
+            }
+
+            yield return common;
+            newEntry = ReadNext(newerEntries);
+            oldEntry = ReadNext(olderEntries);
         }
     }
+
+    /// <summary>Advances to the next entry and returns it, or null at the end of the omap.</summary>
+    private static Entry? ReadNext(IEnumerator<Entry> entries) => entries.MoveNext() ? entries.Current : null;
+
+    /// <summary>Orders two entries by key. Null stands for the end of an omap, which is after all keys.</summary>
+    private static int CompareKeys(Entry? left, Entry? right)
+    {
+        if (right is null)
+        {
+            return -1;
+        }
+
+        if (left is null)
+        {
+            return 1;
+        }
+
+        return Utf8Order.Instance.Compare(left.Value.Key, right.Value.Key);
+    }
+
+    private static bool HaveSameValue(Entry left, Entry right) => left.Value.AsSpan().SequenceEqual(right.Value);
 
     /// <summary>
     /// Takes as many entries as fit in one store transaction together with the xattrs. Without xattrs it takes at least

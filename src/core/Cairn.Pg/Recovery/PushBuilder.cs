@@ -1,5 +1,6 @@
 using Cairn.Objects;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Recovery;
@@ -9,8 +10,12 @@ namespace Cairn.Pg.Recovery;
 /// </summary>
 internal static class PushBuilder
 {
-    /// <summary>Reads the data for one chunk and builds the push.</summary>
-    /// <param name="ahead">The part of those changes that was read ahead.</param>
+    /// <summary>
+    /// Builds the push for one chunk of an object. It is a delta if possible (<see cref="DeltaPushBuilder"/>), and
+    /// includes the clones if there are any (<see cref="ClonePushBuilder"/>).
+    /// </summary>
+    /// <param name="since">The version that the receiver has; zero if it has none.</param>
+    /// <param name="ahead">The part of the changes since that version that was read ahead.</param>
     /// <param name="callback">Receives the push, or null and the reason why it cannot be built.</param>
     public static void Build(
         PgContext pg,
@@ -22,51 +27,81 @@ internal static class PushBuilder
         Action<Push?, string> callback
     )
     {
-        if (
-            !pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
-            || stat.Version != version
-            || !pg.Missing.IsCopyComplete(id, version)
-        )
+        bool hasVersion = pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == version;
+        if (!hasVersion || !pg.Missing.IsCopyComplete(id, version))
         {
             callback(null, $"version {version} of {id} is not on this OSD");
             return;
         }
 
-        if (from == TransferCursor.Start && DeltaPushBuilder.TryBuild(pg, id, stat, since, ahead, callback))
+        if (from == TransferCursor.Start)
         {
-            return;
+            bool isSentAsDelta = DeltaPushBuilder.TryBuild(pg, id, stat, since, ahead, callback);
+            if (isSentAsDelta)
+            {
+                return;
+            }
         }
 
-        // Only the pushes for clones can spread changes over several chunks, which many changed omap keys need.
-        if (
-            stat.HasSnapshotHistory
-            || from.Snapshot != 0
-            || (from == TransferCursor.Start && pg.Log.GetChangesBetween(id, since, version).OmapKeys is not null)
-        )
+        if (NeedsClonePush(pg, id, stat, since, from))
         {
             ClonePushBuilder.Build(pg, id, since, from, callback);
             return;
         }
 
-        int length = from.DataDone
-            ? 0
-            : (int)Math.Min((ulong)pg.Options.RecoveryChunkBytes, stat.Size - Math.Min(stat.Size, from.DataOffset));
+        BuildPlainChunk(pg, id, stat, from, callback);
+    }
+
+    /// <summary>Returns why a read did not yield the requested number of bytes, or null if it did.</summary>
+    public static string? GetReadError(DataRead read, ObjectId id, int length)
+    {
+        if (read.Error is not null)
+        {
+            return read.Error;
+        }
+
+        return read.Data?.Length == length ? null : $"short read of {id}";
+    }
+
+    private static bool NeedsClonePush(PgContext pg, ObjectId id, ObjectStat stat, Eversion since, TransferCursor from)
+    {
+        if (stat.HasSnapshotHistory || from.Snapshot != 0)
+        {
+            return true;
+        }
+
+        // Only the pushes for clones can spread changes over several chunks, which many changed omap keys need.
+        return from == TransferCursor.Start && pg.Log.GetChangesBetween(id, since, stat.Version).OmapKeys is not null;
+    }
+
+    /// <summary>Builds one chunk of an object that has no clones and is sent in its entirety.</summary>
+    private static void BuildPlainChunk(
+        PgContext pg,
+        ObjectId id,
+        ObjectStat stat,
+        TransferCursor from,
+        Action<Push?, string> callback
+    )
+    {
+        bool hasMoreData = !from.DataDone && from.DataOffset < stat.Size;
+        ulong remainingBytes = hasMoreData ? stat.Size - from.DataOffset : 0;
+        int length = (int)Math.Min((ulong)pg.Options.RecoveryChunkBytes, remainingBytes);
         if (length == 0)
         {
-            callback(CreatePush(pg, id, stat, from, default), "");
+            callback(CreatePush(pg, id, stat, from, data: default), "");
             return;
         }
 
         pg.Reads.Read(id, from.DataOffset, length, ReadPurpose.Recovery, read =>
         {
-            if (read.Error is not null || read.Data is not { } data || data.Length != length)
+            string? error = GetReadError(read, id, length);
+            if (error is not null)
             {
-                callback(null, read.Error ?? $"short read of {id}");
+                callback(null, error);
+                return;
             }
-            else
-            {
-                callback(CreatePush(pg, id, stat, from, data), "");
-            }
+
+            callback(CreatePush(pg, id, stat, from, read.Data!.Value), "");
         });
     }
 
@@ -78,26 +113,28 @@ internal static class PushBuilder
         ReadOnlyMemory<byte> data
     )
     {
-        ulong end = from.DataOffset + (ulong)data.Length;
-        bool dataDone = from.DataDone || end >= stat.Size;
         IReadOnlyList<KeyValuePair<string, byte[]>> xattrs =
             from == TransferCursor.Start ? pg.Catalog.GetXattrs(pg.Id, id) : [];
-        OmapBatch? omap = dataDone
-            ? OmapBatch.Read(pg, id, null, xattrs, new TransferCursor(end, true, from.OmapAfter))
-            : null;
-        TransferCursor? next = omap is null ? new TransferCursor(end, false, null) : omap.Next;
+
+        // The omap begins in the chunk in which the data ends.
+        ulong end = from.DataOffset + (ulong)data.Length;
+        bool isDataDone = from.DataDone || end >= stat.Size;
+        IReadOnlyList<KeyValuePair<string, byte[]>> omap = [];
+        TransferCursor? next;
+        if (isDataDone)
+        {
+            var omapStart = new TransferCursor(end, DataDone: true, from.OmapAfter);
+            OmapBatch batch = OmapBatch.Read(pg, id, changedKeys: null, xattrs, omapStart);
+            omap = batch.Entries;
+            next = batch.Next;
+        }
+        else
+        {
+            next = new TransferCursor(end, DataDone: false, OmapAfter: null);
+        }
+
         DataPart[] parts = data.IsEmpty ? [] : [new DataPart(from.DataOffset, data)];
-        return new Push(
-            id,
-            stat.Version,
-            stat.ModifiedUnixMs,
-            stat.Size,
-            from,
-            next,
-            parts,
-            xattrs,
-            omap?.Entries ?? []
-        )
+        return new Push(id, stat.Version, stat.ModifiedUnixMs, stat.Size, from, next, parts, xattrs, omap)
         {
             Pg = pg.Id,
             Epoch = pg.Map.Epoch,

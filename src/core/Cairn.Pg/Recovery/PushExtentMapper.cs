@@ -15,27 +15,30 @@ internal static class PushExtentMapper
     /// <summary>Finds the ranges within these parts where a head or clone has data rather than holes.</summary>
     public static IReadOnlyList<DataRange> FindDataExtents(PgContext pg, ObjectId state, IReadOnlyList<DataPart> parts)
     {
-        IEnumerable<StoredRange> all = parts.SelectMany(p =>
+        IEnumerable<StoredRange> allocated = parts.SelectMany(p =>
             pg.Catalog.ListAllocatedRanges(pg.Id, state, p.Offset, (ulong)p.Bytes.Length)
         );
-        return [.. StoredRange.Merge(all).Select(static r => new DataRange(r.Offset, r.End))];
+        return [.. StoredRange.Merge(allocated).Select(static r => new DataRange(r.Offset, r.End))];
     }
 
+    /// <summary>Adds the writes for one part of a push, and leaves holes where the sender has them.</summary>
     /// <param name="isOverwrite">Whether the push overwrites an older version.</param>
     public static void AddWrites(StoreTransaction transaction, Push push, DataPart part, bool isOverwrite)
     {
         IReadOnlyList<DataRange> extents = push.Extents;
-        ulong at = part.Offset,
-            end = at + (ulong)part.Bytes.Length;
-        for (int i = FindFirstEndingAfter(extents, at); i < extents.Count && extents[i].From < end; i++)
+        ulong position = part.Offset;
+        ulong end = part.Offset + (ulong)part.Bytes.Length;
+        int firstExtent = FindFirstEndingAfter(extents, position);
+        for (int i = firstExtent; i < extents.Count && extents[i].From < end; i++)
         {
-            (ulong from, ulong to) = (Math.Max(at, extents[i].From), Math.Min(end, extents[i].To));
-            AddGap(at, from);
-            transaction.Add(new WriteData(push.Object, from, Slice(from, to)));
-            at = to;
+            ulong dataFrom = Math.Max(position, extents[i].From);
+            ulong dataTo = Math.Min(end, extents[i].To);
+            AddGap(position, dataFrom);
+            transaction.Add(new WriteData(push.Object, dataFrom, Slice(dataFrom, dataTo)));
+            position = dataTo;
         }
 
-        AddGap(at, end);
+        AddGap(position, end);
 
         // Outside the extents, non-zero bytes are still written. They may have been read before the range was zeroed,
         // and in that case a later part of the push zeroes them.
@@ -48,7 +51,8 @@ internal static class PushExtentMapper
             }
             else if (isOverwrite && from < to)
             {
-                transaction.Add(new ZeroData(push.Object, from, to - from)); // In a new object zeroes are holes.
+                // Only an older version can have data here. In a new object, the range is already a hole.
+                transaction.Add(new ZeroData(push.Object, from, to - from));
             }
         }
 
@@ -59,12 +63,19 @@ internal static class PushExtentMapper
     /// <summary>Returns the index of the first range that ends after an offset.</summary>
     private static int FindFirstEndingAfter(IReadOnlyList<DataRange> ranges, ulong offset)
     {
-        int low = 0,
-            high = ranges.Count;
+        int low = 0;
+        int high = ranges.Count;
         while (low < high)
         {
             int middle = (low + high) / 2;
-            (low, high) = ranges[middle].To <= offset ? (middle + 1, high) : (low, middle);
+            if (ranges[middle].To <= offset)
+            {
+                low = middle + 1;
+            }
+            else
+            {
+                high = middle;
+            }
         }
 
         return low;

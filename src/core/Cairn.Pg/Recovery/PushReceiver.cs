@@ -12,9 +12,14 @@ namespace Cairn.Pg.Recovery;
 /// Applies the chunks of an object in place. Until the last one arrives, the object is not trusted: it is in the
 /// missing set or beyond last_backfill, and has no version.
 /// </summary>
+/// <remarks>
+/// Each chunk is one store transaction. If there are several, the first one invalidates the local copy, and only the
+/// last one sets its version and updates the missing set. After a crash between them, the object is recovered again.
+/// </remarks>
 internal sealed class PushReceiver(PgContext pg)
 {
-    private readonly Dictionary<ObjectId, (Eversion Version, TransferCursor Next)> _partial = [];
+    /// <summary>The objects that are partly received, each with the chunk that must come next.</summary>
+    private readonly Dictionary<ObjectId, ChunkId> _partial = [];
 
     public void EndInterval() => _partial.Clear();
 
@@ -34,13 +39,48 @@ internal sealed class PushReceiver(PgContext pg)
 
         if (IsApplied(push))
         {
-            // The chunk was resent. Reply once its data is durable.
+            // The primary has resent the chunk. The reply must still wait until the chunk's data is durable.
             pg.Durability.Persist(new StoreTransaction(), () => pg.Send(from, reply));
         }
     }
 
+    /// <summary>Writes a chunk to the store.</summary>
     /// <returns>False if this is not the expected chunk.</returns>
     public bool TryApply(Push push, Action onDurable)
+    {
+        if (!CanApply(push))
+        {
+            return false;
+        }
+
+        var transaction = new StoreTransaction();
+        if (push.From == TransferCursor.Start)
+        {
+            BeginObject(push, transaction);
+        }
+
+        pg.Backend.OnPushReceived(push.Object);
+        AddContents(push, transaction);
+        if (push.CloneInfo is not null)
+        {
+            CompleteClone(push, push.CloneInfo, transaction);
+        }
+
+        if (push.Next is null)
+        {
+            _partial.Remove(push.Object);
+            CompleteObject(push, transaction);
+        }
+        else
+        {
+            _partial[push.Object] = new ChunkId(push.Version, push.Next);
+        }
+
+        pg.Durability.Persist(transaction, onDurable);
+        return true;
+    }
+
+    private bool CanApply(Push push)
     {
         if (push.Newest > pg.Log.Head)
         {
@@ -48,76 +88,97 @@ internal sealed class PushReceiver(PgContext pg)
             return false;
         }
 
-        var transaction = new StoreTransaction();
         if (push.From != TransferCursor.Start)
         {
-            if (!_partial.TryGetValue(push.Object, out var expected) || expected != (push.Version, push.From))
-            {
-                return false;
-            }
+            return IsExpectedNext(push.Object, new ChunkId(push.Version, push.From));
         }
-        else if (push.Since == Eversion.Zero)
-        {
-            RecreateObject(push, transaction);
-        }
-        else if (!HasBaseVersion(push.Object, push.Since, push.Version))
+
+        bool isEntireObject = push.Since == Eversion.Zero;
+        return isEntireObject || HasBaseVersion(push);
+    }
+
+    private bool IsExpectedNext(ObjectId id, ChunkId chunk) =>
+        _partial.TryGetValue(id, out ChunkId expected) && expected == chunk;
+
+    /// <summary>
+    /// Whether the local copy is at the version that a push builds on, and the push is not newer than the version that
+    /// the log requires.
+    /// </summary>
+    private bool HasBaseVersion(Push push)
+    {
+        if (!pg.Catalog.TryStat(pg.Id, push.Object, out ObjectStat stat) || stat.Version != push.Since)
         {
             return false;
         }
-        else if (push.Next is not null)
+
+        if (pg.Missing.TryGet(push.Object, out MissingItem item))
         {
-            InvalidateLocalCopy(push, transaction);
-            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0)); // From now on it is a mix of two versions.
+            return item.Have == push.Since && item.Need >= push.Version;
         }
 
-        pg.Backend.OnPushReceived(push.Object);
-        AddData(push, transaction);
-        if (push.CloneInfo is { } clone)
-        {
-            CompleteClone(push, clone, transaction);
-        }
-
-        if (push.Next is { } next)
-        {
-            _partial[push.Object] = (push.Version, next);
-        }
-        else
-        {
-            _partial.Remove(push.Object);
-            transaction.Add(new SetVersion(push.Object, push.Version, push.ModifiedUnixMs));
-            bool isMissing = pg.Missing.TryGet(push.Object, out MissingItem item);
-            if (isMissing && item.Need == push.Version)
-            {
-                pg.Missing.Remove(push.Object);
-                PgStorage.AddMissingUpdate(transaction, pg.Missing, push.Object);
-            }
-            else if (push.Newest != Eversion.Zero)
-            {
-                MarkMissing(push, push.Version, transaction); // Only a small delta remains to be recovered.
-            }
-            else if (isMissing && push.Version < item.Need)
-            {
-                // The copy is complete but old. It was pulled for a revert, or its push was delayed.
-                MarkMissing(push, push.Version, transaction);
-            }
-        }
-
-        pg.Durability.Persist(transaction, onDurable);
-        return true;
+        // Beyond last_backfill, the log has no information about objects.
+        return !pg.LastBackfill.Covers(push.Object);
     }
 
-    private static void AddData(Push push, StoreTransaction transaction)
+    /// <summary>Whether this is the chunk of the object that was applied last.</summary>
+    private bool IsApplied(Push push)
     {
-        // The push overwrites an older version.
-        bool isOverwrite = push.Since != Eversion.Zero || push.CloneInfo is not null;
-        if (isOverwrite && push.Xattrs is not null)
+        if (push.Next is not null)
         {
-            transaction.Add(new ClearXattrs(push.Object));
+            return IsExpectedNext(push.Object, new ChunkId(push.Version, push.Next));
         }
 
-        if (isOverwrite && push is { Omap: not null, RemovedOmapKeys: null } && push.From.OmapAfter is null)
+        // After a push of only its clones, an object is still missing, unless it is beyond last_backfill.
+        bool shouldBeMissing = push.Newest != Eversion.Zero && pg.LastBackfill.Covers(push.Object);
+        if (pg.Missing.Contains(push.Object) != shouldBeMissing)
         {
-            transaction.Add(new ClearOmap(push.Object));
+            return false;
+        }
+
+        return pg.Catalog.TryStat(pg.Id, push.Object, out ObjectStat stat) && stat.Version == push.Version;
+    }
+
+    /// <summary>Prepares the local copy for the first chunk of a transfer.</summary>
+    private void BeginObject(Push push, StoreTransaction transaction)
+    {
+        if (push.Since == Eversion.Zero)
+        {
+            RecreateObject(push, transaction);
+            return;
+        }
+
+        // A delta of several chunks leaves the copy a mix of two versions until its last chunk arrives.
+        if (push.Next is not null)
+        {
+            InvalidateLocalCopy(push, transaction);
+            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0));
+        }
+    }
+
+    private void RecreateObject(Push push, StoreTransaction transaction)
+    {
+        if (push.Next is not null)
+        {
+            // The local copy may be complete (if the reply to the last chunk was lost) or corrupt.
+            InvalidateLocalCopy(push, transaction);
+        }
+
+        transaction.Add(new RemoveObject(push.Object));
+        transaction.Add(new TouchObject(push.Object));
+        if (push.Size > 0)
+        {
+            transaction.Add(new TruncateData(push.Object, push.Size));
+        }
+    }
+
+    /// <summary>Adds the writes for a chunk's data, xattrs and omap entries.</summary>
+    private static void AddContents(Push push, StoreTransaction transaction)
+    {
+        // A delta overwrites an older version, and a clone or head overwrites the previous clone.
+        bool isOverwrite = push.Since != Eversion.Zero || push.CloneInfo is not null;
+        if (isOverwrite)
+        {
+            ClearReplacedAttributes(push, transaction);
         }
 
         foreach (DataPart part in push.Data)
@@ -127,7 +188,7 @@ internal sealed class PushReceiver(PgContext pg)
 
         if (isOverwrite)
         {
-            // This goes last: some parts may predate a truncation.
+            // The size is set after the data, because some parts may have been read before a truncation.
             transaction.Add(new TruncateData(push.Object, push.Size));
         }
 
@@ -147,86 +208,110 @@ internal sealed class PushReceiver(PgContext pg)
         }
     }
 
+    /// <summary>Clears the older version's xattrs and omap, if this chunk begins to replace them entirely.</summary>
+    private static void ClearReplacedAttributes(Push push, StoreTransaction transaction)
+    {
+        if (push.Xattrs is not null)
+        {
+            transaction.Add(new ClearXattrs(push.Object));
+        }
+
+        bool replacesOmap = push.Omap is not null && push.RemovedOmapKeys is null;
+        bool isFirstBatch = push.From.OmapAfter is null;
+        if (replacesOmap && isFirstBatch)
+        {
+            transaction.Add(new ClearOmap(push.Object));
+        }
+    }
+
     /// <summary>
     /// Completes a clone or the head if this is its last chunk. A clone is created from the data so far, and the next
     /// one builds on it.
     /// </summary>
     private void CompleteClone(Push push, PushedClone clone, StoreTransaction transaction)
     {
-        if (push.Next is { } next && next.Snapshot == clone.Snapshot)
+        bool hasMoreChunks = push.Next is not null && push.Next.Snapshot == clone.Snapshot;
+        if (hasMoreChunks)
         {
             return;
         }
 
         transaction.Add(new SetSnapshotInfo(push.Object, clone.Since, clone.IsWhiteout));
-        if (clone.Snapshot != ObjectId.Head)
+        if (clone.Snapshot == ObjectId.Head)
         {
-            transaction.Add(new SetVersion(push.Object, clone.Version, push.ModifiedUnixMs));
-            transaction.Add(new CloneObject(push.Object, push.Object.AtSnapshot(clone.Snapshot)));
-
-            // The head has no version until the last chunk arrives.
-            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0));
+            RemoveTrimmedClones(push.Object, clone, transaction);
             return;
         }
 
-        foreach ((ObjectId existing, _) in ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, push.Object).Skip(1))
+        transaction.Add(new SetVersion(push.Object, clone.Version, push.ModifiedUnixMs));
+        transaction.Add(new CloneObject(push.Object, push.Object.AtSnapshot(clone.Snapshot)));
+
+        // The head has no version until the last chunk arrives.
+        transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0));
+    }
+
+    /// <summary>Removes the local clones that the sender does not have.</summary>
+    private void RemoveTrimmedClones(ObjectId id, PushedClone head, StoreTransaction transaction)
+    {
+        var localClones = ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Skip(1);
+        foreach ((ObjectId clone, _) in localClones)
         {
-            if (!clone.Clones.Contains(existing.Snapshot))
+            if (!head.Clones.Contains(clone.Snapshot))
             {
-                transaction.Add(new RemoveObject(existing));
+                transaction.Add(new RemoveObject(clone));
             }
         }
     }
 
-    private bool IsApplied(Push push) =>
-        push.Next is { } next
-            ? _partial.TryGetValue(push.Object, out var expected) && expected == (push.Version, next)
-            : pg.Missing.Contains(push.Object) == (push.Newest != Eversion.Zero && pg.LastBackfill.Covers(push.Object))
-                && pg.Catalog.TryStat(pg.Id, push.Object, out ObjectStat stat)
-                && stat.Version == push.Version;
-
-    private void RecreateObject(Push push, StoreTransaction transaction)
+    /// <summary>Gives the object its version after the last chunk, and updates the missing set.</summary>
+    private void CompleteObject(Push push, StoreTransaction transaction)
     {
-        if (push.Next is not null)
-        {
-            // The local copy may be complete (if the reply to the last chunk was lost) or corrupt.
-            InvalidateLocalCopy(push, transaction);
-        }
+        transaction.Add(new SetVersion(push.Object, push.Version, push.ModifiedUnixMs));
 
-        transaction.Add(new RemoveObject(push.Object)).Add(new TouchObject(push.Object));
-        if (push.Size > 0)
+        bool isMissing = pg.Missing.TryGet(push.Object, out MissingItem item);
+        if (isMissing && item.Need == push.Version)
         {
-            transaction.Add(new TruncateData(push.Object, push.Size));
+            pg.Missing.Remove(push.Object);
+            PgStorage.AddMissingUpdate(transaction, pg.Missing, push.Object);
+        }
+        else if (push.Newest != Eversion.Zero)
+        {
+            // The clones were pushed ahead of the head, so a small delta remains to be recovered.
+            MarkMissing(push, have: push.Version, transaction);
+        }
+        else if (isMissing && push.Version < item.Need)
+        {
+            // The copy is complete but old. It was pulled for a revert, or its push was delayed.
+            MarkMissing(push, have: push.Version, transaction);
         }
     }
-
-    /// <summary>
-    /// Whether the local copy is at the version that a push builds on, and the push is not newer than the version that
-    /// the log requires. Beyond last_backfill, the log has no information about objects.
-    /// </summary>
-    private bool HasBaseVersion(ObjectId id, Eversion version, Eversion wanted) =>
-        pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
-        && stat.Version == version
-        && (
-            pg.Missing.TryGet(id, out MissingItem item)
-                ? item.Have == version && item.Need >= wanted
-                : !pg.LastBackfill.Covers(id)
-        );
 
     /// <summary>Records that the local version is being overwritten, so that nothing can fall back on it.</summary>
     private void InvalidateLocalCopy(Push push, StoreTransaction transaction) =>
-        MarkMissing(push, Eversion.Zero, transaction);
+        MarkMissing(push, have: Eversion.Zero, transaction);
 
+    /// <summary>Puts the object in the missing set, unless it is beyond last_backfill.</summary>
     private void MarkMissing(Push push, Eversion have, StoreTransaction transaction)
     {
-        if (pg.LastBackfill.Covers(push.Object))
+        if (!pg.LastBackfill.Covers(push.Object))
         {
-            Eversion need =
-                pg.Missing.TryGet(push.Object, out MissingItem item) ? item.Need
-                : push.Newest != Eversion.Zero ? push.Newest
-                : push.Version;
-            pg.Missing.Set(new MissingItem(push.Object, need, have));
-            PgStorage.AddMissingUpdate(transaction, pg.Missing, push.Object);
+            return;
         }
+
+        pg.Missing.Set(new MissingItem(push.Object, GetNeededVersion(push), have));
+        PgStorage.AddMissingUpdate(transaction, pg.Missing, push.Object);
     }
+
+    private Eversion GetNeededVersion(Push push)
+    {
+        if (pg.Missing.TryGet(push.Object, out MissingItem item))
+        {
+            return item.Need;
+        }
+
+        return push.Newest != Eversion.Zero ? push.Newest : push.Version;
+    }
+
+    /// <summary>Identifies a chunk of an object by the version that is transferred and the chunk's position.</summary>
+    private readonly record struct ChunkId(Eversion Version, TransferCursor From);
 }

@@ -12,6 +12,12 @@ namespace Cairn.Pg.Recovery;
 /// Recovers objects chunk by chunk, by pulling them to the primary and pushing them to replicas. Also serves pull
 /// requests.
 /// </summary>
+/// <remarks>
+/// An object has at most one transfer (<see cref="RecoveryOp"/>), and a transfer has one chunk in flight. The primary
+/// drives both directions: it requests or sends the next chunk when the previous one is answered, and repeats a message
+/// that gets no answer. This class keeps no durable state. <see cref="PushReceiver"/> applies the chunks so that an
+/// interrupted transfer can be repeated in the next interval.
+/// </remarks>
 internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushReceiver receiver)
 {
     /// <summary>
@@ -19,6 +25,9 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// large.
     /// </summary>
     private const int MaxResends = 2;
+
+    /// <summary>How long a chunk may stay unanswered, as a multiple of <see cref="PgOptions.ResendMs"/>.</summary>
+    private const int ChunkTimeoutFactor = 3;
 
     private readonly SortedDictionary<ObjectId, RecoveryOp> _active = [];
 
@@ -32,6 +41,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// </summary>
     private readonly HashSet<ObjectId> _unreadable = [];
 
+    /// <summary>The number of running transfers.</summary>
     public int Count => _active.Count;
 
     public long RecoveredObjects { get; private set; }
@@ -48,15 +58,21 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     public bool IsActive(ObjectId id) => _active.ContainsKey(id);
 
     /// <summary>Whether writes to the object must wait until it is recovered.</summary>
-    public bool BlocksWrites(ObjectId id) =>
-        _active.Count > 0
-        && _active.TryGetValue(id, out RecoveryOp? recovery)
-        && (recovery.Source is not null || recovery.IsBlockingWrites);
+    public bool BlocksWrites(ObjectId id)
+    {
+        if (_active.Count == 0 || !_active.TryGetValue(id, out RecoveryOp? recovery))
+        {
+            return false;
+        }
+
+        return recovery.Source is not null || recovery.IsBlockingWrites;
+    }
 
     /// <summary>Whether the object's clones are being pushed. None of them may be trimmed in the meantime.</summary>
     public bool IsPushingClones(ObjectId id) =>
         _active.TryGetValue(id, out RecoveryOp? recovery) && recovery.NewestClone is not null;
 
+    /// <summary>Starts pulling an object that the primary is missing, as a delta if it has an older version.</summary>
     /// <param name="isUrgent">Whether a client is waiting for the object.</param>
     /// <param name="onComplete">
     /// Called with true when the object has been recovered, or with false if the source does not have it.
@@ -64,11 +80,11 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     public void StartPull(MissingItem item, PeerId source, bool isUrgent, Action<bool> onComplete)
     {
         ObjectId id = item.Object;
-        bool hasOlder = pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == item.Have;
+        bool hasOlderVersion = pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == item.Have;
         var pull = new RecoveryOp(id, item.Need)
         {
             Source = source,
-            Since = hasOlder ? item.Have : Eversion.Zero,
+            Since = hasOlderVersion ? item.Have : Eversion.Zero,
             IsUrgent = isUrgent,
             OnComplete = onComplete,
         };
@@ -97,13 +113,15 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// <summary>Raises the priority of a running pull because a client is waiting, and notifies the source.</summary>
     public void Prioritize(ObjectId id)
     {
-        if (_active.TryGetValue(id, out RecoveryOp? pull) && pull.Source is not null)
+        if (!_active.TryGetValue(id, out RecoveryOp? pull) || pull.Source is null)
         {
-            pull.IsUrgent = true;
-            if (pull.SentAtMs != long.MaxValue)
-            {
-                SendPull(pull);
-            }
+            return;
+        }
+
+        pull.IsUrgent = true;
+        if (pull.IsAwaitingReply)
+        {
+            SendPull(pull);
         }
     }
 
@@ -123,12 +141,13 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// <returns>Whether any pulls were canceled.</returns>
     public bool CancelPullsFromDownOsds()
     {
-        RecoveryOp[] gone =
-        [
-            .. _active.Values.Where(r => r.Source is { } osd && r.SentAtMs != long.MaxValue && !pg.Peers.Contains(osd)),
-        ];
-        Array.ForEach(gone, r => _active.Remove(r.Object));
-        return gone.Length > 0;
+        RecoveryOp[] canceled = [.. _active.Values.Where(IsWaitingForDownOsd)];
+        foreach (RecoveryOp pull in canceled)
+        {
+            _active.Remove(pull.Object);
+        }
+
+        return canceled.Length > 0;
     }
 
     /// <summary>
@@ -149,17 +168,11 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             Since = since,
             Targets = targets,
             OnComplete = onComplete,
-            SentAtMs = long.MaxValue,
+            SentAtMs = RecoveryOp.NotSent,
         };
         _active.Add(id, push);
-        void OnRead(ReadAhead? ahead)
-        {
-            // Null if the read failed. It is retried later, when a failure can only mean a corrupt copy.
-            push.ReadAhead = ahead;
-            BlockWritesAndPush(push);
-        }
 
-        if (!pg.Backend.HasWholeCopies || !DeltaPushBuilder.TryReadAhead(pg, id, since, OnRead))
+        if (!TryReadAhead(push))
         {
             BlockWritesAndPush(push);
         }
@@ -179,23 +192,14 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// </returns>
     public bool TryStartClonePush(ObjectId id, Eversion since, SortedSet<PeerId> targets, Action<Eversion> onComplete)
     {
-        if (
-            !pg.Backend.HasWholeCopies
-            || _unreadable.Contains(id)
-            || ClonePushBuilder.FindCloneToPushAhead(pg, id, since) is not { } newest
-        )
+        if (!pg.Backend.HasWholeCopies || _unreadable.Contains(id))
         {
             return false;
         }
 
-        void OnSent(bool done)
+        if (ClonePushBuilder.FindCloneToPushAhead(pg, id, since) is not { } newest)
         {
-            if (!done)
-            {
-                _unreadable.Add(id);
-            }
-
-            onComplete(done ? newest.Stat.Version : Eversion.Zero);
+            return false;
         }
 
         var clonePush = new RecoveryOp(id, newest.Stat.Version)
@@ -203,11 +207,21 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             Since = since,
             Targets = targets,
             NewestClone = newest.Id.Snapshot,
-            OnComplete = OnSent,
+            OnComplete = OnClonesSent,
         };
         _active.Add(id, clonePush);
         SendChunk(clonePush);
         return true;
+
+        void OnClonesSent(bool succeeded)
+        {
+            if (!succeeded)
+            {
+                _unreadable.Add(id);
+            }
+
+            onComplete(succeeded ? newest.Stat.Version : Eversion.Zero);
+        }
     }
 
     /// <summary>Called when all writes to the object are committed.</summary>
@@ -219,34 +233,42 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         }
     }
 
+    /// <summary>Answers the primary's request for a chunk of an object that this OSD has.</summary>
     public void OnPull(PeerId from, Pull pull)
     {
-        if (from != pg.Interval.Primary || pg.State is not Stray || !_pullsInProgress.Add((pull.Object, pull.From)))
+        if (from != pg.Interval.Primary || pg.State is not Stray)
         {
             return;
         }
 
-        pg.Backend.BuildPush(pull.Object, pull.Version, pull.Since, null, pull.From, (push, error) =>
+        if (!_pullsInProgress.Add((pull.Object, pull.From)))
+        {
+            return;
+        }
+
+        pg.Backend.BuildPush(pull.Object, pull.Version, pull.Since, ahead: null, pull.From, (chunk, error) =>
         {
             _pullsInProgress.Remove((pull.Object, pull.From));
-            pg.Send(
-                from,
-                push is not null
-                    ? push
-                    : new PullRefused(pull.Object, pull.Version, error) { Pg = pg.Id, Epoch = pg.Map.Epoch }
-            );
+            if (chunk is null)
+            {
+                pg.Send(from, new PullRefused(pull.Object, pull.Version, error) { Pg = pg.Id, Epoch = pg.Map.Epoch });
+                return;
+            }
+
+            pg.Send(from, chunk);
         });
     }
 
+    /// <summary>Handles a chunk that the primary has requested for a pull or a check.</summary>
     public void OnPush(PeerId from, Push push)
     {
-        if (
-            !_active.TryGetValue(push.Object, out RecoveryOp? pull)
-            || pull.Source != from
-            || pull.Version != push.Version
-            || pull.From != push.From
-            || pull.IsCompleting
-        )
+        if (!_active.TryGetValue(push.Object, out RecoveryOp? pull))
+        {
+            return;
+        }
+
+        bool isRequestedChunk = pull.Source == from && pull.Version == push.Version && pull.From == push.From;
+        if (!isRequestedChunk || pull.IsCompleting)
         {
             return;
         }
@@ -258,116 +280,40 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         }
 
         pull.IsCompleting = true;
-        pg.Backend.CompletePush(push, pg.Whoami, (chunk, error) =>
-        {
-            pull.IsCompleting = false;
-            if (_active.GetValueOrDefault(pull.Object) != pull)
-            {
-                return;
-            }
-
-            if (chunk is not null)
-            {
-                ApplyPulledChunk(pull, chunk);
-                return;
-            }
-
-            pg.LogEvent(PgEventLevel.Warning, $"cannot rebuild {pull.Object}: {error}");
-            _active.Remove(pull.Object);
-            pg.ReevaluateRecovery();
-        });
-    }
-
-    private void RequestChunkForCheck(RecoveryOp check)
-    {
-        if (check.Source is not null)
-        {
-            SendPull(check);
-            return;
-        }
-
-        // Each local chunk gets its own input, because an omap is read without waiting. A local read needs no timeout.
-        check.IsLocalReadDue = true;
-        check.SentAtMs = long.MaxValue;
-        pg.WakeAt(pg.NowMs);
-    }
-
-    private void ReadLocalChunk(RecoveryOp check)
-    {
-        check.IsLocalReadDue = false;
-        pg.Backend.BuildPush(check.Object, check.Version, Eversion.Zero, ahead: null, check.From, (chunk, error) =>
-        {
-            if (_active.GetValueOrDefault(check.Object) != check)
-            {
-                return;
-            }
-
-            if (chunk is null)
-            {
-                FailUnreadable(check, error);
-                return;
-            }
-
-            OnChunkChecked(check, chunk);
-        });
-    }
-
-    private void OnChunkChecked(RecoveryOp check, Push chunk)
-    {
-        if (chunk.Next is { } next)
-        {
-            StartChunk(check, next);
-            RequestChunkForCheck(check);
-            return;
-        }
-
-        _active.Remove(check.Object);
-        check.OnComplete(true);
-    }
-
-    private void ApplyPulledChunk(RecoveryOp pull, Push push)
-    {
-        bool isLast = push.Next is null;
-        pull.Since = push.Since; // Zero if the source cannot determine the changes and sends the entire object.
-        RecoveredBytes += push.DataBytes;
-        if (!receiver.TryApply(push, () => OnPullChunkDurable(pull, isLast)))
-        {
-            return;
-        }
-
-        if (push.Next is { } next)
-        {
-            StartChunk(pull, next);
-            SendPull(pull);
-        }
-        else
-        {
-            pull.SentAtMs = long.MaxValue; // All chunks have arrived, and only the disk write remains.
-        }
+        pg.Backend.CompletePush(push, pg.Whoami, (chunk, error) => OnPulledChunkCompleted(pull, chunk, error));
     }
 
     public void OnPullRefused(PeerId from, PullRefused message)
     {
-        if (
-            _active.TryGetValue(message.Object, out RecoveryOp? pull)
-            && pull.Source == from
-            && pull.Version == message.Version
-        )
+        if (!_active.TryGetValue(message.Object, out RecoveryOp? pull))
         {
-            pg.LogEvent(PgEventLevel.Warning, $"cannot pull {message.Object} from {from}: {message.Reason}");
-            _active.Remove(message.Object);
-            pull.OnComplete(false);
+            return;
         }
+
+        if (pull.Source != from || pull.Version != message.Version)
+        {
+            return;
+        }
+
+        pg.LogEvent(PgEventLevel.Warning, $"cannot pull {message.Object} from {from}: {message.Reason}");
+        _active.Remove(message.Object);
+        pull.OnComplete(false);
     }
 
+    /// <summary>Records a target's acknowledgment, and continues the push once all targets have the chunk.</summary>
     public void OnPushReply(PeerId from, PushReply message)
     {
-        if (
-            !_active.TryGetValue(message.Object, out RecoveryOp? push)
-            || push.Version != message.Version
-            || push.From != message.From
-            || !push.AwaitingAck.Remove(from)
-        )
+        if (!_active.TryGetValue(message.Object, out RecoveryOp? push))
+        {
+            return;
+        }
+
+        if (push.Version != message.Version || push.From != message.From)
+        {
+            return;
+        }
+
+        if (!push.AwaitingAck.Remove(from))
         {
             return;
         }
@@ -377,21 +323,9 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             push.Finished.Add(from);
         }
 
-        if (push.AwaitingAck.Count > 0)
+        if (push.AwaitingAck.Count == 0)
         {
-            return;
-        }
-
-        if (push.Next is { } next)
-        {
-            StartChunk(push, next);
-            SendChunk(push);
-        }
-        else
-        {
-            RecoveredObjects += push.NewestClone is null ? 1 : 0;
-            _active.Remove(push.Object);
-            push.OnComplete(true);
+            OnChunkAcknowledged(push);
         }
     }
 
@@ -409,55 +343,37 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
                 ReadLocalChunk(recovery);
             }
 
-            if (
-                recovery.SentAtMs == long.MaxValue
-                || recovery.IsCompleting
-                || pg.NowMs - recovery.SentAtMs < 3 * pg.Options.ResendMs
-            )
+            if (!HasTimedOut(recovery))
             {
                 continue;
             }
 
-            // A message was lost, or is late.
             if (recovery.Source is not null)
             {
-                recovery.Since = ++recovery.Resends > MaxResends ? Eversion.Zero : recovery.Since;
-                SendPull(recovery);
+                ResendPull(recovery);
             }
             else
             {
-                if (++recovery.Resends > MaxResends)
-                {
-                    // The targets may have discarded the earlier chunks, or may not have the older version.
-                    StartChunk(recovery, TransferCursor.Start);
-                    recovery.Since = Eversion.Zero;
-                    recovery.ReadAhead = null;
-                }
-
-                SendChunk(recovery);
+                ResendChunk(recovery);
             }
         }
     }
 
-    /// <summary>Blocks new writes to the object, and sends it once all earlier writes are committed.</summary>
-    private void BlockWritesAndPush(RecoveryOp push)
+    /// <summary>Whether the transfer has not ended or been canceled, which may happen during a read.</summary>
+    private bool IsRunning(RecoveryOp recovery) => _active.GetValueOrDefault(recovery.Object) == recovery;
+
+    private bool IsWaitingForDownOsd(RecoveryOp recovery) =>
+        recovery.Source is PeerId source && recovery.IsAwaitingReply && !pg.Peers.Contains(source);
+
+    /// <summary>Whether the message for the current chunk, or the reply to it, was lost or is late.</summary>
+    private bool HasTimedOut(RecoveryOp recovery)
     {
-        push.IsBlockingWrites = true;
-        if (!locks.IsQuiesced(push.Object))
+        if (!recovery.IsAwaitingReply || recovery.IsCompleting)
         {
-            return;
+            return false;
         }
 
-        if (pg.Catalog.TryStat(pg.Id, push.Object, out ObjectStat stat))
-        {
-            push.Version = stat.Version;
-            SendChunk(push);
-        }
-        else
-        {
-            _active.Remove(push.Object); // The object was removed in the meantime, on the targets too.
-            push.OnComplete(true);
-        }
+        return pg.NowMs - recovery.SentAtMs >= ChunkTimeoutFactor * pg.Options.ResendMs;
     }
 
     private void FailUnreadable(RecoveryOp recovery, string error)
@@ -470,71 +386,70 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     private void SendPull(RecoveryOp pull)
     {
         pull.SentAtMs = pg.NowMs;
-        pg.Send(
-            pull.Source!.Value,
-            new Pull(pull.Object, pull.Version, pull.From, pull.IsUrgent)
-            {
-                Pg = pg.Id,
-                Epoch = pg.Map.Epoch,
-                Since = pull.Since,
-            }
-        );
+        var request = new Pull(pull.Object, pull.Version, pull.From, pull.IsUrgent)
+        {
+            Pg = pg.Id,
+            Epoch = pg.Map.Epoch,
+            Since = pull.Since,
+        };
+        pg.Send(pull.Source!.Value, request);
     }
 
-    private static void StartChunk(RecoveryOp recovery, TransferCursor from)
+    /// <summary>Requests the current chunk again. After too many attempts, it no longer asks for a delta.</summary>
+    private void ResendPull(RecoveryOp pull)
     {
-        recovery.From = from;
-        recovery.Resends = 0;
+        pull.Resends++;
+        if (pull.Resends > MaxResends)
+        {
+            pull.Since = Eversion.Zero;
+        }
+
+        SendPull(pull);
     }
 
-    private void SendChunk(RecoveryOp push)
+    /// <summary>
+    /// Called when the backend has turned the source's chunk into one for this OSD, or has failed to.
+    /// </summary>
+    private void OnPulledChunkCompleted(RecoveryOp pull, Push? chunk, string error)
     {
-        // Do not time out while waiting for the disk: a second read would only slow it down further.
-        push.SentAtMs = long.MaxValue;
-        TransferCursor from = push.From;
-        if (push.NewestClone is { } newest)
+        pull.IsCompleting = false;
+        if (!IsRunning(pull))
         {
-            ClonePushBuilder.Build(pg, push.Object, push.Since, from, OnBuilt, newest);
-        }
-        else
-        {
-            pg.Backend.BuildPush(push.Object, push.Version, push.Since, push.ReadAhead, from, OnOutlined);
+            return;
         }
 
-        void OnOutlined(Push? chunk, string error)
+        if (chunk is null)
         {
-            if (chunk is null)
-            {
-                OnBuilt(null, error);
-                return;
-            }
-
-            pg.Backend.CompletePush(chunk, push.Targets.Min, OnBuilt);
+            pg.LogEvent(PgEventLevel.Warning, $"cannot rebuild {pull.Object}: {error}");
+            _active.Remove(pull.Object);
+            pg.ReevaluateRecovery();
+            return;
         }
 
-        void OnBuilt(Push? chunk, string error)
+        ApplyPulledChunk(pull, chunk);
+    }
+
+    private void ApplyPulledChunk(RecoveryOp pull, Push chunk)
+    {
+        // A source that cannot determine the changes sends the entire object, and the chunk's base version is zero.
+        pull.Since = chunk.Since;
+        RecoveredBytes += chunk.DataBytes;
+
+        bool isLast = chunk.Next is null;
+        if (!receiver.TryApply(chunk, () => OnPullChunkDurable(pull, isLast)))
         {
-            if (!_active.TryGetValue(push.Object, out RecoveryOp? active) || active != push || push.From != from)
-            {
-                return;
-            }
-
-            if (chunk is null)
-            {
-                FailUnreadable(push, error);
-                return;
-            }
-
-            push.SentAtMs = pg.NowMs;
-            push.Since = chunk.Since; // Zero if the changes are unknown, and everything is sent.
-            push.Next = chunk.Next;
-            RecoveredBytes += chunk.DataBytes;
-            foreach (PeerId osd in push.Targets.Where(o => !push.Finished.Contains(o)))
-            {
-                push.AwaitingAck.Add(osd);
-                pg.Send(osd, chunk);
-            }
+            return;
         }
+
+        if (chunk.Next is not null)
+        {
+            pull.StartChunk(chunk.Next);
+            SendPull(pull);
+            return;
+        }
+
+        // All chunks have arrived, and only the disk write remains.
+        pull.SentAtMs = RecoveryOp.NotSent;
     }
 
     private void OnPullChunkDurable(RecoveryOp pull, bool isLast)
@@ -545,5 +460,187 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             _active.Remove(pull.Object);
             pull.OnComplete(true);
         }
+    }
+
+    private void RequestChunkForCheck(RecoveryOp check)
+    {
+        if (check.Source is not null)
+        {
+            SendPull(check);
+            return;
+        }
+
+        // Each local chunk gets its own input, because an omap is read without waiting. A local read needs no timeout.
+        check.IsLocalReadDue = true;
+        check.SentAtMs = RecoveryOp.NotSent;
+        pg.WakeAt(pg.NowMs);
+    }
+
+    private void ReadLocalChunk(RecoveryOp check)
+    {
+        check.IsLocalReadDue = false;
+        pg.Backend.BuildPush(check.Object, check.Version, Eversion.Zero, ahead: null, check.From, (chunk, error) =>
+            OnLocalChunkRead(check, chunk, error)
+        );
+    }
+
+    private void OnLocalChunkRead(RecoveryOp check, Push? chunk, string error)
+    {
+        if (!IsRunning(check))
+        {
+            return;
+        }
+
+        if (chunk is null)
+        {
+            FailUnreadable(check, error);
+            return;
+        }
+
+        OnChunkChecked(check, chunk);
+    }
+
+    private void OnChunkChecked(RecoveryOp check, Push chunk)
+    {
+        if (chunk.Next is not null)
+        {
+            check.StartChunk(chunk.Next);
+            RequestChunkForCheck(check);
+            return;
+        }
+
+        _active.Remove(check.Object);
+        check.OnComplete(true);
+    }
+
+    /// <summary>Reads the changes for a push while writes continue, and then continues the push.</summary>
+    /// <returns>False if the changes cannot be read ahead, in which case nothing was started.</returns>
+    private bool TryReadAhead(RecoveryOp push)
+    {
+        if (!pg.Backend.HasWholeCopies)
+        {
+            return false;
+        }
+
+        return DeltaPushBuilder.TryReadAhead(pg, push.Object, push.Since, ahead =>
+        {
+            // A failed read yields null. The data is then read again later, when a failure can only mean that the copy
+            // is corrupt.
+            push.ReadAhead = ahead;
+            BlockWritesAndPush(push);
+        });
+    }
+
+    /// <summary>Blocks new writes to the object, and sends it once all earlier writes are committed.</summary>
+    private void BlockWritesAndPush(RecoveryOp push)
+    {
+        push.IsBlockingWrites = true;
+        if (!locks.IsQuiesced(push.Object))
+        {
+            return;
+        }
+
+        if (!pg.Catalog.TryStat(pg.Id, push.Object, out ObjectStat stat))
+        {
+            // The object was removed in the meantime, on the targets too.
+            _active.Remove(push.Object);
+            push.OnComplete(true);
+            return;
+        }
+
+        push.Version = stat.Version;
+        SendChunk(push);
+    }
+
+    /// <summary>Reads the current chunk of a push, and then sends it to the targets.</summary>
+    private void SendChunk(RecoveryOp push)
+    {
+        // The push must not time out while it waits for the disk, because a second read would only slow it down
+        // further.
+        push.SentAtMs = RecoveryOp.NotSent;
+
+        TransferCursor from = push.From;
+        Action<Push?, string> onBuilt = (chunk, error) => OnChunkBuilt(push, from, chunk, error);
+        if (push.NewestClone is ulong newestClone)
+        {
+            ClonePushBuilder.Build(pg, push.Object, push.Since, from, onBuilt, newestClone);
+            return;
+        }
+
+        pg.Backend.BuildPush(push.Object, push.Version, push.Since, push.ReadAhead, from, (localChunk, error) =>
+        {
+            if (localChunk is null)
+            {
+                onBuilt(null, error);
+                return;
+            }
+
+            pg.Backend.CompletePush(localChunk, push.Targets.Min, onBuilt);
+        });
+    }
+
+    /// <summary>Sends a chunk, unless the push has ended or moved to another chunk while it was being read.</summary>
+    private void OnChunkBuilt(RecoveryOp push, TransferCursor from, Push? chunk, string error)
+    {
+        if (!IsRunning(push) || push.From != from)
+        {
+            return;
+        }
+
+        if (chunk is null)
+        {
+            FailUnreadable(push, error);
+            return;
+        }
+
+        // If the changes are unknown, the entire object is sent, and the chunk's base version is zero.
+        push.Since = chunk.Since;
+        push.Next = chunk.Next;
+        push.SentAtMs = pg.NowMs;
+        RecoveredBytes += chunk.DataBytes;
+
+        foreach (PeerId osd in push.Targets)
+        {
+            if (!push.Finished.Contains(osd))
+            {
+                push.AwaitingAck.Add(osd);
+                pg.Send(osd, chunk);
+            }
+        }
+    }
+
+    /// <summary>Sends the current chunk again. After too many attempts, it restarts with the entire object.</summary>
+    private void ResendChunk(RecoveryOp push)
+    {
+        push.Resends++;
+        if (push.Resends > MaxResends)
+        {
+            // The targets may have discarded the earlier chunks, or may not have the older version.
+            push.StartChunk(TransferCursor.Start);
+            push.Since = Eversion.Zero;
+            push.ReadAhead = null;
+        }
+
+        SendChunk(push);
+    }
+
+    /// <summary>Called when all targets have the current chunk. Sends the next one, or ends the push.</summary>
+    private void OnChunkAcknowledged(RecoveryOp push)
+    {
+        if (push.Next is not null)
+        {
+            push.StartChunk(push.Next);
+            SendChunk(push);
+            return;
+        }
+
+        // An object whose clones were pushed ahead counts as recovered only once its head has followed.
+        if (push.NewestClone is null)
+        {
+            RecoveredObjects++;
+        }
+
+        _active.Remove(push.Object);
+        push.OnComplete(true);
     }
 }

@@ -10,6 +10,9 @@ namespace Cairn.Pg.Recovery;
 /// </summary>
 internal sealed class RecoveryOp(ObjectId id, Eversion version)
 {
+    /// <summary>The value of <see cref="SentAtMs"/> while no reply is expected, so that nothing times out.</summary>
+    public const long NotSent = long.MaxValue;
+
     public ObjectId Object { get; } = id;
 
     /// <summary>The version that is being transferred. The contents of a push are determined when it is sent.</summary>
@@ -28,6 +31,9 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// </summary>
     public bool IsBlockingWrites { get; set; }
 
+    /// <summary>
+    /// Whether a push is waiting for the object's earlier writes to commit. Its version is set only after that.
+    /// </summary>
     public bool IsWaitingForQuiesce => IsBlockingWrites && Version == Eversion.Zero;
 
     /// <summary>The data that was read before writes were blocked, with the object's version at that time.</summary>
@@ -42,6 +48,7 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// <summary>Whether a check of the local copy reads its next chunk at the next tick.</summary>
     public bool IsLocalReadDue { get; set; }
 
+    /// <summary>The OSDs that the object is pushed to; empty for a pull or a check.</summary>
     public SortedSet<PeerId> Targets { get; init; } = [];
 
     /// <summary>
@@ -58,7 +65,10 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// <summary>Where the next chunk starts, or null if the current one is the last.</summary>
     public TransferCursor? Next { get; set; }
 
+    /// <summary>When the current chunk was last sent or requested, or <see cref="NotSent"/>.</summary>
     public long SentAtMs { get; set; }
+
+    public bool IsAwaitingReply => SentAtMs != NotSent;
 
     /// <summary>Whether the backend is completing a pulled chunk.</summary>
     public bool IsCompleting { get; set; }
@@ -74,8 +84,17 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// unreadable.
     /// </summary>
     public required Action<bool> OnComplete { get; init; }
+
+    /// <summary>Makes the chunk at this position the current one.</summary>
+    public void StartChunk(TransferCursor from)
+    {
+        From = from;
+        Resends = 0;
+    }
 }
 
+/// <summary>The changed data of an object, which was read for a push while writes to the object continued.</summary>
 /// <param name="Version">The object's version when reading began. The data may or may not include later writes.</param>
 /// <param name="Size">The object's size at that time.</param>
+/// <param name="Data">The parts that changed since the version that the targets have.</param>
 internal sealed record ReadAhead(Eversion Version, ulong Size, Owned<IReadOnlyList<DataPart>> Data);

@@ -23,8 +23,10 @@ internal sealed class RecoveryScheduler(
     RecoveryManager recoveryManager
 )
 {
+    /// <summary>The objects that are recovered ahead of all others.</summary>
     private readonly SortedSet<ObjectId> _urgent = [];
 
+    /// <summary>Whether any object's recovery could be started now.</summary>
     public bool HasCandidates => GetCandidates().Any();
 
     public void EndInterval() => _urgent.Clear();
@@ -60,7 +62,8 @@ internal sealed class RecoveryScheduler(
         {
             missingLocator.DiscoverUnfound();
 
-            // Then the operation waits for a stray. Otherwise all shards have been tried.
+            // If too few known shards have the object, the operation waits for a stray that has another one. Otherwise
+            // all shards have already been tried.
             return !pg.Backend.IsReadable(id);
         }
 
@@ -79,12 +82,8 @@ internal sealed class RecoveryScheduler(
     /// </summary>
     public void MarkLocalCopyMissing(ObjectId id)
     {
-        if (
-            pg.Backend.HasWholeCopies
-            && locks.IsQuiesced(id)
-            && !pg.Missing.Contains(id)
-            && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
-        )
+        bool canMark = pg.Backend.HasWholeCopies && locks.IsQuiesced(id) && !pg.Missing.Contains(id);
+        if (canMark && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
         {
             missingLocator.MarkMissing(id, stat.Version);
             pg.IsClean = false;
@@ -107,7 +106,8 @@ internal sealed class RecoveryScheduler(
     /// <summary>Starts as many recoveries as may run concurrently.</summary>
     public void StartRecoveryOps()
     {
-        foreach (ObjectId id in GetCandidates().Take(2 * pg.Options.RecoveryMaxActive).ToArray())
+        ObjectId[] candidates = GetCandidates().Take(2 * pg.Options.RecoveryMaxActive).ToArray();
+        foreach (ObjectId id in candidates)
         {
             if (recoveryManager.Count >= pg.Options.RecoveryMaxActive)
             {
@@ -121,30 +121,38 @@ internal sealed class RecoveryScheduler(
     /// <summary>Returns the objects that can be recovered now, to OSDs that are not full.</summary>
     private IEnumerable<ObjectId> GetCandidates()
     {
-        foreach (ObjectId id in pg.Fullness == StoreFullness.Full ? [] : pg.Missing.InLogOrder)
+        if (pg.Fullness != StoreFullness.Full)
         {
-            if (
-                pg.Missing.TryGet(id, out MissingItem item)
-                && !recoveryManager.IsActive(id)
-                && missingLocator.FindSource(id, item.Need) is not null
-            )
+            foreach (ObjectId id in pg.Missing.InLogOrder.Where(CanPull))
             {
                 yield return id;
             }
         }
 
-        foreach (PeerId osd in pg.Replicas.Where(o => !writeReplicator.IsFull(o)))
+        foreach (PeerId osd in pg.Replicas)
         {
-            foreach (ObjectId id in pg.Peers[osd].Missing?.InLogOrder ?? [])
+            if (writeReplicator.IsFull(osd))
             {
-                if (!pg.Missing.Contains(id) && !recoveryManager.IsActive(id) && pg.Backend.IsRecoverable(id))
-                {
-                    yield return id;
-                }
+                continue;
+            }
+
+            IEnumerable<ObjectId> missingOnPeer = pg.Peers[osd].Missing?.InLogOrder ?? [];
+            foreach (ObjectId id in missingOnPeer.Where(CanPush))
+            {
+                yield return id;
             }
         }
     }
 
+    private bool CanPull(ObjectId id) =>
+        pg.Missing.TryGet(id, out MissingItem item)
+        && !recoveryManager.IsActive(id)
+        && missingLocator.FindSource(id, item.Need) is not null;
+
+    private bool CanPush(ObjectId id) =>
+        !pg.Missing.Contains(id) && !recoveryManager.IsActive(id) && pg.Backend.IsRecoverable(id);
+
+    /// <summary>Pulls the object if the primary is missing it, and otherwise pushes it to replicas that are.</summary>
     /// <returns>Whether the object is now being recovered.</returns>
     private bool TryRecover(ObjectId id)
     {
@@ -155,23 +163,35 @@ internal sealed class RecoveryScheduler(
 
         if (pg.Missing.TryGet(id, out MissingItem item))
         {
-            if (missingLocator.FindSource(id, item.Need) is not { } source)
-            {
-                return false;
-            }
-
-            recoveryManager.StartPull(item, source, _urgent.Contains(id), done => OnPulled(item, source, done));
-            return true;
+            return TryStartPull(item);
         }
 
-        // Urgent objects are also pushed to full OSDs, because a client may need the object to be recovered in order to
-        // remove it.
-        var targets = new SortedSet<PeerId>(
-            pg.Replicas.Where(o =>
-                pg.Peers[o].Missing!.Contains(id) && (_urgent.Contains(id) || !writeReplicator.IsFull(o))
-            )
-        );
-        if (targets.Count == 0 || !pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || !pg.Backend.IsRecoverable(id))
+        return TryStartPush(id);
+    }
+
+    /// <returns>False if the object is unfound.</returns>
+    private bool TryStartPull(MissingItem item)
+    {
+        if (missingLocator.FindSource(item.Object, item.Need) is not PeerId source)
+        {
+            return false;
+        }
+
+        bool isUrgent = _urgent.Contains(item.Object);
+        recoveryManager.StartPull(item, source, isUrgent, succeeded => OnPulled(item, source, succeeded));
+        return true;
+    }
+
+    /// <returns>False if no replica is to receive the object, or if it cannot be sent.</returns>
+    private bool TryStartPush(ObjectId id)
+    {
+        var targets = new SortedSet<PeerId>(pg.Replicas.Where(osd => NeedsPush(osd, id)));
+        if (targets.Count == 0)
+        {
+            return false;
+        }
+
+        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || !pg.Backend.IsRecoverable(id))
         {
             return false;
         }
@@ -187,21 +207,34 @@ internal sealed class RecoveryScheduler(
 
         // A delta only serves the targets that have its base version. Targets with another version are served
         // afterwards.
-        Eversion since = GetPeerObjectVersion(targets.Min, id);
-        ShardId shard = targets.Min.Shard;
-        targets.RemoveWhere(o => GetPeerObjectVersion(o, id) != since || o.Shard != shard);
-        if (recoveryManager.TryStartClonePush(id, since, targets, has => OnClonesPushed(id, targets, has)))
+        PeerId firstTarget = targets.Min;
+        Eversion since = GetPeerObjectVersion(firstTarget, id);
+        targets.RemoveWhere(osd => GetPeerObjectVersion(osd, id) != since || osd.Shard != firstTarget.Shard);
+
+        if (recoveryManager.TryStartClonePush(id, since, targets, version => OnClonesPushed(id, targets, version)))
         {
-            ReviseHave(id, targets, Eversion.Zero); // They have no usable version until the transfer ends.
-        }
-        else
-        {
-            recoveryManager.StartPush(id, since, targets, done => OnPushed(id, targets, done));
+            // The targets have no usable version until the transfer ends.
+            ReviseHave(id, targets, Eversion.Zero);
+            return true;
         }
 
+        recoveryManager.StartPush(id, since, targets, succeeded => OnPushed(id, targets, succeeded));
         return true;
     }
 
+    private bool NeedsPush(PeerId osd, ObjectId id)
+    {
+        if (!pg.Peers[osd].Missing!.Contains(id))
+        {
+            return false;
+        }
+
+        // Urgent objects are also pushed to full OSDs, because a client may need the object to be recovered in order to
+        // remove it.
+        return _urgent.Contains(id) || !writeReplicator.IsFull(osd);
+    }
+
+    /// <summary>Whether no peer is known to have this version of the object.</summary>
     private bool IsOnlyCopy(ObjectId id, Eversion version) =>
         pg.Backend.HasWholeCopies && pg.Backend.FindSource(id, version, mayGuess: false) is null;
 
@@ -214,30 +247,31 @@ internal sealed class RecoveryScheduler(
         return peer.Missing!.TryGet(id, out MissingItem item) ? item.Have : Eversion.Zero;
     }
 
-    private void OnPulled(MissingItem item, PeerId source, bool done)
+    private void OnPulled(MissingItem item, PeerId source, bool succeeded)
     {
         ObjectId id = item.Object;
-        if (!done)
-        {
-            missingLocator.RecordMissingOnPeer(source, id, item.Need);
-            PrioritizeObject(id);
-        }
-        else
+        if (succeeded)
         {
             locks.RetryWaiting(id);
-            if (_urgent.Contains(id) && !TryRecover(id))
+            if (!TryContinueUrgent(id))
             {
                 _urgent.Remove(id);
             }
+        }
+        else
+        {
+            missingLocator.RecordMissingOnPeer(source, id, item.Need);
+            PrioritizeObject(id);
         }
 
         pg.ReevaluateRecovery();
     }
 
     /// <summary>Called when the targets have received the clones and still need the head.</summary>
-    private void OnClonesPushed(ObjectId id, SortedSet<PeerId> targets, Eversion has)
+    /// <param name="pushedVersion">The version that the targets have now, or zero if they have no usable one.</param>
+    private void OnClonesPushed(ObjectId id, SortedSet<PeerId> targets, Eversion pushedVersion)
     {
-        ReviseHave(id, targets, has);
+        ReviseHave(id, targets, pushedVersion);
         if (!TryRecover(id))
         {
             _urgent.Remove(id);
@@ -247,17 +281,9 @@ internal sealed class RecoveryScheduler(
         pg.ReevaluateRecovery();
     }
 
-    private void ReviseHave(ObjectId id, SortedSet<PeerId> targets, Eversion has)
+    private void OnPushed(ObjectId id, SortedSet<PeerId> targets, bool succeeded)
     {
-        foreach (PeerId osd in targets)
-        {
-            pg.Peers[osd].Missing!.ReviseHave(id, has);
-        }
-    }
-
-    private void OnPushed(ObjectId id, SortedSet<PeerId> targets, bool done)
-    {
-        if (!done)
+        if (!succeeded)
         {
             MarkLocalCopyMissing(id);
             return;
@@ -268,12 +294,32 @@ internal sealed class RecoveryScheduler(
             pg.Peers[osd].Missing!.Remove(id);
         }
 
-        if (!_urgent.Contains(id) || !TryRecover(id))
+        if (!TryContinueUrgent(id))
         {
             _urgent.Remove(id);
             locks.RetryWaiting(id);
         }
 
         pg.ReevaluateRecovery();
+    }
+
+    /// <summary>Starts the next transfer of an urgent object as soon as the previous one has ended.</summary>
+    /// <returns>False if the object is not urgent, or if no further transfer can be started.</returns>
+    private bool TryContinueUrgent(ObjectId id)
+    {
+        if (!_urgent.Contains(id))
+        {
+            return false;
+        }
+
+        return TryRecover(id);
+    }
+
+    private void ReviseHave(ObjectId id, SortedSet<PeerId> targets, Eversion have)
+    {
+        foreach (PeerId osd in targets)
+        {
+            pg.Peers[osd].Missing!.ReviseHave(id, have);
+        }
     }
 }

@@ -37,32 +37,14 @@ internal sealed class CleanStateTracker(
             return false;
         }
 
-        if (pg.History.MustRecount && pg.Recount is not { IsDone: true })
+        bool isRecounted = pg.Recount is { IsDone: true };
+        if (pg.History.MustRecount && !isRecounted)
         {
             ContinueRecount();
             return false;
         }
 
-        pg.Recount = null;
-        pg.IsClean = true;
-        pg.History = pg.History with { LastEpochClean = pg.Map.Epoch, LastIntervalClean = pg.Interval.Since };
-        pg.PastIntervals = PastIntervals.None;
-        scrub.OnClean();
-        pg.ShareHistory();
-        if (
-            pg.Map.PgTemp.ContainsKey(pg.Id.WithoutShard)
-            && pg.Interval.Acting.Order().SequenceEqual(pg.Interval.Up.Order())
-        )
-        {
-            pg.RequestPgTemp([]);
-        }
-
-        foreach (Peer peer in pg.Peers.All.ToArray())
-        {
-            RemoveStray(peer.Id);
-        }
-
-        pg.MarkStatsDirty();
+        MarkClean();
         return true;
     }
 
@@ -76,22 +58,66 @@ internal sealed class CleanStateTracker(
         }
     }
 
+    private void MarkClean()
+    {
+        pg.Recount = null;
+        pg.IsClean = true;
+        pg.History = pg.History with { LastEpochClean = pg.Map.Epoch, LastIntervalClean = pg.Interval.Since };
+        pg.PastIntervals = PastIntervals.None;
+        scrub.OnClean();
+        pg.ShareHistory();
+
+        if (HasRedundantPgTemp())
+        {
+            pg.RequestPgTemp([]);
+        }
+
+        foreach (Peer peer in pg.Peers.All.ToArray())
+        {
+            RemoveStray(peer.Id);
+        }
+
+        pg.MarkStatsDirty();
+    }
+
+    /// <summary>
+    /// Whether the PG has a <c>pg_temp</c> although its acting set has the same members as its up set.
+    /// </summary>
+    private bool HasRedundantPgTemp()
+    {
+        if (!pg.Map.PgTemp.ContainsKey(pg.Id.WithoutShard))
+        {
+            return false;
+        }
+
+        return pg.Interval.Acting.Order().SequenceEqual(pg.Interval.Up.Order());
+    }
+
+    /// <summary>
+    /// Counts the next batch of objects. After the last one, it sends the new counts to the replicas.
+    /// </summary>
     private void ContinueRecount()
     {
         // A write of this input is not visible in the catalog yet.
-        if (
-            writeReplicator.LastWriteInput == pg.InputSerial
-            || !(pg.Recount ??= new StatsRecount(pg)).Step(writeReplicator.Unapplied)
-        )
+        if (writeReplicator.LastWriteInput == pg.InputSerial)
         {
             pg.WakeAt(pg.NowMs);
             return;
         }
 
-        // Every write carries the counts to the replicas.
-        LogEntry entry = new(
+        pg.Recount ??= new StatsRecount(pg);
+        bool isDone = pg.Recount.Step(writeReplicator.Unapplied);
+        if (!isDone)
+        {
+            pg.WakeAt(pg.NowMs);
+            return;
+        }
+
+        // Every write carries the counts to the replicas, so one that changes nothing is enough.
+        var placeholder = new ObjectId(pg.Id.Pool, "", "recount");
+        var entry = new LogEntry(
             LogEntryKind.Noop,
-            new ObjectId(pg.Id.Pool, "", "recount"),
+            placeholder,
             writeReplicator.NextVersion,
             default,
             default,
@@ -101,10 +127,15 @@ internal sealed class CleanStateTracker(
         writeReplicator.SubmitInternal(entry, new StoreTransaction(), objectDelta: 0, byteDelta: 0);
     }
 
-    private bool IsFullyReplicated() =>
-        writeReplicator.IsAwaitedVersionCommitted
-        && pg.Missing.IsEmpty
-        && !backfills.IsNeeded
-        && pg.Replicas.All(o => pg.Peers[o].Missing is { IsEmpty: true })
-        && pg.Interval.ActingCount - pg.Interval.ColocatedShards == pg.Pool.Size;
+    private bool IsFullyReplicated()
+    {
+        if (!writeReplicator.IsAwaitedVersionCommitted || !pg.Missing.IsEmpty || backfills.IsNeeded)
+        {
+            return false;
+        }
+
+        bool areReplicasComplete = pg.Replicas.All(osd => pg.Peers[osd].Missing is { IsEmpty: true });
+        int independentCopies = pg.Interval.ActingCount - pg.Interval.ColocatedShards;
+        return areReplicasComplete && independentCopies == pg.Pool.Size;
+    }
 }

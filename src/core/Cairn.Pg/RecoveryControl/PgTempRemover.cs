@@ -13,17 +13,33 @@ internal sealed class PgTempRemover(PgContext pg)
     private long _requestedAtMs;
 
     /// <summary>Whether another set of OSDs would serve the PG better than the acting set.</summary>
-    public bool IsNeeded => GetWantedActing() is { } wanted && !wanted.MatchesActingSet(pg.Interval);
-
-    public void SendRequest()
+    public bool IsNeeded
     {
-        if (_requestedAtMs == 0 || pg.NowMs - _requestedAtMs >= pg.Options.ResendMs)
+        get
         {
-            _requestedAtMs = pg.NowMs;
-            pg.RequestPgTemp(GetWantedActing()!.GetPgTemp(pg.Interval));
+            ActingChoice? wanted = GetWantedActing();
+            return wanted is not null && !wanted.MatchesActingSet(pg.Interval);
         }
     }
 
+    /// <summary>Sends the request, unless it was sent recently. Requires that <see cref="IsNeeded"/> is true.</summary>
+    public void SendRequest()
+    {
+        bool wasSentRecently = _requestedAtMs != 0 && pg.NowMs - _requestedAtMs < pg.Options.ResendMs;
+        if (wasSentRecently)
+        {
+            return;
+        }
+
+        _requestedAtMs = pg.NowMs;
+        ActingChoice wanted = GetWantedActing()!;
+        pg.RequestPgTemp(wanted.GetPgTemp(pg.Interval));
+    }
+
+    /// <summary>
+    /// Records that all replicas have caught up with the log, and chooses the acting set on that basis.
+    /// </summary>
+    /// <returns>Null if the up set is already acting, or if no choice is possible.</returns>
     private ActingChoice? GetWantedActing()
     {
         Interval interval = pg.Interval;

@@ -30,6 +30,8 @@ internal sealed class RecoveryCoordinator
     private readonly PgTempRemover _pgTempRemover;
     private readonly CleanStateTracker _cleanStateTracker;
     private readonly PrimaryReservation _reservations;
+
+    /// <summary>When work that was deferred because an OSD is too full is tried again.</summary>
     private long _retryAtMs = long.MaxValue;
 
     public RecoveryCoordinator(
@@ -65,9 +67,15 @@ internal sealed class RecoveryCoordinator
     /// <summary>Whether a target is too full. The work is retried later.</summary>
     public bool IsTooFull { get; private set; }
 
+    /// <summary>Whether an administrator has given this PG's recovery the highest priority.</summary>
     public bool IsForced { get; set; }
 
+    /// <summary>Whether objects are unfound, and nothing else can be recovered.</summary>
     public bool IsWaitingForUnfound { get; private set; }
+
+    public bool IsUndersized => _pg.Interval.ActingCount - _pg.Interval.ColocatedShards < _pg.Pool.Size;
+
+    private bool IsAnyFull => _pg.Fullness == StoreFullness.Full || _writeReplicator.IsReplicaFull;
 
     public void Start()
     {
@@ -191,34 +199,77 @@ internal sealed class RecoveryCoordinator
 
         switch (Work)
         {
-            // If a replica is full, running recoveries may be stuck, so do not wait for them.
-            case RecoveryPhase.Recovery
-                when !IsTooFull && !_scheduler.HasCandidates && (_recoveryManager.Count == 0 || IsAnyFull):
-                DeferUntilNotFull();
+            case RecoveryPhase.Recovery:
+                ContinueRecovery();
                 break;
-            case RecoveryPhase.Recovery or RecoveryPhase.Backfill when !_reservations.IsWanted && !IsTooFull:
-                RequestReservations();
-                break;
-            case RecoveryPhase.Recovery when _reservations.IsGranted:
-                _scheduler.StartRecoveryOps();
-                break;
-            case RecoveryPhase.Backfill when _reservations.IsGranted:
-                _backfills.Advance();
+            case RecoveryPhase.Backfill:
+                ContinueBackfill();
                 break;
             case RecoveryPhase.WaitPgTemp:
                 _pgTempRemover.SendRequest();
                 break;
-            case RecoveryPhase.None when _cleanStateTracker.TryMarkClean():
-                _scheduler.EndInterval();
+            case RecoveryPhase.None:
+                FinishIfClean();
                 break;
             default:
                 break;
         }
     }
 
-    public bool IsUndersized => _pg.Interval.ActingCount - _pg.Interval.ColocatedShards < _pg.Pool.Size;
+    private void ContinueRecovery()
+    {
+        if (!IsTooFull && IsBlockedByFullOsd())
+        {
+            DeferUntilNotFull();
+            return;
+        }
 
-    private bool IsAnyFull => _pg.Fullness == StoreFullness.Full || _writeReplicator.IsReplicaFull;
+        if (!IsTooFull && !_reservations.IsWanted)
+        {
+            RequestReservations();
+            return;
+        }
+
+        if (_reservations.IsGranted)
+        {
+            _scheduler.StartRecoveryOps();
+        }
+    }
+
+    /// <summary>Whether recovery is needed, but cannot continue until an OSD has more space.</summary>
+    private bool IsBlockedByFullOsd()
+    {
+        if (_scheduler.HasCandidates)
+        {
+            return false;
+        }
+
+        // If an OSD is full, running recoveries may be stuck, so they do not count as progress.
+        return _recoveryManager.Count == 0 || IsAnyFull;
+    }
+
+    private void ContinueBackfill()
+    {
+        if (!IsTooFull && !_reservations.IsWanted)
+        {
+            RequestReservations();
+            return;
+        }
+
+        if (_reservations.IsGranted)
+        {
+            _backfills.Advance();
+        }
+    }
+
+    private void FinishIfClean()
+    {
+        bool hasBecomeClean = _cleanStateTracker.TryMarkClean();
+        if (hasBecomeClean)
+        {
+            _scheduler.EndInterval();
+        }
+    }
 
     private void DeferUntilNotFull()
     {
@@ -228,51 +279,74 @@ internal sealed class RecoveryCoordinator
         _pg.MarkStatsDirty();
     }
 
+    /// <summary>
+    /// Determines the kind of work that comes next. It also updates <see cref="IsWaitingForUnfound"/>, and marks the PG
+    /// as not clean if objects are missing.
+    /// </summary>
     private RecoveryPhase SelectNextWork()
     {
-        bool paused = _pg.Map.Flags.HasFlag(OsdMapFlags.NoRecover);
+        bool isRecoveryPaused = _pg.Map.Flags.HasFlag(OsdMapFlags.NoRecover);
         IsWaitingForUnfound = false;
-        if (!_pg.Missing.IsEmpty || _pg.Replicas.Any(o => _pg.Peers[o].Missing is { IsEmpty: false }))
+        if (!_pg.Missing.IsEmpty || _pg.Replicas.Any(HasMissingObjects))
         {
             _pg.IsClean = false;
-            if (!_scheduler.HasCandidates && _recoveryManager.Count == 0)
-            {
-                IsWaitingForUnfound = _missingLocator.Unfound.Any();
-                // Recovery is still needed for replicas that are full.
-                return IsWaitingForUnfound || paused ? RecoveryPhase.None : RecoveryPhase.Recovery;
-            }
 
-            return paused ? RecoveryPhase.None : RecoveryPhase.Recovery;
+            // If recovery is idle although nothing is unfound, it is still needed for replicas that are full.
+            bool isIdle = !_scheduler.HasCandidates && _recoveryManager.Count == 0;
+            IsWaitingForUnfound = isIdle && _missingLocator.Unfound.Any();
+            return IsWaitingForUnfound || isRecoveryPaused ? RecoveryPhase.None : RecoveryPhase.Recovery;
         }
 
         if (_backfills.IsNeeded)
         {
-            bool held =
-                paused
-                || _pg.Map.Flags.HasFlag(OsdMapFlags.NoBackfill)
-                || (_pg.Map.Flags.HasFlag(OsdMapFlags.NoRebalance) && !IsUndersized);
-            return held ? RecoveryPhase.None : RecoveryPhase.Backfill;
+            return isRecoveryPaused || IsBackfillPaused() ? RecoveryPhase.None : RecoveryPhase.Backfill;
         }
 
         return _pgTempRemover.IsNeeded ? RecoveryPhase.WaitPgTemp : RecoveryPhase.None;
     }
 
+    private bool HasMissingObjects(PeerId osd) => _pg.Peers[osd].Missing is { IsEmpty: false };
+
+    private bool IsBackfillPaused()
+    {
+        if (_pg.Map.Flags.HasFlag(OsdMapFlags.NoBackfill))
+        {
+            return true;
+        }
+
+        // The backfill of an undersized PG restores redundancy, so it does not count as rebalancing.
+        return _pg.Map.Flags.HasFlag(OsdMapFlags.NoRebalance) && !IsUndersized;
+    }
+
     private void RequestReservations()
     {
         bool isBackfill = Work == RecoveryPhase.Backfill;
-        int priority =
-            IsForced ? ReservationPriority.Forced
-            : !_pg.HasMinSize ? ReservationPriority.Inactive
-            : !isBackfill ? ReservationPriority.Recovery
-            : IsUndersized ? ReservationPriority.DegradedBackfill
-            : ReservationPriority.Backfill;
-        _reservations.Request(
-            priority,
-            isBackfill,
-            isBackfill
-                ? _backfills.IncompleteTargets
-                : _pg.Replicas.Where(o => _pg.Peers[o].Missing is { IsEmpty: false } && !_writeReplicator.IsFull(o))
-        );
+        int priority = GetReservationPriority();
+        IEnumerable<PeerId> receivers = isBackfill ? _backfills.IncompleteTargets : GetRecoveryTargets();
+        _reservations.Request(priority, isBackfill, receivers);
+    }
+
+    private IEnumerable<PeerId> GetRecoveryTargets() =>
+        _pg.Replicas.Where(osd => HasMissingObjects(osd) && !_writeReplicator.IsFull(osd));
+
+    private int GetReservationPriority()
+    {
+        if (IsForced)
+        {
+            return ReservationPriority.Forced;
+        }
+
+        if (!_pg.HasMinSize)
+        {
+            return ReservationPriority.Inactive;
+        }
+
+        if (Work != RecoveryPhase.Backfill)
+        {
+            return ReservationPriority.Recovery;
+        }
+
+        return IsUndersized ? ReservationPriority.DegradedBackfill : ReservationPriority.Backfill;
     }
 
     private void OnReserved()

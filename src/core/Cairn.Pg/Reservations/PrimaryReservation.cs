@@ -14,23 +14,31 @@ namespace Cairn.Pg.Reservations;
 /// </remarks>
 internal sealed class PrimaryReservation(PgContext pg, Action onGranted, Action onLost)
 {
+    /// <summary>The receivers that have not granted a reservation yet. Only the first has been asked.</summary>
     private readonly SortedSet<PeerId> _toRequest = [];
+
+    /// <summary>The receivers that have granted a reservation.</summary>
     private readonly SortedSet<PeerId> _held = [];
     private long _requestedAtMs;
     private int _priority;
-    private bool _backfill;
+    private bool _isBackfill;
     private bool _isLocalHeld;
 
+    /// <summary>Whether the reservations are being acquired or are held.</summary>
     public bool IsWanted { get; private set; }
 
+    /// <summary>Whether the local reservation and all remote ones are held.</summary>
     public bool IsGranted { get; private set; }
 
-    public void Request(int priority, bool backfill, IEnumerable<PeerId> receivers)
+    private bool IsWaitingForRemoteGrant => IsWanted && _isLocalHeld && _toRequest.Count > 0;
+
+    /// <summary>Releases any earlier reservations, and starts acquiring new ones.</summary>
+    public void Request(int priority, bool isBackfill, IEnumerable<PeerId> receivers)
     {
         Release();
         IsWanted = true;
         _priority = priority;
-        _backfill = backfill;
+        _isBackfill = isBackfill;
 
         // An OSD's second shard would wait for its first one forever.
         _toRequest.UnionWith(receivers.DistinctBy(static r => r.Osd));
@@ -44,9 +52,14 @@ internal sealed class PrimaryReservation(PgContext pg, Action onGranted, Action 
             return;
         }
 
-        foreach (PeerId osd in _held.Concat(_isLocalHeld ? _toRequest.Take(1) : []))
+        foreach (PeerId osd in _held)
         {
-            pg.Send(osd, new ReserveRelease { Pg = pg.Id, Epoch = pg.Map.Epoch });
+            SendRelease(osd);
+        }
+
+        if (IsWaitingForRemoteGrant)
+        {
+            SendRelease(_toRequest.Min);
         }
 
         Reset();
@@ -87,31 +100,38 @@ internal sealed class PrimaryReservation(PgContext pg, Action onGranted, Action 
 
     public void OnRemoteGranted(PeerId from)
     {
-        if (IsWanted && _isLocalHeld && _toRequest.Remove(from))
+        if (IsWaitingForRemoteGrant && _toRequest.Contains(from))
         {
+            _toRequest.Remove(from);
             _held.Add(from);
             RequestNext();
+            return;
         }
-        else if (!_held.Contains(from))
+
+        if (!_held.Contains(from))
         {
-            pg.Send(from, new ReserveRelease { Pg = pg.Id, Epoch = pg.Map.Epoch }); // Our earlier release was lost.
+            // The receiver still holds a reservation that is no longer wanted, so the earlier release was lost.
+            SendRelease(from);
         }
     }
 
     public void OnTick()
     {
-        if (IsWanted && _isLocalHeld && _toRequest.Count > 0 && pg.NowMs - _requestedAtMs >= pg.Options.ResendMs)
+        if (IsWaitingForRemoteGrant && pg.NowMs - _requestedAtMs >= pg.Options.ResendMs)
         {
             RequestNext();
         }
     }
 
+    private void SendRelease(PeerId osd) => pg.Send(osd, new ReserveRelease { Pg = pg.Id, Epoch = pg.Map.Epoch });
+
+    /// <summary>Asks the next receiver for a reservation, or notifies the owner if all have granted one.</summary>
     private void RequestNext()
     {
         _requestedAtMs = pg.NowMs;
         if (_toRequest.Count > 0)
         {
-            pg.Send(_toRequest.Min, new ReserveRequest(_priority, _backfill) { Pg = pg.Id, Epoch = pg.Map.Epoch });
+            pg.Send(_toRequest.Min, new ReserveRequest(_priority, _isBackfill) { Pg = pg.Id, Epoch = pg.Map.Epoch });
         }
         else if (!IsGranted)
         {

@@ -9,6 +9,7 @@ namespace Cairn.Pg.Reservations;
 /// <summary>The remote reservation that a recovery or backfill target holds on its OSD for the primary.</summary>
 internal sealed class ReplicaReservation(PgContext pg)
 {
+    /// <summary>Whether the OSD's reserver has a request from this PG, either waiting or granted.</summary>
     private bool _isRequested;
     private bool _isBackfill;
     private bool _isHeld;
@@ -21,29 +22,34 @@ internal sealed class ReplicaReservation(PgContext pg)
             return;
         }
 
+        // The primary repeats its request until it receives the grant.
         if (_isHeld)
         {
             Grant();
+            return;
         }
-        else if (!_isRequested)
-        {
-            _isBackfill = message.Backfill;
-            if (IsTooFull)
-            {
-                Reject();
-                return;
-            }
 
-            _isRequested = true;
-            pg.Effects.Add(new RequestReservation(ReservationKind.Remote, message.Priority));
+        if (_isRequested)
+        {
+            return;
         }
+
+        _isBackfill = message.Backfill;
+        if (IsTooFull)
+        {
+            Reject();
+            return;
+        }
+
+        _isRequested = true;
+        pg.Effects.Add(new RequestReservation(ReservationKind.Remote, message.Priority));
     }
 
     public void OnRelease(PeerId from)
     {
         if (from == pg.Interval.Primary)
         {
-            EndInterval();
+            Release();
         }
     }
 
@@ -60,8 +66,9 @@ internal sealed class ReplicaReservation(PgContext pg)
     {
         if (_isRequested)
         {
-            // The revocation may be of an earlier grant. The reserver then still has the present request.
-            EndInterval();
+            // The revocation may be of an earlier grant. The reserver then still has the present request, which must be
+            // released.
+            Release();
             pg.Send(pg.Interval.Primary, new ReserveRelease { Pg = pg.Id, Epoch = pg.Map.Epoch });
         }
     }
@@ -71,7 +78,7 @@ internal sealed class ReplicaReservation(PgContext pg)
     {
         if (_isRequested && IsTooFull)
         {
-            EndInterval();
+            Release();
             Reject();
         }
     }
@@ -85,11 +92,15 @@ internal sealed class ReplicaReservation(PgContext pg)
         }
     }
 
-    public void EndInterval()
+    public void EndInterval() => Release();
+
+    /// <summary>Releases the grant, or withdraws the request, at the OSD's reserver.</summary>
+    private void Release()
     {
         if (_isRequested)
         {
-            _isRequested = _isHeld = false;
+            _isRequested = false;
+            _isHeld = false;
             pg.Effects.Add(new ReleaseReservation(ReservationKind.Remote));
         }
     }

@@ -13,6 +13,12 @@ namespace Cairn.Pg.Reservations;
 /// </remarks>
 public sealed class Reserver(int maxSlots)
 {
+    /// <summary>
+    /// The difference in priority that preemption requires, so that two ordinary priorities do not keep preempting each
+    /// other.
+    /// </summary>
+    private const int PreemptionGap = 50;
+
     private readonly List<Entry> _granted = [];
     private readonly List<Entry> _waiting = [];
     private ulong _nextSequence;
@@ -20,11 +26,13 @@ public sealed class Reserver(int maxSlots)
     /// <summary>How many grants may be held at a time.</summary>
     public int MaxSlots { get; private set; } = maxSlots;
 
+    /// <summary>Queues a request. It replaces any earlier request or grant of the same PG.</summary>
     /// <returns>The grants and revocations, in order. The caller must notify each PG.</returns>
     public IReadOnlyList<ReservationChange> Request(PgId pg, int priority)
     {
         Remove(pg);
-        _waiting.Add(new Entry(pg, priority, _nextSequence++));
+        _waiting.Add(new Entry(pg, priority, _nextSequence));
+        _nextSequence++;
         return GrantWaiting();
     }
 
@@ -53,11 +61,12 @@ public sealed class Reserver(int maxSlots)
         var changes = new List<ReservationChange>();
         while (_waiting.Count > 0)
         {
+            // The highest priority goes first, and among equal priorities the earliest request.
             Entry next = _waiting.MinBy(static e => (-e.Priority, e.Sequence))!;
             if (_granted.Count >= MaxSlots)
             {
-                Entry? victim = _granted.MinBy(static e => (e.Priority, ulong.MaxValue - e.Sequence));
-                if (victim is null || victim.Priority + PreemptionGap > next.Priority)
+                Entry? victim = FindGrantToPreempt(next);
+                if (victim is null)
                 {
                     break;
                 }
@@ -74,12 +83,23 @@ public sealed class Reserver(int maxSlots)
         return changes;
     }
 
-    /// <summary>
-    /// The difference in priority that preemption requires, so that two ordinary priorities do not keep preempting each
-    /// other.
-    /// </summary>
-    private const int PreemptionGap = 50;
+    /// <summary>Returns the grant that a request may preempt: the newest of those with the lowest priority.</summary>
+    /// <returns>Null if no grant has a priority that is low enough.</returns>
+    private Entry? FindGrantToPreempt(Entry request)
+    {
+        Entry? lowest = _granted
+            .OrderBy(static e => e.Priority)
+            .ThenByDescending(static e => e.Sequence)
+            .FirstOrDefault();
+        if (lowest is null || lowest.Priority + PreemptionGap > request.Priority)
+        {
+            return null;
+        }
 
+        return lowest;
+    }
+
+    /// <summary>A request or grant. Its sequence number records the order of arrival.</summary>
     private sealed record Entry(PgId Pg, int Priority, ulong Sequence);
 }
 

@@ -17,15 +17,17 @@ public sealed record InconsistentObject(
     ImmutableSortedDictionary<PeerId, ScrubErrors> ErrorsByOsd
 )
 {
-    /// <summary>Whether the replicas differ only in their data, which only a deep scrub reads.</summary>
-    public bool IsDeepOnly =>
-        ErrorsByOsd.Values.All(static e => (e & ~(ScrubErrors.ReadError | ScrubErrors.DataMismatch)) == 0);
+    private const ScrubErrors DeepOnlyErrors = ScrubErrors.ReadError | ScrubErrors.DataMismatch;
 
-    public override string ToString() =>
-        $"{Object}: {string.Join(", ", ErrorsByOsd.Select(static b => $"{b.Key} {b.Value}"))}; "
-        + (
-            AuthoritativeOsd is { } good
-                ? $"authoritative copy on {good} at version {Version}"
-                : "no authoritative copy to repair from"
-        );
+    /// <summary>Whether the replicas differ only in their data, which only a deep scrub reads.</summary>
+    public bool IsDeepOnly => ErrorsByOsd.Values.All(static errors => (errors & ~DeepOnlyErrors) == ScrubErrors.None);
+
+    public override string ToString()
+    {
+        string errors = string.Join(", ", ErrorsByOsd.Select(static copy => $"{copy.Key} {copy.Value}"));
+        string source = AuthoritativeOsd is PeerId osd
+            ? $"authoritative copy on {osd} at version {Version}"
+            : "no authoritative copy to repair from";
+        return $"{Object}: {errors}; {source}";
+    }
 }

@@ -23,6 +23,7 @@ internal sealed class ScrubChunk(ulong sequence, ObjectId? after, ObjectId? upTo
     /// <inheritdoc cref="ScrubRequest.ClonesOnly"/>
     public bool IsClonePass { get; init; }
 
+    /// <summary>Whether the scrub maps have been requested, which happens once earlier writes are committed.</summary>
     public bool IsRequested { get; set; }
 
     /// <summary>
@@ -33,12 +34,20 @@ internal sealed class ScrubChunk(ulong sequence, ObjectId? after, ObjectId? upTo
 
     public long RequestedAtMs { get; set; }
 
+    /// <summary>The scrub maps that have arrived so far, including the primary's own.</summary>
     public ImmutableSortedDictionary<PeerId, IReadOnlyList<ScrubEntry>> Maps { get; set; } =
         ImmutableSortedDictionary<PeerId, IReadOnlyList<ScrubEntry>>.Empty;
 
     /// <summary>The objects whose writes are waiting for the chunk to finish.</summary>
     public SortedSet<ObjectId> BlockedObjects { get; } = [];
 
-    public bool Contains(ObjectId id) =>
-        (after is null || id.CompareTo(after) > 0) && (upTo is null || id.CompareTo(upTo) <= 0);
+    public bool Contains(ObjectId id)
+    {
+        if (after is not null && id.CompareTo(after) <= 0)
+        {
+            return false;
+        }
+
+        return upTo is null || id.CompareTo(upTo) <= 0;
+    }
 }

@@ -36,18 +36,25 @@ public readonly record struct ScrubFindings(long ScrubUnixMs, int Errors, long D
     /// <summary>Returns the findings without the errors of replicas that no longer exist.</summary>
     public ScrubFindings WithoutObsoleteErrors(Func<OsdScrubErrors, bool> isObsolete)
     {
-        ImmutableArray<OsdScrubErrors> gone = [.. ByOsd.Where(isObsolete)];
-        return gone.IsEmpty
-            ? this
-            : this with
-            {
-                Errors = Errors - gone.Sum(static c => c.Errors),
-                DeepErrors = DeepErrors - gone.Sum(static c => c.DeepErrors),
-                ByOsd = [.. ByOsd.Except(gone)],
-            };
+        ImmutableArray<OsdScrubErrors> obsolete = [.. ByOsd.Where(isObsolete)];
+        if (obsolete.IsEmpty)
+        {
+            return this;
+        }
+
+        return this with
+        {
+            Errors = Errors - obsolete.Sum(static osd => osd.Errors),
+            DeepErrors = DeepErrors - obsolete.Sum(static osd => osd.DeepErrors),
+            ByOsd = [.. ByOsd.Except(obsolete)],
+        };
     }
 
-    private int CountErrors(int errors, int deepErrors, PgHistory history) =>
-        (ScrubUnixMs == history.LastScrubUnixMs ? errors : 0)
-        + (DeepScrubUnixMs == history.LastDeepScrubUnixMs ? deepErrors : 0);
+    /// <summary>Adds up the counts that are from the latest scrub of their kind.</summary>
+    private int CountErrors(int errors, int deepErrors, PgHistory history)
+    {
+        int currentErrors = ScrubUnixMs == history.LastScrubUnixMs ? errors : 0;
+        int currentDeepErrors = DeepScrubUnixMs == history.LastDeepScrubUnixMs ? deepErrors : 0;
+        return currentErrors + currentDeepErrors;
+    }
 }

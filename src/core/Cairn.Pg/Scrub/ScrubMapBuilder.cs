@@ -2,6 +2,7 @@ using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Inputs;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Scrub;
@@ -15,18 +16,26 @@ internal sealed class ScrubMapBuilder
     private const int ReadBytes = 1 << 20;
     private const int ListBatch = 32;
 
-    /// <summary>
-    /// The metadata that one step examines, about 0.1 ms of work, and the least that an entry counts as.
-    /// </summary>
+    /// <summary>The bytes of metadata that one step examines, which is about 0.1 ms of work.</summary>
     private const int StepBytes = 32 << 10;
+
+    /// <summary>
+    /// The least that an xattr, an omap entry, a head or a clone counts toward <see cref="StepBytes"/>.
+    /// </summary>
     private const int EntryBytes = 256;
 
     private readonly PgContext _pg;
     private readonly ScrubRequest _request;
     private readonly Action<IReadOnlyList<ScrubEntry>> _onComplete;
     private readonly List<ScrubEntry> _entries = [];
-    private readonly Queue<(ObjectId State, ulong Offset, ulong End, ulong Seed)> _parts = [];
-    private int _reading = -1;
+
+    /// <summary>The remaining reads for the entry at <see cref="_entryIndex"/>.</summary>
+    private readonly Queue<PlannedRead> _reads = [];
+
+    /// <summary>The index of the entry whose data is being read.</summary>
+    private int _entryIndex = -1;
+
+    /// <summary>The bytes of metadata that the current step has examined.</summary>
     private long _stepBytes;
 
     private ScrubMapBuilder(PgContext pg, ScrubRequest request, Action<IReadOnlyList<ScrubEntry>> onComplete)
@@ -40,16 +49,19 @@ internal sealed class ScrubMapBuilder
     public static void Build(PgContext pg, ScrubRequest request, Action<IReadOnlyList<ScrubEntry>> onComplete)
     {
         var builder = new ScrubMapBuilder(pg, request, onComplete);
-        builder.ContinueListing(builder.ListChunk(request.After, request.UpTo).GetEnumerator());
+        IEnumerable<ObjectId> steps = builder.ListChunk(request.After, request.UpTo);
+        builder.ContinueListing(steps.GetEnumerator());
     }
 
-    private void ContinueListing(IEnumerator<ObjectId> pauses)
+    /// <summary>Runs one step of <see cref="ListChunk"/>, and schedules what follows it.</summary>
+    private void ContinueListing(IEnumerator<ObjectId> steps)
     {
         _stepBytes = 0;
-        if (pauses.MoveNext())
+        bool hasMoreSteps = steps.MoveNext();
+        if (hasMoreSteps)
         {
             // An empty read waits for the scrub's share of the disk.
-            _pg.Reads.Read(pauses.Current, 0, 0, ReadPurpose.Scrub, _ => ContinueListing(pauses));
+            _pg.Reads.Read(steps.Current, offset: 0, length: 0, ReadPurpose.Scrub, _ => ContinueListing(steps));
         }
         else if (_request.Deep)
         {
@@ -62,33 +74,42 @@ internal sealed class ScrubMapBuilder
     }
 
     /// <summary>
-    /// Adds the entries. A write between two steps may make one wrong, but it also preempts the chunk.
+    /// Adds the entries. This is a coroutine, which yields to end a step. A write between two steps may make an entry
+    /// wrong, but it also preempts the chunk.
     /// </summary>
     /// <returns>The object at the end of each step but the last.</returns>
     private IEnumerable<ObjectId> ListChunk(ObjectId? after, ObjectId? upTo)
     {
-        for (bool hasMore = true; hasMore; )
+        foreach ((ObjectId id, ObjectStat stat) in ListObjectsAfter(after))
+        {
+            if (upTo is not null && id.CompareTo(upTo) > 0)
+            {
+                yield break;
+            }
+
+            if (_request.ClonesOnly)
+            {
+                AddEntryForClones(id, stat);
+                continue;
+            }
+
+            foreach (ObjectId endOfStep in AddEntry(id, stat))
+            {
+                yield return endOfStep;
+            }
+        }
+    }
+
+    /// <summary>Lists the PG's objects lazily, one batch at a time.</summary>
+    private IEnumerable<(ObjectId Id, ObjectStat Stat)> ListObjectsAfter(ObjectId? after)
+    {
+        bool hasMore = true;
+        while (hasMore)
         {
             var batch = _pg.Catalog.ListObjects(_pg.Id, after, ListBatch);
-            foreach (var (id, stat) in batch)
+            foreach ((ObjectId id, ObjectStat stat) in batch)
             {
-                if (upTo is not null && id.CompareTo(upTo) > 0)
-                {
-                    yield break;
-                }
-
-                if (!_request.ClonesOnly)
-                {
-                    foreach (ObjectId pause in AddEntry(id, stat))
-                    {
-                        yield return pause;
-                    }
-                }
-                else if (stat.OlderClone != 0)
-                {
-                    _entries.Add(new ScrubEntry(id, stat.Version, 0, 0, 0, 0, ReadFailed: false));
-                }
-
+                yield return (id, stat);
                 after = id;
             }
 
@@ -96,154 +117,90 @@ internal sealed class ScrubMapBuilder
         }
     }
 
-    private void ReadNext()
+    /// <summary>Adds an entry without metadata, if the object has clones.</summary>
+    private void AddEntryForClones(ObjectId head, ObjectStat stat)
     {
-        while (_parts.Count == 0 && ++_reading < _entries.Count)
+        if (stat.OlderClone != 0)
         {
-            EnqueueReads(_entries[_reading]);
-        }
-
-        if (_parts.Count == 0)
-        {
-            _onComplete(_entries);
-            return;
-        }
-
-        (ObjectId state, ulong offset, ulong end, ulong seed) = _parts.Dequeue();
-        int length = (int)(end - offset);
-        _pg.Reads.Read(state, offset, length, ReadPurpose.Scrub, read =>
-        {
-            ScrubEntry entry = _entries[_reading];
-            if (
-                _request.ClonesOnly
-                && !(_pg.Catalog.TryStat(_pg.Id, entry.Object, out ObjectStat head) && head.Version == entry.Version)
-            )
-            {
-                // The parts may be of different versions.
-                entry = entry with { Version = Eversion.Zero, Signature = default };
-            }
-
-            if (read.Data is { } data && data.Length == length)
-            {
-                bool isCompared =
-                    !_request.ClonesOnly || (!_pg.Backend.HasWholeCopies && entry.Version != Eversion.Zero);
-                entry = isCompared ? _pg.Backend.AddToDigest(entry, seed, offset, data) : entry;
-            }
-            else if (
-                !_request.ClonesOnly || (state.Snapshot != ObjectId.Head && _pg.Catalog.TryStat(_pg.Id, state, out _))
-            )
-            {
-                entry = entry with { ReadFailed = true };
-                _parts.Clear();
-            }
-            else
-            {
-                // It was trimmed, or the next pass reports it.
-                entry = entry with { Version = Eversion.Zero, Signature = default };
-            }
-
-            _entries[_reading] = entry;
-            ReadNext();
-        });
-    }
-
-    /// <summary>
-    /// Queues the ranges to read. For clones, only unshared data is read. Which data is shared may differ between
-    /// replicas, so it is not compared. Shards add the same ranges of the next newer state, which yields the signature
-    /// of the difference, and that is a codeword.
-    /// </summary>
-    private void EnqueueReads(ScrubEntry entry)
-    {
-        ulong seed = ((ulong)_pg.Interval.Since.Value << 32) + _request.Sequence;
-        if (!_request.ClonesOnly)
-        {
-            EnqueueReads(entry.Object, 0, _pg.Backend.GetStoredBytes(entry.Size), seed);
-            return;
-        }
-
-        (ObjectId Id, ObjectStat Stat)[] states =
-        [
-            .. ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, entry.Object),
-        ];
-        if (!_pg.Backend.HasWholeCopies)
-        {
-            entry = entry with { Size = states.Select(static s => s.Stat.Size).DefaultIfEmpty().Max() };
-            bool isUnchanged = states is [var head, ..] && head.Stat.Version == entry.Version;
-            _entries[_reading] = isUnchanged
-                ? _pg.Backend.AddToDigest(entry, seed, 0, default)
-                : entry with
-                {
-                    Version = Eversion.Zero,
-                };
-        }
-
-        foreach (
-            ((ObjectId clone, ObjectStat stat), (ObjectId newer, ObjectStat newerStat)) in states.Skip(1).Zip(states)
-        )
-        {
-            seed++; // With the same seed, an error in a clone would cancel out between its two differences.
-            foreach (StoredRange range in _pg.Catalog.ListChangedRanges(_pg.Id, clone))
-            {
-                ulong end = Math.Min(range.End, _pg.Backend.GetStoredBytes(stat.Size));
-                EnqueueReads(clone, range.Offset, end, seed);
-                EnqueueReads(newer, range.Offset, _pg.Backend.HasWholeCopies ? 0 : Math.Min(end, newerStat.Size), seed);
-            }
-        }
-    }
-
-    private void EnqueueReads(ObjectId state, ulong from, ulong to, ulong seed)
-    {
-        for (ulong at = from; at < to; at += ReadBytes)
-        {
-            _parts.Enqueue((state, at, Math.Min(to, at + ReadBytes), seed));
+            _entries.Add(new ScrubEntry { Object = head, Version = stat.Version });
         }
     }
 
     /// <summary>
-    /// Adds an object's entry. The digest of its xattrs also covers everything in its clones except their data.
+    /// Adds an object's entry. The digest of its xattrs also covers everything in its clones except their data. Like
+    /// <see cref="ListChunk"/>, it yields to end a step.
     /// </summary>
     private IEnumerable<ObjectId> AddEntry(ObjectId head, ObjectStat headStat)
     {
-        (uint xattrDigest, uint omapDigest) = (0, 0);
-        (ObjectId Id, ObjectStat Stat)[] versions = headStat.HasSnapshotHistory
-            ? [.. ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, head)]
-            : [(head, headStat)];
-        foreach ((ObjectId id, ObjectStat stat) in versions)
+        var entry = new ScrubEntry
         {
-            (uint xattrs, uint omap) = (_pg.Catalog.GetXattrs(_pg.Id, id).Aggregate(0u, AppendToDigest), 0);
-            foreach (KeyValuePair<string, byte[]> entry in OmapReader.Read(_pg, id, after: null))
+            Object = head,
+            Version = headStat.Version,
+            Size = headStat.Size,
+        };
+        (ObjectId Id, ObjectStat Stat)[] states = headStat.HasSnapshotHistory
+            ? ListHeadAndClones(head)
+            : [(head, headStat)];
+        foreach ((ObjectId id, ObjectStat stat) in states)
+        {
+            uint xattrDigest = DigestXattrs(id);
+            uint omapDigest = 0;
+            foreach (KeyValuePair<string, byte[]> omapEntry in OmapReader.Read(_pg, id, after: null))
             {
-                omap = AppendToDigest(omap, entry);
+                omapDigest = AppendToDigest(omapDigest, omapEntry);
                 if (_stepBytes >= StepBytes)
                 {
                     yield return head;
                 }
             }
 
-            bool isHead = id.Snapshot == ObjectId.Head;
-            omapDigest = isHead ? omap : omapDigest;
-            xattrDigest = headStat.HasSnapshotHistory
-                ? AppendVersion(xattrDigest, id, stat, xattrs, isHead ? 0 : omap)
-                : xattrs;
-            if ((_stepBytes += EntryBytes) >= StepBytes)
+            if (headStat.HasSnapshotHistory)
+            {
+                entry = AddStateToEntry(entry, id, stat, xattrDigest, omapDigest);
+            }
+            else
+            {
+                entry = entry with { XattrDigest = xattrDigest, OmapDigest = omapDigest };
+            }
+
+            _stepBytes += EntryBytes;
+            if (_stepBytes >= StepBytes)
             {
                 yield return head;
             }
         }
 
-        _entries.Add(
-            new ScrubEntry(
-                head,
-                headStat.Version,
-                headStat.Size,
-                xattrDigest,
-                omapDigest,
-                DataDigest: 0,
-                ReadFailed: false
-            )
-        );
+        _entries.Add(entry);
     }
 
+    /// <summary>Adds the head or a clone of an object with snapshot history to the digests of its entry.</summary>
+    private static ScrubEntry AddStateToEntry(ScrubEntry entry, ObjectId id, ObjectStat stat, uint xattrs, uint omap)
+    {
+        if (id.Snapshot != ObjectId.Head)
+        {
+            return entry with { XattrDigest = AppendVersion(entry.XattrDigest, id, stat, xattrs, omap) };
+        }
+
+        // The head's omap has a digest of its own.
+        uint xattrDigest = AppendVersion(entry.XattrDigest, id, stat, xattrs, omap: 0);
+        return entry with { XattrDigest = xattrDigest, OmapDigest = omap };
+    }
+
+    private (ObjectId Id, ObjectStat Stat)[] ListHeadAndClones(ObjectId head) =>
+        [.. ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, head)];
+
+    private uint DigestXattrs(ObjectId id)
+    {
+        uint digest = 0;
+        foreach (KeyValuePair<string, byte[]> xattr in _pg.Catalog.GetXattrs(_pg.Id, id))
+        {
+            digest = AppendToDigest(digest, xattr);
+        }
+
+        return digest;
+    }
+
+    /// <summary>Adds the metadata of a head or clone, and the digests of its xattrs and omap, to a digest.</summary>
     private static uint AppendVersion(uint digest, ObjectId id, ObjectStat stat, uint xattrs, uint omap)
     {
         Span<byte> fields = stackalloc byte[48];
@@ -258,14 +215,176 @@ internal sealed class ScrubMapBuilder
         return Crc32C.Append(digest, fields);
     }
 
-    // Include the lengths to distinguish "ab"+"c" from "a"+"bc".
+    /// <summary>Adds an xattr or omap entry to a digest, and counts it toward the current step.</summary>
     private uint AppendToDigest(uint digest, KeyValuePair<string, byte[]> entry)
     {
         byte[] name = OmapKeyEncoding.GetBytes(entry.Key);
-        Span<byte> lengths = stackalloc byte[8];
-        BitConverter.TryWriteBytes(lengths, name.Length);
-        BitConverter.TryWriteBytes(lengths[4..], entry.Value.Length);
         _stepBytes += Math.Max(EntryBytes, name.Length + entry.Value.Length);
-        return Crc32C.Append(Crc32C.Append(Crc32C.Append(digest, lengths), name), entry.Value);
+
+        // The lengths distinguish "ab"+"c" from "a"+"bc".
+        Span<byte> lengths = stackalloc byte[2 * sizeof(int)];
+        BitConverter.TryWriteBytes(lengths, name.Length);
+        BitConverter.TryWriteBytes(lengths[sizeof(int)..], entry.Value.Length);
+
+        digest = Crc32C.Append(digest, lengths);
+        digest = Crc32C.Append(digest, name);
+        return Crc32C.Append(digest, entry.Value);
     }
+
+    /// <summary>Starts the next read of a deep scrub, or completes the map if all entries have been read.</summary>
+    private void ReadNext()
+    {
+        while (_reads.Count == 0)
+        {
+            _entryIndex++;
+            if (_entryIndex >= _entries.Count)
+            {
+                _onComplete(_entries);
+                return;
+            }
+
+            PlanReads(_entries[_entryIndex]);
+        }
+
+        PlannedRead read = _reads.Dequeue();
+        _pg.Reads.Read(read.State, read.Offset, read.Length, ReadPurpose.Scrub, result => OnRead(read, result));
+    }
+
+    private void OnRead(PlannedRead read, DataRead result)
+    {
+        bool succeeded = result.Data?.Length == read.Length;
+        ReadOnlyMemory<byte>? data = succeeded ? result.Data : null;
+
+        ScrubEntry entry = _entries[_entryIndex];
+        entry = _request.ClonesOnly ? AddCloneRead(entry, read, data) : AddHeadRead(entry, read, data);
+        _entries[_entryIndex] = entry;
+
+        if (entry.ReadFailed)
+        {
+            _reads.Clear();
+        }
+
+        ReadNext();
+    }
+
+    /// <param name="data">The bytes, or null if the read failed.</param>
+    private ScrubEntry AddHeadRead(ScrubEntry entry, PlannedRead read, ReadOnlyMemory<byte>? data)
+    {
+        if (data is null)
+        {
+            return entry with { ReadFailed = true };
+        }
+
+        return _pg.Backend.AddToDigest(entry, read.Seed, read.Offset, data.Value);
+    }
+
+    /// <summary>Adds a read of the clone pass, during which the object may be written and its clones trimmed.</summary>
+    /// <param name="data">The bytes, or null if the read failed.</param>
+    private ScrubEntry AddCloneRead(ScrubEntry entry, PlannedRead read, ReadOnlyMemory<byte>? data)
+    {
+        bool isUnchanged =
+            _pg.Catalog.TryStat(_pg.Id, entry.Object, out ObjectStat head) && head.Version == entry.Version;
+        if (!isUnchanged)
+        {
+            // The object has been written, so its reads may have seen different versions.
+            entry = ExcludeFromComparison(entry);
+        }
+
+        if (data is null)
+        {
+            // A clone that no longer exists was trimmed, which is not an error. An unreadable head is reported by the
+            // next pass.
+            bool isExistingClone =
+                read.State.Snapshot != ObjectId.Head && _pg.Catalog.TryStat(_pg.Id, read.State, out _);
+            return isExistingClone ? entry with { ReadFailed = true } : ExcludeFromComparison(entry);
+        }
+
+        bool isCompared = !_pg.Backend.HasWholeCopies && entry.Version != Eversion.Zero;
+        return isCompared ? _pg.Backend.AddToDigest(entry, read.Seed, read.Offset, data.Value) : entry;
+    }
+
+    private static ScrubEntry ExcludeFromComparison(ScrubEntry entry)
+    {
+        return entry with { Version = Eversion.Zero, Signature = null };
+    }
+
+    /// <summary>Queues the reads for the current entry.</summary>
+    private void PlanReads(ScrubEntry entry)
+    {
+        // All copies derive the same seed for a chunk.
+        ulong seed = ((ulong)_pg.Interval.Since.Value << 32) + _request.Sequence;
+        if (_request.ClonesOnly)
+        {
+            PlanCloneReads(entry, seed);
+        }
+        else
+        {
+            EnqueueReads(entry.Object, from: 0, to: _pg.Backend.GetStoredBytes(entry.Size), seed);
+        }
+    }
+
+    /// <summary>
+    /// Queues the reads of the data that each clone does not share with the next newer state. Which data is shared may
+    /// differ between replicas, so it is not compared. Shards add the same ranges of the next newer state, which yields
+    /// the signature of the difference, and that is a codeword.
+    /// </summary>
+    private void PlanCloneReads(ScrubEntry entry, ulong seed)
+    {
+        (ObjectId Id, ObjectStat Stat)[] newestFirst = ListHeadAndClones(entry.Object);
+        bool isShard = !_pg.Backend.HasWholeCopies;
+        if (isShard)
+        {
+            _entries[_entryIndex] = BeginShardSignature(entry, newestFirst, seed);
+        }
+
+        for (int i = 1; i < newestFirst.Length; i++)
+        {
+            // With the same seed, an error in a clone would cancel out between its two differences.
+            seed++;
+
+            (ObjectId clone, ObjectStat cloneStat) = newestFirst[i];
+            (ObjectId newer, ObjectStat newerStat) = newestFirst[i - 1];
+            foreach (StoredRange range in _pg.Catalog.ListChangedRanges(_pg.Id, clone))
+            {
+                ulong end = Math.Min(range.End, _pg.Backend.GetStoredBytes(cloneStat.Size));
+                EnqueueReads(clone, range.Offset, end, seed);
+                if (isShard)
+                {
+                    EnqueueReads(newer, range.Offset, Math.Min(end, newerStat.Size), seed);
+                }
+            }
+        }
+    }
+
+    /// <summary>
+    /// Gives a shard's entry the size of its largest state, and the signature of no data. If the object was written
+    /// after it was listed, the entry gets no version instead, so that it is not compared.
+    /// </summary>
+    private ScrubEntry BeginShardSignature(ScrubEntry entry, (ObjectId Id, ObjectStat Stat)[] newestFirst, ulong seed)
+    {
+        ulong largestSize = newestFirst.Length == 0 ? 0 : newestFirst.Max(static state => state.Stat.Size);
+        entry = entry with { Size = largestSize };
+
+        bool isUnchanged = newestFirst.Length > 0 && newestFirst[0].Stat.Version == entry.Version;
+        if (!isUnchanged)
+        {
+            return entry with { Version = Eversion.Zero };
+        }
+
+        return _pg.Backend.AddToDigest(entry, seed, offset: 0, data: default);
+    }
+
+    private void EnqueueReads(ObjectId state, ulong from, ulong to, ulong seed)
+    {
+        for (ulong offset = from; offset < to; offset += ReadBytes)
+        {
+            ulong end = Math.Min(to, offset + ReadBytes);
+            _reads.Enqueue(new PlannedRead(state, offset, (int)(end - offset), seed));
+        }
+    }
+
+    /// <summary>
+    /// A range of a head or clone that is still to be read, with the seed for adding it to the digest.
+    /// </summary>
+    private readonly record struct PlannedRead(ObjectId State, ulong Offset, int Length, ulong Seed);
 }

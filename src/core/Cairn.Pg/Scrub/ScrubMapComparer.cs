@@ -8,6 +8,7 @@ namespace Cairn.Pg.Scrub;
 /// <summary>Compares the replicas' scrub maps of one chunk.</summary>
 internal static class ScrubMapComparer
 {
+    /// <summary>Returns the objects whose copies differ, in order.</summary>
     /// <param name="maps">The scrub maps by OSD, including the primary's own. Their entries are sorted.</param>
     /// <param name="isRemoved">Returns whether the object is removed according to the log.</param>
     public static IReadOnlyList<InconsistentObject> Compare(
@@ -16,22 +17,8 @@ internal static class ScrubMapComparer
         Func<ObjectId, bool> isRemoved
     )
     {
-        var byObject = new SortedDictionary<ObjectId, SortedDictionary<PeerId, ScrubEntry>>();
-        foreach (var (osd, entries) in maps)
-        {
-            foreach (ScrubEntry entry in entries)
-            {
-                if (!byObject.TryGetValue(entry.Object, out SortedDictionary<PeerId, ScrubEntry>? copies))
-                {
-                    byObject[entry.Object] = copies = [];
-                }
-
-                copies[osd] = entry;
-            }
-        }
-
         var found = new List<InconsistentObject>();
-        foreach (var (id, copies) in byObject)
+        foreach (var (id, copies) in GroupByObject(maps))
         {
             InconsistentObject? result = isRemoved(id)
                 ? CreateUnexpectedObjectError(id, copies)
@@ -54,19 +41,17 @@ internal static class ScrubMapComparer
         IEnumerable<PeerId> all
     )
     {
-        ScrubEntry? good = SelectAuthoritative(primary, copies);
-        var bad = ImmutableSortedDictionary.CreateBuilder<PeerId, ScrubErrors>();
+        ScrubEntry? authoritative = SelectAuthoritative(primary, copies);
+        var errorsByOsd = ImmutableSortedDictionary.CreateBuilder<PeerId, ScrubErrors>();
+
+        // The source for a repair is the primary if its copy is good, and otherwise the first OSD with a good copy.
         PeerId? source = null;
         foreach (PeerId osd in all)
         {
-            ScrubErrors errors =
-                !copies.TryGetValue(osd, out ScrubEntry copy) ? ScrubErrors.Missing
-                : copy.ReadFailed ? ScrubErrors.ReadError
-                : good is { } reference ? CompareEntries(copy, reference)
-                : ScrubErrors.None;
+            ScrubErrors errors = FindErrors(osd, copies, authoritative);
             if (errors != ScrubErrors.None)
             {
-                bad[osd] = errors;
+                errorsByOsd[osd] = errors;
             }
             else if (source is null || osd == primary)
             {
@@ -74,9 +59,13 @@ internal static class ScrubMapComparer
             }
         }
 
-        return bad.Count == 0
-            ? null
-            : new InconsistentObject(id, source, good?.Version ?? Eversion.Zero, bad.ToImmutable());
+        if (errorsByOsd.Count == 0)
+        {
+            return null;
+        }
+
+        Eversion version = authoritative?.Version ?? Eversion.Zero;
+        return new InconsistentObject(id, source, version, errorsByOsd.ToImmutable());
     }
 
     /// <summary>
@@ -84,51 +73,116 @@ internal static class ScrubMapComparer
     /// </summary>
     public static bool IsTied(IEnumerable<ScrubEntry> copies)
     {
-        List<(int Votes, Eversion Version)> ranking = copies
-            .Where(static copy => !copy.ReadFailed)
-            .GroupBy(static copy => copy)
-            .Select(static same => (same.Count(), same.Key.Version))
+        var identicalCopies = copies.Where(static copy => !copy.ReadFailed).GroupBy(static copy => copy);
+        List<(int Votes, Eversion Version)> ranking = identicalCopies
+            .Select(static group => (group.Count(), group.Key.Version))
             .OrderDescending()
             .ToList();
         return ranking.Count > 1 && ranking[0] == ranking[1];
     }
 
+    private static SortedDictionary<ObjectId, SortedDictionary<PeerId, ScrubEntry>> GroupByObject(
+        ImmutableSortedDictionary<PeerId, IReadOnlyList<ScrubEntry>> maps
+    )
+    {
+        var byObject = new SortedDictionary<ObjectId, SortedDictionary<PeerId, ScrubEntry>>();
+        foreach (var (osd, entries) in maps)
+        {
+            foreach (ScrubEntry entry in entries)
+            {
+                if (!byObject.TryGetValue(entry.Object, out SortedDictionary<PeerId, ScrubEntry>? copies))
+                {
+                    copies = [];
+                    byObject[entry.Object] = copies;
+                }
+
+                copies[osd] = entry;
+            }
+        }
+
+        return byObject;
+    }
+
     /// <summary>
     /// Selects the entry that most readable replicas agree on. Ties go to the newest version, then to the primary.
     /// </summary>
+    /// <returns>Null if no copy is readable.</returns>
     private static ScrubEntry? SelectAuthoritative(PeerId primary, SortedDictionary<PeerId, ScrubEntry> copies)
     {
-        var readable = copies.Where(static c => !c.Value.ReadFailed).ToList();
-        return readable.Count == 0
-            ? null
-            : readable
-                .GroupBy(static c => c.Value)
-                .OrderByDescending(static g => g.Count())
-                .ThenByDescending(static g => g.Key.Version)
-                .ThenByDescending(g => g.Any(c => c.Key == primary))
-                .First()
-                .Key;
+        var readable = copies.Where(static copy => !copy.Value.ReadFailed).ToList();
+        if (readable.Count == 0)
+        {
+            return null;
+        }
+
+        var osdsByEntry = readable.GroupBy(static copy => copy.Value, static copy => copy.Key);
+        var bestFirst = osdsByEntry
+            .OrderByDescending(static osds => osds.Count())
+            .ThenByDescending(static osds => osds.Key.Version)
+            .ThenByDescending(osds => osds.Contains(primary));
+        return bestFirst.First().Key;
+    }
+
+    /// <summary>Determines what is wrong with one OSD's copy.</summary>
+    private static ScrubErrors FindErrors(
+        PeerId osd,
+        SortedDictionary<PeerId, ScrubEntry> copies,
+        ScrubEntry? authoritative
+    )
+    {
+        if (!copies.TryGetValue(osd, out ScrubEntry copy))
+        {
+            return ScrubErrors.Missing;
+        }
+
+        if (copy.ReadFailed)
+        {
+            return ScrubErrors.ReadError;
+        }
+
+        return authoritative is null ? ScrubErrors.None : CompareEntries(copy, authoritative.Value);
     }
 
     private static ScrubErrors CompareEntries(ScrubEntry copy, ScrubEntry good)
     {
         ScrubErrors errors = ScrubErrors.None;
-        errors |= copy.Version != good.Version ? ScrubErrors.VersionMismatch : 0;
-        errors |= copy.Size != good.Size ? ScrubErrors.SizeMismatch : 0;
-        errors |= copy.XattrDigest != good.XattrDigest ? ScrubErrors.XattrMismatch : 0;
-        errors |= copy.OmapDigest != good.OmapDigest ? ScrubErrors.OmapMismatch : 0;
-        errors |= copy.DataDigest != good.DataDigest ? ScrubErrors.DataMismatch : 0;
+        if (copy.Version != good.Version)
+        {
+            errors |= ScrubErrors.VersionMismatch;
+        }
+
+        if (copy.Size != good.Size)
+        {
+            errors |= ScrubErrors.SizeMismatch;
+        }
+
+        if (copy.XattrDigest != good.XattrDigest)
+        {
+            errors |= ScrubErrors.XattrMismatch;
+        }
+
+        if (copy.OmapDigest != good.OmapDigest)
+        {
+            errors |= ScrubErrors.OmapMismatch;
+        }
+
+        if (copy.DataDigest != good.DataDigest)
+        {
+            errors |= ScrubErrors.DataMismatch;
+        }
+
         return errors;
     }
 
     private static InconsistentObject CreateUnexpectedObjectError(
         ObjectId id,
         SortedDictionary<PeerId, ScrubEntry> copies
-    ) =>
-        new(
-            id,
-            null,
-            Eversion.Zero,
-            copies.Keys.ToImmutableSortedDictionary(static o => o, static _ => ScrubErrors.Unexpected)
+    )
+    {
+        var errorsByOsd = copies.Keys.ToImmutableSortedDictionary(
+            static osd => osd,
+            static _ => ScrubErrors.Unexpected
         );
+        return new InconsistentObject(id, AuthoritativeOsd: null, Eversion.Zero, errorsByOsd);
+    }
 }

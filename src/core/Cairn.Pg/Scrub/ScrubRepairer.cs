@@ -25,7 +25,13 @@ internal static class ScrubRepairer
         bool isWritten
     )
     {
-        if (!locks.IsQuiesced(found.Object) || (isWritten && pg.Catalog.TryStat(pg.Id, found.Object, out _)))
+        if (!locks.IsQuiesced(found.Object))
+        {
+            return false;
+        }
+
+        bool hasNewerVersion = isWritten && pg.Catalog.TryStat(pg.Id, found.Object, out _);
+        if (hasNewerVersion)
         {
             return false;
         }
@@ -38,7 +44,8 @@ internal static class ScrubRepairer
 
         if (isWritten)
         {
-            return true; // The object was removed since, so there is nothing left to repair.
+            // The object was removed after it was scrubbed, so there is nothing left to repair.
+            return true;
         }
 
         if (found.AuthoritativeOsd is null || found.Version == Eversion.Zero)
@@ -54,7 +61,7 @@ internal static class ScrubRepairer
             }
             else
             {
-                pg.Peers[osd].Missing?.Set(new MissingItem(found.Object, found.Version, Eversion.Zero));
+                pg.Peers[osd].Missing?.Set(new MissingItem(found.Object, Need: found.Version, Have: Eversion.Zero));
             }
         }
 
@@ -67,7 +74,9 @@ internal static class ScrubRepairer
         {
             if (osd == pg.Whoami)
             {
-                pg.Save(new StoreTransaction().Add(new RemoveObject(found.Object)));
+                var transaction = new StoreTransaction();
+                transaction.Add(new RemoveObject(found.Object));
+                pg.Save(transaction);
             }
             else
             {

@@ -13,6 +13,10 @@ internal static class ScrubSchedule
     private const ulong YearSeconds = 365 * 86_400;
     private const long JitterSteps = 1024;
 
+    /// <summary>The factors that hash a PG's seed and pool to one of the jitter steps.</summary>
+    private const long SeedHashFactor = 0x9e3779b1;
+    private const long PoolHashFactor = 31;
+
     /// <returns>True if a deep scrub is due, false if a shallow one is, and null if neither is.</returns>
     public static bool? IsDeepDue(
         PgId pg,
@@ -29,40 +33,52 @@ internal static class ScrubSchedule
         }
 
         bool canDeepScrub = !flags.HasFlag(OsdMapFlags.NoDeepScrub) && !pool.Flags.HasFlag(PoolFlags.NoDeepScrub);
-        if (
-            canDeepScrub
-            && HasElapsed(
-                history.LastDeepScrubUnixMs,
-                AddJitter(pg, GetIntervalMs(PoolOptions.DeepScrubInterval, pool, times.DeepIntervalMs)),
-                nowUnixMs
-            )
-        )
+        if (canDeepScrub)
         {
-            return true;
+            long deepIntervalMs = GetIntervalMs(PoolOptions.DeepScrubInterval, pool, times.DeepIntervalMs);
+            if (HasElapsed(history.LastDeepScrubUnixMs, AddJitter(pg, deepIntervalMs), nowUnixMs))
+            {
+                return true;
+            }
         }
 
         bool canScrub = !flags.HasFlag(OsdMapFlags.NoScrub) && !pool.Flags.HasFlag(PoolFlags.NoScrub);
-        return
-            canScrub
-            && HasElapsed(
-                history.LastScrubUnixMs,
-                AddJitter(pg, GetIntervalMs(PoolOptions.ScrubInterval, pool, times.IntervalMs)),
-                nowUnixMs
-            )
-            ? false
-            : null;
+        if (canScrub)
+        {
+            long intervalMs = GetIntervalMs(PoolOptions.ScrubInterval, pool, times.IntervalMs);
+            if (HasElapsed(history.LastScrubUnixMs, AddJitter(pg, intervalMs), nowUnixMs))
+            {
+                return false;
+            }
+        }
+
+        return null;
     }
 
-    private static long GetIntervalMs(PoolOption option, Pool pool, long defaultMs) =>
-        option.GetNumericValue(pool) is > 0 and var seconds ? (long)Math.Min(seconds, YearSeconds) * 1000 : defaultMs;
+    /// <summary>Returns the interval that the pool sets, up to a year, or the default if it sets none.</summary>
+    private static long GetIntervalMs(PoolOption option, Pool pool, long defaultMs)
+    {
+        ulong seconds = option.GetNumericValue(pool);
+        if (seconds == 0)
+        {
+            return defaultMs;
+        }
+
+        return (long)Math.Min(seconds, YearSeconds) * 1000;
+    }
 
     private static bool HasElapsed(long sinceUnixMs, long intervalMs, long nowUnixMs) =>
         nowUnixMs - sinceUnixMs > intervalMs || PgHistory.IsInFuture(sinceUnixMs, nowUnixMs);
 
-    // The offset comes from the PG's id, because the core has no source of randomness.
+    /// <summary>
+    /// Lengthens an interval by up to half. The amount comes from the PG's id, because the core has no source of
+    /// randomness.
+    /// </summary>
     private static long AddJitter(PgId pg, long intervalMs)
     {
-        long part = ((pg.Seed * 0x9e3779b1L) + (pg.Pool * 31)) & (JitterSteps - 1);
-        return intervalMs + (intervalMs / 2 / JitterSteps * part);
+        long hash = (pg.Seed * SeedHashFactor) + (pg.Pool * PoolHashFactor);
+        long steps = hash & (JitterSteps - 1);
+        long stepMs = intervalMs / 2 / JitterSteps;
+        return intervalMs + (stepMs * steps);
     }
 }

@@ -27,9 +27,21 @@ public sealed record ScrubTimeOptions
     public (int Begin, int End) WeekDays { get; init; }
 
     /// <summary>Whether a scheduled scrub may start at this time.</summary>
-    public bool IsAllowed(long unixMs) =>
-        IsWithin(unixMs / HourMs % 24, Hours) && IsWithin(((unixMs / DayMs) + FirstWeekDay) % 7, WeekDays);
+    public bool IsAllowed(long unixMs)
+    {
+        long hour = unixMs / HourMs % 24;
+        long weekDay = ((unixMs / DayMs) + FirstWeekDay) % 7;
+        return IsWithin(hour, Hours) && IsWithin(weekDay, WeekDays);
+    }
 
-    private static bool IsWithin(long now, (int Begin, int End) span) =>
-        span.Begin < span.End ? now >= span.Begin && now < span.End : now >= span.Begin || now < span.End;
+    private static bool IsWithin(long now, (int Begin, int End) window)
+    {
+        bool wrapsAround = window.Begin >= window.End;
+        if (wrapsAround)
+        {
+            return now >= window.Begin || now < window.End;
+        }
+
+        return now >= window.Begin && now < window.End;
+    }
 }

@@ -54,6 +54,7 @@ internal sealed class SnapshotTrimmer(
     /// </summary>
     private const int TrimDivisor = 16;
 
+    /// <summary>The least delay before a scan that skipped objects is repeated.</summary>
     private const long RetryMs = 1000;
 
     /// <summary>
@@ -65,12 +66,14 @@ internal sealed class SnapshotTrimmer(
     /// <summary>The epoch of the newest removal that the current scan covers; none if no scan is running.</summary>
     private Epoch _scanEpoch;
 
+    /// <summary>The last head or clone that the scan has handled; null at its start.</summary>
     private ObjectId? _cursor;
     private bool _isAtEnd;
 
     /// <summary>Whether the scan skipped objects because they were being recovered or read.</summary>
     private bool _hasSkipped;
 
+    /// <summary>The version that must be committed before the next batch starts.</summary>
     private Eversion _awaited;
     private long _batchStartedAtMs;
     private long _scanStartedAtMs;
@@ -78,6 +81,8 @@ internal sealed class SnapshotTrimmer(
 
     /// <summary>Whether the batch waits for the operations on a busy object.</summary>
     private bool _isQueued;
+
+    /// <summary>Whether the OSD's removal reserver has a request from this PG, either waiting or granted.</summary>
     private bool _isReserving;
     private bool _isReserved;
 
@@ -110,8 +115,9 @@ internal sealed class SnapshotTrimmer(
     /// <summary>Continues the work. It is called on a new map, on a tick, and at the end of a pause.</summary>
     public void RunNextBatch()
     {
-        Epoch newest = pg.Map.GetLastTrimEpoch(pg.Id.Pool);
-        if (newest <= TrimmedThrough || !pg.IsActive || !pg.HasMinSize || pg.NowMs < _resumeAtMs || !IsBatchCommitted)
+        Epoch lastTrimEpoch = pg.Map.GetLastTrimEpoch(pg.Id.Pool);
+        bool hasWork = lastTrimEpoch > TrimmedThrough;
+        if (!hasWork || !CanStartBatch())
         {
             return;
         }
@@ -131,10 +137,11 @@ internal sealed class SnapshotTrimmer(
 
         if (_scanEpoch == Epoch.None)
         {
-            (_scanEpoch, _cursor, _isAtEnd, _hasSkipped, _scanStartedAtMs) = (newest, null, false, false, pg.NowMs);
+            BeginScan(lastTrimEpoch);
             if (writeReplicator.Unapplied.Any())
             {
-                _awaited = pg.Log.Head; // The scan must see the objects and clones that earlier writes create.
+                // The scan must see the objects and clones that earlier writes create.
+                _awaited = pg.Log.Head;
                 return;
             }
         }
@@ -146,169 +153,302 @@ internal sealed class SnapshotTrimmer(
         }
 
         _batchStartedAtMs = pg.NowMs;
-        if (RemoveBatch() == 0)
+        int changedCount = RemoveBatch();
+        if (changedCount > 0)
         {
-            _awaited = _isAtEnd ? pg.Log.Head : _awaited; // Removals by other writers must be committed too.
-            pg.WakeAt(pg.NowMs);
-        }
-    }
-
-    private int RemoveBatch()
-    {
-        IReadOnlyList<ObjectId> objects = pg.Catalog.ListByNamespace(pg.Id, _cursor, MaxScanned, IsInLiveGroup);
-        _isAtEnd = objects.Count < MaxScanned;
-        // The catalog does not list missing objects, and they may have been recovered by the end of the scan.
-        bool hasSnapshotTrims = pg.Map.SnapshotTrims.ContainsKey(pg.Id.Pool);
-        _hasSkipped |= pg.Missing.Items.Any(m =>
-            hasSnapshotTrims || pg.Map.IsNamespacePurging(m.Object.Pool, m.Object.Namespace)
-        );
-        HashSet<ObjectId> changed = []; // The catalog does not show this input's writes yet.
-        int clones = 0;
-        int trimmed = 0;
-        foreach (ObjectId listed in objects)
-        {
-            if (changed.Count == MaxRemoved || clones >= MaxClones || trimmed >= TrimBatchSize)
-            {
-                _isAtEnd = false;
-                break;
-            }
-
-            ObjectId? before = _cursor;
-            (_cursor, ObjectId id) = (listed, listed.AtSnapshot(ObjectId.Head));
-            bool isBeingDeleted = pg.Map.IsNamespacePurging(id.Pool, id.Namespace);
-            if (
-                changed.Contains(id)
-                || !(isBeingDeleted || IsObsolete(listed))
-                || !pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
-            )
-            {
-                continue;
-            }
-
-            ObjectId[] obsolete = isBeingDeleted ? [] : FindObsoleteClones(id, ref clones);
-            if (!isBeingDeleted && obsolete.Length == 0)
-            {
-                continue; // Before snapshots were supported, a head did not link to its clones.
-            }
-
-            // No client can see the trimmed clones, so trimming does not wait for the object to be idle. Some objects
-            // never are.
-            if (!isBeingDeleted && !locks.CanStartInternalWrite(id))
-            {
-                (_isQueued, _isAtEnd) = (true, false);
-                locks.EnqueueInternalWrite(id, () => TrimQueued(id, before));
-                break;
-            }
-
-            if (!CanChange(id) || (isBeingDeleted && !locks.IsIdle(id)))
-            {
-                _hasSkipped = true;
-                continue;
-            }
-
-            changed.Add(id);
-            if (isBeingDeleted)
-            {
-                Remove(id, stat);
-            }
-            else if (!TrimSome(id, stat, obsolete, ref trimmed))
-            {
-                (_cursor, _isAtEnd) = (before, false); // The next batch continues with this object.
-                break;
-            }
+            // OnRemoved schedules the next batch when these writes are committed.
+            return;
         }
 
-        return changed.Count;
-    }
-
-    private bool CanChange(ObjectId id) => !pg.Missing.Contains(id) && coordinator.CanTrim(id);
-
-    /// <param name="before">The position of the scan before this object.</param>
-    private void TrimQueued(ObjectId id, ObjectId? before)
-    {
-        (_isQueued, int count) = (false, 0);
-        if (!CanChange(id))
+        if (_isAtEnd)
         {
-            _hasSkipped = true;
-        }
-        else if (
-            pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
-            && FindObsoleteClones(id, ref count) is { Length: > 0 } obsolete
-        )
-        {
-            _cursor = TrimSome(id, stat, obsolete, ref count) ? _cursor : before;
+            // Removals by other writers must be committed too before the scan is finished.
+            _awaited = pg.Log.Head;
         }
 
         pg.WakeAt(pg.NowMs);
     }
 
-    /// <param name="trimmed">Incremented by the number of clones removed.</param>
-    /// <returns>Whether these were all.</returns>
-    private bool TrimSome(ObjectId id, ObjectStat stat, ObjectId[] obsolete, ref int trimmed)
+    private bool CanStartBatch() => pg.IsActive && pg.HasMinSize && pg.NowMs >= _resumeAtMs && IsBatchCommitted;
+
+    private void BeginScan(Epoch lastTrimEpoch)
     {
-        int taken = Math.Min(obsolete.Length, Math.Clamp(obsolete.Length / TrimDivisor, TrimBatchSize, MaxClones));
-        TrimClones(id, stat, obsolete[^taken..]);
-        trimmed += taken;
-        return taken == obsolete.Length;
+        _scanEpoch = lastTrimEpoch;
+        _cursor = null;
+        _isAtEnd = false;
+        _hasSkipped = false;
+        _scanStartedAtMs = pg.NowMs;
     }
+
+    /// <summary>Advances the scan over the next objects, and submits the writes that purge or trim them.</summary>
+    /// <returns>The number of objects that were changed.</returns>
+    private int RemoveBatch()
+    {
+        IReadOnlyList<ObjectId> objects = pg.Catalog.ListByNamespace(pg.Id, _cursor, MaxScanned, IsInLiveGroup);
+        _isAtEnd = objects.Count < MaxScanned;
+
+        // The catalog does not list missing objects, and they may have been recovered by the end of the scan.
+        if (MayMissingObjectsNeedRemoval())
+        {
+            _hasSkipped = true;
+        }
+
+        var batch = new BatchProgress();
+        foreach (ObjectId listed in objects)
+        {
+            if (batch.IsFull)
+            {
+                _isAtEnd = false;
+                break;
+            }
+
+            bool canContinue = VisitObject(listed, batch);
+            if (!canContinue)
+            {
+                break;
+            }
+        }
+
+        return batch.Changed.Count;
+    }
+
+    private bool MayMissingObjectsNeedRemoval()
+    {
+        if (pg.Map.SnapshotTrims.ContainsKey(pg.Id.Pool))
+        {
+            return !pg.Missing.IsEmpty;
+        }
+
+        return pg.Missing.Items.Any(item => IsBeingPurged(item.Object));
+    }
+
+    /// <summary>Moves the scan to a head or clone, and purges its object or trims its clones if necessary.</summary>
+    /// <returns>False if the batch must end at this object.</returns>
+    private bool VisitObject(ObjectId listed, BatchProgress batch)
+    {
+        ObjectId? previousCursor = _cursor;
+        _cursor = listed;
+
+        ObjectId head = listed.AtSnapshot(ObjectId.Head);
+        if (batch.Changed.Contains(head))
+        {
+            return true;
+        }
+
+        if (IsBeingPurged(head))
+        {
+            PurgeObject(head, batch);
+            return true;
+        }
+
+        if (!IsObsolete(listed))
+        {
+            return true;
+        }
+
+        return TrimObject(head, previousCursor, batch);
+    }
+
+    /// <summary>Removes an object of a deleted namespace, or skips it if it is in use.</summary>
+    private void PurgeObject(ObjectId id, BatchProgress batch)
+    {
+        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
+        {
+            return;
+        }
+
+        if (!CanChange(id) || !locks.IsIdle(id))
+        {
+            _hasSkipped = true;
+            return;
+        }
+
+        batch.Changed.Add(id);
+        Remove(id, stat);
+    }
+
+    /// <summary>Trims obsolete clones of an object, or queues that behind the object's running operations.</summary>
+    /// <param name="previousCursor">The position of the scan before this object.</param>
+    /// <returns>
+    /// False if the batch must end, because the trim is queued or the object has more clones to trim.
+    /// </returns>
+    private bool TrimObject(ObjectId id, ObjectId? previousCursor, BatchProgress batch)
+    {
+        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
+        {
+            return true;
+        }
+
+        ObjectId[] obsolete = FindObsoleteClones(id, out int examinedCount);
+        batch.ExaminedClones += examinedCount;
+        if (obsolete.Length == 0)
+        {
+            // Before snapshots were supported, a head did not link to its clones.
+            return true;
+        }
+
+        // No client can see the trimmed clones, so trimming does not wait for the object to be idle. Some objects
+        // never are.
+        if (!locks.CanStartInternalWrite(id))
+        {
+            QueueTrim(id, previousCursor);
+            return false;
+        }
+
+        if (!CanChange(id))
+        {
+            _hasSkipped = true;
+            return true;
+        }
+
+        batch.Changed.Add(id);
+        int trimmedCount = TrimOldest(id, stat, obsolete);
+        batch.TrimmedClones += trimmedCount;
+        if (trimmedCount < obsolete.Length)
+        {
+            // The next batch continues with this object.
+            _cursor = previousCursor;
+            _isAtEnd = false;
+            return false;
+        }
+
+        return true;
+    }
+
+    private bool CanChange(ObjectId id) => !pg.Missing.Contains(id) && coordinator.CanTrim(id);
+
+    private void QueueTrim(ObjectId id, ObjectId? previousCursor)
+    {
+        _isQueued = true;
+        _isAtEnd = false;
+        locks.EnqueueInternalWrite(id, () =>
+        {
+            _isQueued = false;
+            TrimQueued(id, previousCursor);
+            pg.WakeAt(pg.NowMs);
+        });
+    }
+
+    /// <summary>Trims an object whose turn has come. It may have changed while the trim was queued.</summary>
+    /// <param name="previousCursor">The position of the scan before this object.</param>
+    private void TrimQueued(ObjectId id, ObjectId? previousCursor)
+    {
+        if (!CanChange(id))
+        {
+            _hasSkipped = true;
+            return;
+        }
+
+        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
+        {
+            return;
+        }
+
+        ObjectId[] obsolete = FindObsoleteClones(id, out _);
+        if (obsolete.Length == 0)
+        {
+            return;
+        }
+
+        int trimmedCount = TrimOldest(id, stat, obsolete);
+        if (trimmedCount < obsolete.Length)
+        {
+            _cursor = previousCursor;
+        }
+    }
+
+    /// <summary>Trims as many of the oldest obsolete clones as one write may remove.</summary>
+    /// <param name="obsolete">The obsolete clones, newest first.</param>
+    /// <returns>The number of clones that were trimmed.</returns>
+    private int TrimOldest(ObjectId id, ObjectStat stat, ObjectId[] obsolete)
+    {
+        int limit = Math.Clamp(obsolete.Length / TrimDivisor, TrimBatchSize, MaxClones);
+        int count = Math.Min(obsolete.Length, limit);
+        TrimClones(id, stat, obsolete[^count..]);
+        return count;
+    }
+
+    private bool IsBeingPurged(ObjectId id) => pg.Map.IsNamespacePurging(id.Pool, id.Namespace);
+
+    private SnapshotSet GetLiveSnapshots(ObjectId id) => pg.Map.GetSnapshots(id.Pool, id.Namespace);
 
     /// <summary>
     /// Whether the object is a head or a clone of a live snapshot, in a namespace that is not being purged.
     /// </summary>
-    private bool IsInLiveGroup(ObjectId id) =>
-        !pg.Map.IsNamespacePurging(id.Pool, id.Namespace)
-        && (id.Snapshot == ObjectId.Head || pg.Map.GetSnapshots(id.Pool, id.Namespace).Contains(id.Snapshot));
-
-    /// <summary>The clone of a removed snapshot may still serve older ones.</summary>
-    private bool IsObsolete(ObjectId id) =>
-        !IsInLiveGroup(id)
-        && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
-        && !pg.Map.GetSnapshots(id.Pool, id.Namespace).HasAnyInRange(stat.Since, id.Snapshot);
-
-    /// <summary>Finds the clones of an object that no live snapshot refers to.</summary>
-    /// <param name="examined">Incremented by the number of clones examined.</param>
-    private ObjectId[] FindObsoleteClones(ObjectId id, ref int examined)
+    private bool IsInLiveGroup(ObjectId id)
     {
-        SnapshotSet live = pg.Map.GetSnapshots(id.Pool, id.Namespace);
-        (ObjectId Id, ObjectStat Stat)[] older = [.. ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Skip(1)];
-        examined += older.Length;
-        return [.. older.Where(s => !live.HasAnyInRange(s.Stat.Since, s.Id.Snapshot)).Select(static s => s.Id)];
+        if (IsBeingPurged(id))
+        {
+            return false;
+        }
+
+        return id.Snapshot == ObjectId.Head || GetLiveSnapshots(id).Contains(id.Snapshot);
     }
 
-    private void Remove(ObjectId id, ObjectStat stat) =>
-        Submit(
-            new LogEntry(LogEntryKind.Delete, id, writeReplicator.NextVersion, stat.Version, default, pg.Now.UnixMs),
-            new StoreTransaction().Add(new RemoveObject(id)),
-            stat.IsWhiteout ? 0 : -1,
-            -(long)stat.Size
-        );
+    /// <summary>Whether this is a clone that no live snapshot refers to.</summary>
+    private bool IsObsolete(ObjectId id)
+    {
+        if (IsInLiveGroup(id) || !pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
+        {
+            return false;
+        }
+
+        // The clone of a removed snapshot may still serve older ones.
+        return !GetLiveSnapshots(id).HasAnyInRange(stat.Since, id.Snapshot);
+    }
+
+    /// <summary>Finds the clones of an object that no live snapshot refers to, newest first.</summary>
+    /// <param name="examinedCount">The number of all clones of the object.</param>
+    private ObjectId[] FindObsoleteClones(ObjectId id, out int examinedCount)
+    {
+        SnapshotSet live = GetLiveSnapshots(id);
+        List<ObjectId> obsolete = [];
+        examinedCount = 0;
+
+        var clones = ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Skip(1);
+        foreach ((ObjectId clone, ObjectStat stat) in clones)
+        {
+            examinedCount++;
+            if (!live.HasAnyInRange(stat.Since, clone.Snapshot))
+            {
+                obsolete.Add(clone);
+            }
+        }
+
+        return [.. obsolete];
+    }
+
+    /// <summary>Removes an object with all of its clones.</summary>
+    private void Remove(ObjectId id, ObjectStat stat)
+    {
+        LogEntry entry = CreateLogEntry(LogEntryKind.Delete, id, stat);
+        var changes = new StoreTransaction();
+        changes.Add(new RemoveObject(id));
+
+        // A whiteout is not included in the PG's object count.
+        long objectDelta = stat.IsWhiteout ? 0 : -1;
+        Submit(entry, changes, objectDelta, byteDelta: -(long)stat.Size);
+    }
 
     /// <summary>
     /// Removes the clones with a single log entry. A whiteout is removed together with its last clone.
     /// </summary>
     private void TrimClones(ObjectId id, ObjectStat stat, ObjectId[] obsolete)
     {
-        if (stat.IsWhiteout && ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Count() == obsolete.Length + 1)
+        if (stat.IsWhiteout && obsolete.Length == CountClones(id))
         {
             Remove(id, stat);
             return;
         }
 
-        var entry = new LogEntry(
-            LogEntryKind.Modify,
-            id,
-            writeReplicator.NextVersion,
-            stat.Version,
-            default,
-            pg.Now.UnixMs
-        )
-        {
-            Changes = new ObjectChanges([], hasXattrs: !stat.IsWhiteout, hasOmap: false),
-        };
+        var changedParts = new ObjectChanges([], hasXattrs: !stat.IsWhiteout, hasOmap: false);
+        LogEntry entry = CreateLogEntry(LogEntryKind.Modify, id, stat) with { Changes = changedParts };
+
+        // The oldest clone is removed first, because each clone passes the data that it shares on to the next newer
+        // one.
         var changes = new StoreTransaction();
         for (int i = obsolete.Length - 1; i >= 0; i--)
         {
-            // Oldest first: each clone passes the data that it shares on to the next newer one.
             changes.Add(new RemoveObject(obsolete[i]));
         }
 
@@ -317,8 +457,14 @@ internal sealed class SnapshotTrimmer(
             changes.Add(UserVersion.Preserve(pg.Catalog, pg.Id, id, stat, entry.Version));
         }
 
-        Submit(entry, changes.Add(new SetVersion(id, entry.Version, stat.ModifiedUnixMs)), 0, 0);
+        changes.Add(new SetVersion(id, entry.Version, stat.ModifiedUnixMs));
+        Submit(entry, changes, objectDelta: 0, byteDelta: 0);
     }
+
+    private int CountClones(ObjectId id) => ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Count() - 1;
+
+    private LogEntry CreateLogEntry(LogEntryKind kind, ObjectId id, ObjectStat stat) =>
+        new(kind, id, writeReplicator.NextVersion, PriorVersion: stat.Version, default, pg.Now.UnixMs);
 
     private void Submit(LogEntry entry, StoreTransaction changes, long objectDelta, long byteDelta)
     {
@@ -327,15 +473,18 @@ internal sealed class SnapshotTrimmer(
         _awaited = entry.Version;
     }
 
+    /// <summary>Called when a removal is committed. After the last one of a batch, it starts the pause.</summary>
     private void OnRemoved()
     {
         if (IsBatchCommitted)
         {
-            _resumeAtMs = pg.NowMs + (PauseFactor * (pg.NowMs - _batchStartedAtMs));
+            long batchMs = pg.NowMs - _batchStartedAtMs;
+            _resumeAtMs = pg.NowMs + (PauseFactor * batchMs);
             pg.WakeAt(_resumeAtMs);
         }
     }
 
+    /// <summary>Records that the removals are complete, or schedules another scan if objects were skipped.</summary>
     private void FinishScan()
     {
         // The remaining objects may be unfound and waiting for an administrator. That must not block other PGs.
@@ -347,7 +496,8 @@ internal sealed class SnapshotTrimmer(
         }
         else
         {
-            _resumeAtMs = pg.NowMs + Math.Max(RetryMs, RetryFactor * (pg.NowMs - _scanStartedAtMs));
+            long scanMs = pg.NowMs - _scanStartedAtMs;
+            _resumeAtMs = pg.NowMs + Math.Max(RetryMs, RetryFactor * scanMs);
         }
 
         _scanEpoch = Epoch.None;
@@ -359,7 +509,7 @@ internal sealed class SnapshotTrimmer(
         if (!_isReserving)
         {
             _isReserving = true;
-            pg.Effects.Add(new RequestReservation(ReservationKind.Removal, 0));
+            pg.Effects.Add(new RequestReservation(ReservationKind.Removal, Priority: 0));
         }
     }
 
@@ -367,8 +517,23 @@ internal sealed class SnapshotTrimmer(
     {
         if (_isReserving)
         {
-            _isReserving = _isReserved = false;
+            _isReserving = false;
+            _isReserved = false;
             pg.Effects.Add(new ReleaseReservation(ReservationKind.Removal));
         }
+    }
+
+    /// <summary>The work that one batch has done so far.</summary>
+    private sealed class BatchProgress
+    {
+        /// <summary>The heads that the batch has written. The catalog does not show these writes yet.</summary>
+        public HashSet<ObjectId> Changed { get; } = [];
+
+        public int ExaminedClones { get; set; }
+
+        public int TrimmedClones { get; set; }
+
+        public bool IsFull =>
+            Changed.Count == MaxRemoved || ExaminedClones >= MaxClones || TrimmedClones >= TrimBatchSize;
     }
 }
