@@ -3,6 +3,7 @@ using Cairn.Maps.Snapshots;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
+using Cairn.Pg;
 using Cairn.Pg.Ops;
 using Cairn.Simulation.Stores;
 
@@ -18,7 +19,7 @@ internal sealed class InMemoryPrimary
     /// <summary>Short pages make clients follow the cursor.</summary>
     private static readonly OpLimits Limits = new() { MaxListEntries = 7 };
 
-    private static readonly (string Entity, ulong Client) Caller = ("client.admin", 1);
+    private static readonly OpCaller Caller = new("client.admin", 1);
 
     private readonly Lock _lock = new();
     private readonly ModelStore _store = new();

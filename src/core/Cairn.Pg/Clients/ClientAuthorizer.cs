@@ -23,28 +23,36 @@ public static class ClientAuthorizer
             return CreateRejection(op, OpStatus.Blocklisted, $"{client.Entity} is blocklisted");
         }
 
-        if (client.GetRevocationMessage(map) is { } revocation)
+        string? revocation = client.GetRevocationMessage(map);
+        if (revocation is not null)
         {
             return CreateRejection(op, OpStatus.PermissionDenied, revocation);
         }
 
         Access needed = GetRequiredAccess(op);
-        return CheckCapabilities(map, client, op, needed)
-            ?? (needed.HasFlag(Access.Write) ? CheckWrite(map, client, op) : CheckRead(map, client, op));
+        if (!HasCapability(map, client, op, needed))
+        {
+            string message =
+                $"{client.Entity} does not have {FormatAccess(needed)} permission for this operation; "
+                + $"its OSD capabilities are '{ClientCaps.Get(map, client.Entity).Osd}'";
+            return CreateRejection(op, OpStatus.PermissionDenied, message);
+        }
+
+        return needed.HasFlag(Access.Write) ? CheckWrite(map, client, op) : CheckRead(map, op);
     }
 
+    /// <summary>
+    /// Rejects a write to the monitors' volume directory, or to a namespace from which the client is fenced.
+    /// </summary>
     private static OsdOpReply? CheckWrite(OsdMap map, ClientPermissions client, OsdOp op)
     {
-        if (op.Object is not { } written)
+        ObjectId? target = op.Object;
+        if (target is null)
         {
             return null;
         }
 
-        if (
-            VolumeDirectory.IsDirectory(written.Namespace, written.Name)
-            && !client.Entity.StartsWith("mon.", StringComparison.Ordinal)
-            && IsVolumeDirectoryReserved(map, client, op)
-        )
+        if (VolumeDirectory.IsDirectory(target.Namespace, target.Name) && IsVolumeDirectoryReserved(map, client, op))
         {
             return CreateRejection(
                 op,
@@ -53,111 +61,178 @@ public static class ClientAuthorizer
             );
         }
 
-        return
-            map.GetFenceReason(op.Pg.Pool, written.Namespace, client.Entity, op.Id.Client, op.StartEpoch) is { } fence
-            ? CreateRejection(op, OpStatus.Fenced, fence)
-            : null;
+        string? reason = map.GetFenceReason(op.Pg.Pool, target.Namespace, client.Entity, op.Id.Client, op.StartEpoch);
+        return reason is null ? null : CreateRejection(op, OpStatus.Fenced, reason);
     }
 
     /// <summary>
+    /// Whether this client must not make this write to the object that has the volume directory's name.
+    /// </summary>
+    /// <remarks>
     /// In a pool that has never had a volume, an application may use the name for an ordinary object. A host that is
     /// limited to volumes may not, and no client may write a volume record, which the monitors would load after a
     /// recovery.
-    /// </summary>
-    private static bool IsVolumeDirectoryReserved(OsdMap map, ClientPermissions client, OsdOp op) =>
-        map.Pools.GetValueOrDefault(op.Pg.Pool) is { } pool
-        && (
-            pool.Flags.HasFlag(PoolFlags.VolumeCatalog)
-            || (
-                map.VolumeFences is not null
-                && (
-                    !client.GetCaps(map).Allows(Access.Write, pool.Name, "", VolumeDirectory.ObjectName + "~")
-                    || op.Steps.OfType<OmapSetOp>()
-                        .SelectMany(static s => s.Values)
-                        .Any(static v => v.Key.StartsWith(VolumeDirectory.GetRecordKey(""), StringComparison.Ordinal))
-                )
-            )
-        );
-
-    /// <summary>
-    /// Rejects a read of a volume that has changed since the client checked its handle. Snapshots never change.
-    /// </summary>
-    private static OsdOpReply? CheckRead(OsdMap map, ClientPermissions client, OsdOp op)
-    {
-        if (map.VolumeFences is not { } fences || op.StartEpoch >= fences.Newest || op.StartEpoch == Epoch.None)
-        {
-            return null;
-        }
-
-        string? ns =
-            op.Object is { } read ? (read.Snapshot == ObjectId.Head ? read.Namespace : null)
-            : op.Steps is [{ Namespaces: [var only] }, ..] ? only
-            : null;
-
-        return ns is not null && fences.IsFenced(op.Pg.Pool, ns, op.StartEpoch)
-            ? CreateRejection(
-                op,
-                OpStatus.Fenced,
-                $"the volume in namespace '{ns}' may have changed since epoch {op.StartEpoch}"
-            )
-            : null;
-    }
-
-    private static OsdOpReply? CheckCapabilities(OsdMap map, ClientPermissions client, OsdOp op, Access needed)
-    {
-        OsdCaps caps = client.GetCaps(map);
-        if (caps.AllowsAllObjects(needed) || !map.Pools.TryGetValue(op.Pg.Pool, out Pool? pool))
-        {
-            return null;
-        }
-
-        // A request can specify an object in a different pool than its PG. No single-pool capability allows that.
-        bool isAllowed = op.Object is { } target
-            ? target.Pool == op.Pg.Pool && caps.Allows(needed, pool.Name, target.Namespace, target.Name)
-            : IsPgOpAllowed(caps, needed, pool.Name, op.Steps.Count > 0 ? op.Steps[0].Namespaces : []);
-        return isAllowed || (caps.IsVolumeHost && IsPublished(map, client.Entity, op, needed))
-            ? null
-            : CreateRejection(
-                op,
-                OpStatus.PermissionDenied,
-                $"{client.Entity} does not have {FormatAccess(needed)} permission for this operation; "
-                    + $"its OSD capabilities are '{ClientCaps.Get(map, client.Entity).Osd}'"
-            );
-    }
-
-    /// <remarks>
-    /// A PG operation reveals only which objects exist, so the publication of any snapshot allows it.
     /// </remarks>
-    private static bool IsPublished(OsdMap map, string entity, OsdOp op, Access needed)
+    private static bool IsVolumeDirectoryReserved(OsdMap map, ClientPermissions client, OsdOp op)
     {
-        string? ns =
-            op.Object is { } target ? (target.Pool == op.Pg.Pool ? target.Namespace : null)
-            : op.Steps is [{ Namespaces: [var only] }] ? only
-            : null;
-        if (ns is null || map.FindNamespace(op.Pg.Pool, ns) is not { } state)
+        if (client.Entity.StartsWith("mon.", StringComparison.Ordinal))
         {
             return false;
         }
 
-        // A snapshot may hold data that has since been erased, and a rollback would reveal it.
-        return op.Object is { Snapshot: not ObjectId.Head } clone
-                ? needed == Access.Read
-                    && clone.Snapshot != 0
-                    && state.FindPublication(entity, clone.Snapshot) is not null
-            : needed == Access.Read
-                ? (op.Object is null ? HasAnyPublication(state, entity) : state.FindPublication(entity) is not null)
-            : state.FindPublication(entity) is { ReadOnly: false } && !HasRollback(op);
+        if (!map.Pools.TryGetValue(op.Pg.Pool, out Pool? pool))
+        {
+            return false;
+        }
+
+        if (pool.Flags.HasFlag(PoolFlags.VolumeCatalog))
+        {
+            return true;
+        }
+
+        if (map.VolumeFences is null)
+        {
+            return false;
+        }
+
+        string ordinaryName = VolumeDirectory.ObjectName + "~";
+        bool mayWriteOrdinaryObjects = client.GetCaps(map).Allows(Access.Write, pool.Name, "", ordinaryName);
+        return !mayWriteOrdinaryObjects || SetsVolumeRecord(op);
     }
+
+    private static bool SetsVolumeRecord(OsdOp op)
+    {
+        string recordPrefix = VolumeDirectory.GetRecordKey("");
+        var entries = op.Steps.OfType<OmapSetOp>().SelectMany(static step => step.Values);
+        return entries.Any(entry => entry.Key.StartsWith(recordPrefix, StringComparison.Ordinal));
+    }
+
+    /// <summary>
+    /// Rejects a read of a volume that has changed since the client checked its handle. Snapshots never change.
+    /// </summary>
+    private static OsdOpReply? CheckRead(OsdMap map, OsdOp op)
+    {
+        VolumeFences? fences = map.VolumeFences;
+        if (fences is null || op.StartEpoch >= fences.Newest || op.StartEpoch == Epoch.None)
+        {
+            return null;
+        }
+
+        string? ns = FindNamespaceToFence(op);
+        if (ns is null || !fences.IsFenced(op.Pg.Pool, ns, op.StartEpoch))
+        {
+            return null;
+        }
+
+        string message = $"the volume in namespace '{ns}' may have changed since epoch {op.StartEpoch}";
+        return CreateRejection(op, OpStatus.Fenced, message);
+    }
+
+    /// <returns>Null if the operation reads a snapshot of an object, or is not limited to one namespace.</returns>
+    private static string? FindNamespaceToFence(OsdOp op)
+    {
+        if (op.Object is not null)
+        {
+            return op.Object.Snapshot == ObjectId.Head ? op.Object.Namespace : null;
+        }
+
+        return op.Steps.Count > 0 ? FindOnlyNamespace(op.Steps[0]) : null;
+    }
+
+    /// <summary>Whether the client's capabilities, or a volume that is published to it, allow the operation.</summary>
+    private static bool HasCapability(OsdMap map, ClientPermissions client, OsdOp op, Access needed)
+    {
+        OsdCaps caps = client.GetCaps(map);
+        if (caps.AllowsAllObjects(needed) || !map.Pools.TryGetValue(op.Pg.Pool, out Pool? pool))
+        {
+            return true;
+        }
+
+        if (IsAllowedInPool(caps, needed, pool.Name, op))
+        {
+            return true;
+        }
+
+        return caps.IsVolumeHost && IsPublished(map, client.Entity, op, needed);
+    }
+
+    private static bool IsAllowedInPool(OsdCaps caps, Access needed, string pool, OsdOp op)
+    {
+        ObjectId? target = op.Object;
+        if (target is null)
+        {
+            IReadOnlyList<string> namespaces = op.Steps.Count > 0 ? op.Steps[0].Namespaces : [];
+            return IsPgOpAllowed(caps, needed, pool, namespaces);
+        }
+
+        // A request can specify an object in a different pool than its PG. No single-pool capability allows that.
+        return target.Pool == op.Pg.Pool && caps.Allows(needed, pool, target.Namespace, target.Name);
+    }
+
+    /// <summary>Whether the operation accesses a volume or snapshot that is published to the entity.</summary>
+    private static bool IsPublished(OsdMap map, string entity, OsdOp op, Access needed)
+    {
+        string? ns = FindAccessedNamespace(op);
+        if (ns is null)
+        {
+            return false;
+        }
+
+        NamespaceState? state = map.FindNamespace(op.Pg.Pool, ns);
+        if (state is null)
+        {
+            return false;
+        }
+
+        // A snapshot may hold data that has since been erased, so it needs a publication of its own.
+        ulong snapshot = op.Object?.Snapshot ?? ObjectId.Head;
+        if (snapshot != ObjectId.Head)
+        {
+            return needed == Access.Read && snapshot != 0 && state.FindPublication(entity, snapshot) is not null;
+        }
+
+        // A rollback is not allowed, because it would reveal the data of a snapshot.
+        if (needed != Access.Read)
+        {
+            return state.FindPublication(entity) is { ReadOnly: false } && !HasRollback(op);
+        }
+
+        // A PG operation reveals only which objects exist, so the publication of any snapshot allows it.
+        if (op.Object is null)
+        {
+            return HasAnyPublication(state, entity);
+        }
+
+        return state.FindPublication(entity) is not null;
+    }
+
+    /// <returns>Null unless the operation is limited to one namespace of the PG's pool.</returns>
+    private static string? FindAccessedNamespace(OsdOp op)
+    {
+        if (op.Object is not null)
+        {
+            return op.Object.Pool == op.Pg.Pool ? op.Object.Namespace : null;
+        }
+
+        return op.Steps.Count == 1 ? FindOnlyNamespace(op.Steps[0]) : null;
+    }
+
+    private static string? FindOnlyNamespace(ObjectOp step) => step.Namespaces is [string only] ? only : null;
 
     private static bool HasRollback(OsdOp op) => op.Steps.Any(static step => step is RollbackOp);
 
     private static bool HasAnyPublication(NamespaceState state, string entity) =>
         state.Publications.Any(p => p.Entity == entity);
 
-    private static bool IsPgOpAllowed(OsdCaps caps, Access needed, string pool, IReadOnlyList<string> namespaces) =>
-        namespaces.Count == 0
-            ? caps.Allows(needed, pool, null, null)
-            : namespaces.All(ns => caps.Allows(needed, pool, ns, null));
+    private static bool IsPgOpAllowed(OsdCaps caps, Access needed, string pool, IReadOnlyList<string> namespaces)
+    {
+        if (namespaces.Count == 0)
+        {
+            return caps.Allows(needed, pool, null, null);
+        }
+
+        return namespaces.All(ns => caps.Allows(needed, pool, ns, null));
+    }
 
     private static Access GetRequiredAccess(OsdOp op)
     {

@@ -19,6 +19,10 @@ namespace Cairn.Pg.Clients;
 /// Admits client operations and holds them while the PG cannot serve I/O. Each operation is then queued at its object
 /// (<see cref="ObjectLockTable"/>) and executed (<see cref="ClientReadHandler"/>, <see cref="ClientWriteHandler"/>).
 /// </summary>
+/// <remarks>
+/// Nothing here is persisted. After a crash, clients resend their requests, and the log shows which of the writes have
+/// already been applied.
+/// </remarks>
 internal sealed class ClientOpDispatcher
 {
     private readonly PgContext _pg;
@@ -30,10 +34,15 @@ internal sealed class ClientOpDispatcher
     private readonly OpReplySender _replies;
     private readonly ClientReadHandler _reads;
     private readonly ClientWriteHandler _writes;
+    private readonly WriteSpaceChecker _space;
     private readonly PauseTracker _pauseTracker;
     private readonly LeaseTable _objectLeases;
     private readonly WatchNotifier _watches;
+
+    /// <summary>The operations whose writes were not committed when the interval ended.</summary>
     private readonly List<WaitingOp> _requeued = [];
+
+    /// <summary>The operations that wait until the PG can serve I/O, in order of arrival.</summary>
     private List<WaitingOp> _waitingForActive = [];
 
     /// <summary>
@@ -50,24 +59,45 @@ internal sealed class ClientOpDispatcher
         RecoveryCoordinator coordinator
     )
     {
-        (_pg, _locks, _lease, _writeReplicator, _recovery, _coordinator) = (
-            pg,
-            locks,
-            lease,
-            writeReplicator,
-            recovery,
-            coordinator
-        );
+        _pg = pg;
+        _locks = locks;
+        _lease = lease;
+        _writeReplicator = writeReplicator;
+        _recovery = recovery;
+        _coordinator = coordinator;
+
         _replies = new OpReplySender(pg, writeReplicator);
         _objectLeases = new LeaseTable(
-            () => new Eversion(pg.Interval.Since, (ulong)pg.NowMs),
+            clock: () => new Eversion(pg.Interval.Since, (ulong)pg.NowMs),
             pg.Environment.LeaseBudget
         );
         _watches = new WatchNotifier(pg, _objectLeases, _replies);
+        _space = new WriteSpaceChecker(pg, writeReplicator);
+
         var executor = new OpExecutor(pg.Backend.ClientCatalog, pg.Id, () => pg.Options.Limits, _objectLeases);
-        var data = new ObjectDataFetcher(pg, recovery);
-        _reads = new ClientReadHandler(pg, lease, writeReplicator, Counters, executor, locks, _replies, data, _watches);
-        _writes = new ClientWriteHandler(pg, writeReplicator, Counters, executor, locks, _replies, data, _objectLeases);
+        var fetcher = new ObjectDataFetcher(pg, recovery);
+        _reads = new ClientReadHandler(
+            pg,
+            lease,
+            writeReplicator,
+            Counters,
+            executor,
+            locks,
+            _replies,
+            fetcher,
+            _watches
+        );
+        _writes = new ClientWriteHandler(
+            pg,
+            writeReplicator,
+            Counters,
+            executor,
+            locks,
+            _replies,
+            fetcher,
+            _objectLeases,
+            _space
+        );
         _pauseTracker = new PauseTracker(pg, locks, _replies);
     }
 
@@ -88,13 +118,19 @@ internal sealed class ClientOpDispatcher
             input.Op.MapEpoch <= _pg.Map.Epoch,
             $"pg {_pg.Id} must not receive an operation from an epoch newer than its map"
         );
-        Admit(
-            new WaitingOp(input.Op, input.ConnectionToken, input.Client)
-            {
-                InDoubtSinceMs = input.Op.AgeMs == 0 ? null : _pg.NowMs - input.Op.AgeMs - _pg.RecentStallMs,
-                NeedsQuiesce = !_pg.Backend.HasWholeCopies,
-            }
-        );
+
+        var op = new WaitingOp(input.Op, input.ConnectionToken, input.Client)
+        {
+            NeedsQuiesce = !_pg.Backend.HasWholeCopies,
+        };
+
+        // Only a request that was just sent cannot have been executed before.
+        if (input.Op.AgeMs != 0)
+        {
+            op.InDoubtSinceMs = _pg.NowMs - input.Op.AgeMs - _pg.RecentStallMs;
+        }
+
+        Admit(op);
     }
 
     public void OnActMap()
@@ -109,15 +145,18 @@ internal sealed class ClientOpDispatcher
     /// </summary>
     public void EndInterval()
     {
+        // The operations that were already waiting for the PG go last, because they arrived last. During a cluster
+        // pause, for example, earlier operations are still running.
         _waitingForActive =
         [
             .. _requeued,
-            .. _locks.All.Select(static g => g.Value.Exclusive).OfType<WaitingOp>(),
+            .. _locks.All.Select(static entry => entry.Value.Exclusive).OfType<WaitingOp>(),
             .. _reads.TakeInProgressReads(),
-            .. _locks.All.SelectMany(static g => g.Value.Waiting),
+            .. _locks.All.SelectMany(static entry => entry.Value.Waiting),
             .. _reads.TakePendingListOps(),
-            .. _waitingForActive, // These arrived last: during a cluster pause, for example, earlier operations are still running.
+            .. _waitingForActive,
         ];
+
         _requeued.Clear();
         _reads.ClearLeaseWaiters();
         _locks.Clear();
@@ -141,9 +180,11 @@ internal sealed class ClientOpDispatcher
 
     public void OnIntervalStarted()
     {
-        List<WaitingOp> ops = _waitingForActive;
-        _waitingForActive = [];
-        ops.ForEach(Admit);
+        List<WaitingOp> ops = TakeWaitingOps();
+        foreach (WaitingOp op in ops)
+        {
+            Admit(op);
+        }
     }
 
     /// <summary>Fails all operations because the pool was removed.</summary>
@@ -151,9 +192,10 @@ internal sealed class ClientOpDispatcher
     {
         _writeReplicator.EndInterval();
         EndInterval();
+
         foreach (WaitingOp op in _waitingForActive)
         {
-            _replies.Send(op, OpStatus.NoSuchPool, Eversion.Zero, [], $"pool {_pg.Id.Pool} was removed");
+            _replies.SendError(op, OpStatus.NoSuchPool, $"pool {_pg.Id.Pool} was removed");
         }
 
         _waitingForActive.Clear();
@@ -162,11 +204,15 @@ internal sealed class ClientOpDispatcher
     /// <summary>Starts the operations that were waiting for the PG, if it can serve now.</summary>
     public void StartWaitingOps()
     {
-        if (_waitingForActive.Count > 0 && CanServe)
+        if (_waitingForActive.Count == 0 || !CanServe)
         {
-            List<WaitingOp> ops = _waitingForActive;
-            _waitingForActive = [];
-            ops.ForEach(StartOp);
+            return;
+        }
+
+        List<WaitingOp> ops = TakeWaitingOps();
+        foreach (WaitingOp op in ops)
+        {
+            StartOp(op);
         }
     }
 
@@ -175,11 +221,17 @@ internal sealed class ClientOpDispatcher
     /// </summary>
     public void SendBackoffs()
     {
-        if (!CanServe)
+        if (CanServe)
         {
-            _waitingForActive.Where(static o => o.Op.Backoff > 0).ToList().ForEach(_replies.SendBackoff);
-            _waitingForActive.RemoveAll(static o => o.Op.Backoff > 0);
+            return;
         }
+
+        foreach (WaitingOp op in _waitingForActive.Where(SupportsBackoff))
+        {
+            _replies.SendBackoff(op);
+        }
+
+        _waitingForActive.RemoveAll(SupportsBackoff);
     }
 
     public void OnTick()
@@ -208,6 +260,48 @@ internal sealed class ClientOpDispatcher
     /// </summary>
     public void OnReplicaFull() => _locks.RetryAllWaiting();
 
+    /// <summary>Starts an operation that has reached the front of its object's queue.</summary>
+    /// <returns>False if it must keep waiting.</returns>
+    public bool TryRun(WaitingOp op, ObjectId id, ObjectLockState lockState)
+    {
+        if (ConflictsWithRunningOp(op, id, lockState) || _pauseTracker.IsPaused(op))
+        {
+            return false;
+        }
+
+        if (_locks.TryDeferUntilWriteVisible(id, lockState))
+        {
+            return false;
+        }
+
+        if (NeedsRecovery(op, id))
+        {
+            // A write that will be rejected does not need its object to be recovered, especially not to a full OSD.
+            bool willBeRejected = op.IsWrite && _space.Check(op, id) is not null;
+            if (!willBeRejected)
+            {
+                _recovery.PrioritizeObject(id);
+                return false;
+            }
+        }
+
+        if (op.IsWrite)
+        {
+            return _writes.TryWrite(op, id, lockState, fetched: null);
+        }
+
+        return _reads.TryRead(op, id, lockState, fetched: null);
+    }
+
+    private static bool SupportsBackoff(WaitingOp op) => op.Op.Backoff > 0;
+
+    private List<WaitingOp> TakeWaitingOps()
+    {
+        List<WaitingOp> ops = _waitingForActive;
+        _waitingForActive = [];
+        return ops;
+    }
+
     /// <summary>
     /// Rejects waiting operations whose client has been blocklisted or fenced or has lost a capability, because they
     /// might otherwise wait for a long time. Operations that may already have been applied stay queued, so that their
@@ -215,24 +309,34 @@ internal sealed class ClientOpDispatcher
     /// </summary>
     private void RejectUnauthorized()
     {
-        OsdMap map = _pg.Map;
-        if (
-            ReferenceEquals(map.Blocklist, _lastCheckedMap?.Blocklist)
-            && ReferenceEquals(map.Auth, _lastCheckedMap.Auth)
-            && ReferenceEquals(map.Revocations, _lastCheckedMap.Revocations)
-            && ReferenceEquals(map.Namespaces, _lastCheckedMap.Namespaces)
-        )
+        if (_lastCheckedMap is not null && HaveSamePermissions(_pg.Map, _lastCheckedMap))
         {
             return;
         }
 
-        _lastCheckedMap = map;
-        bool TryReject(WaitingOp op) => op.InDoubtSinceMs is null && _replies.TryReject(op);
-        _waitingForActive.RemoveAll(TryReject);
-        _locks.RejectWaiting(TryReject);
+        _lastCheckedMap = _pg.Map;
+        _waitingForActive.RemoveAll(TryRejectUnlessInDoubt);
+        _locks.RejectWaiting(TryRejectUnlessInDoubt);
         _reads.RejectUnauthorized();
     }
 
+    private static bool HaveSamePermissions(OsdMap map, OsdMap other) =>
+        ReferenceEquals(map.Blocklist, other.Blocklist)
+        && ReferenceEquals(map.Auth, other.Auth)
+        && ReferenceEquals(map.Revocations, other.Revocations)
+        && ReferenceEquals(map.Namespaces, other.Namespaces);
+
+    private bool TryRejectUnlessInDoubt(WaitingOp op)
+    {
+        if (op.InDoubtSinceMs is not null)
+        {
+            return false;
+        }
+
+        return _replies.TryReject(op);
+    }
+
+    /// <summary>Starts an operation, queues it until the PG can serve I/O, or returns it to the client.</summary>
     private void Admit(WaitingOp op)
     {
         if (!IsPrimaryFor(op.Op))
@@ -253,102 +357,149 @@ internal sealed class ClientOpDispatcher
         }
     }
 
+    /// <summary>Whether the operation belongs to this PG and this primary, both in the client's map and now.</summary>
     /// <remarks>
     /// If the client's map had a different primary, the client must resend the operation: that primary may have
     /// executed it already.
     /// </remarks>
-    private bool IsPrimaryFor(OsdOp op) =>
-        _pg.IsPrimary
-        && op.MapEpoch >= _pg.Tracker.SamePrimarySince
-        && op.MapEpoch >= _pg.History.LastEpochSplit
-        && (
-            op.Object is null
-            || ObjectHash.StableMod(op.Object.Hash, _pg.Pool.PgNum, ObjectHash.GetPgNumMask(_pg.Pool.PgNum))
-                == _pg.Id.Seed
-        );
+    private bool IsPrimaryFor(OsdOp op)
+    {
+        if (!_pg.IsPrimary)
+        {
+            return false;
+        }
+
+        if (op.MapEpoch < _pg.Tracker.SamePrimarySince || op.MapEpoch < _pg.History.LastEpochSplit)
+        {
+            return false;
+        }
+
+        return op.Object is null || BelongsToThisPg(op.Object);
+    }
+
+    private bool BelongsToThisPg(ObjectId id)
+    {
+        uint pgNum = _pg.Pool.PgNum;
+        uint seed = ObjectHash.StableMod(id.Hash, pgNum, ObjectHash.GetPgNumMask(pgNum));
+        return seed == _pg.Id.Seed;
+    }
 
     private void StartOp(WaitingOp op)
     {
+        OpError? error = Validate(op);
+        if (error is not null)
+        {
+            _replies.SendError(op, error.Status, error.Message);
+            return;
+        }
+
+        ObjectId? id = op.Op.Object;
+        if (id is null)
+        {
+            StartPgOp(op);
+            return;
+        }
+
+        CheckForDuplicate(op);
+        op.NewestPause = _pauseTracker.Newest;
+        _locks.RunOrEnqueue(op, id.HeadId);
+    }
+
+    /// <returns>The reason why the operation cannot be executed in this pool, or null if it can.</returns>
+    private OpError? Validate(WaitingOp op)
+    {
         if (op.Op.PoolIdentity != 0 && op.Op.PoolIdentity != _pg.Map.GetPoolIdentity(_pg.Id.Pool))
         {
-            _replies.Send(
-                op,
+            return new OpError(
                 OpStatus.NoSuchPool,
-                Eversion.Zero,
-                [],
                 $"pool ID {_pg.Id.Pool} refers to another pool in the client's map"
             );
         }
-        else if (OpValidator.Validate(op.Op, _pg.Options.Limits) is { } fault)
-        {
-            _replies.Send(op, fault.Status, Eversion.Zero, [], fault.Message);
-        }
-        else if (_pg.Backend.GetUnsupportedReason(op) is { } reason)
-        {
-            _replies.Send(op, OpStatus.NotSupported, Eversion.Zero, [], reason);
-        }
-        else if (op.Op.Object is { } id)
-        {
-            // Look up the request now, because it may be trimmed from the log while it waits for its object.
-            op.Duplicate = op.IsWrite && _pg.Log.TryFindRequest(op.Id, out DupEntry done) ? done : null;
-            if (op.Duplicate is not null)
-            {
-                op.InDoubtSinceMs ??= _pg.NowMs;
-            }
-            else if (op.InDoubtSinceMs is { } sinceMs && _pg.Log.CanDetectDupsWithin(_pg.NowMs - sinceMs))
-            {
-                op.InDoubtSinceMs = null; // It was not applied, and from now on the log records its outcome.
-            }
 
-            op.NewestPause = _pauseTracker.Newest;
-            _locks.RunOrEnqueue(op, id.HeadId);
-        }
-        else if (op.Op.Steps[0] is PauseOp pause)
+        OpError? error = OpValidator.Validate(op.Op, _pg.Options.Limits);
+        if (error is not null)
         {
-            _pauseTracker.HandlePause(op, pause);
+            return error;
         }
-        else if (op.Op.Steps[0] is ResumeOp resume)
+
+        string? unsupportedReason = _pg.Backend.GetUnsupportedReason(op);
+        return unsupportedReason is null ? null : new OpError(OpStatus.NotSupported, unsupportedReason);
+    }
+
+    /// <summary>Starts an operation that applies to the PG instead of an object.</summary>
+    private void StartPgOp(WaitingOp op)
+    {
+        switch (op.Op.Steps[0])
         {
-            _pauseTracker.HandleResume(op, resume);
-        }
-        else
-        {
-            _reads.ListObjects(op);
+            case PauseOp pause:
+                _pauseTracker.HandlePause(op, pause);
+                break;
+            case ResumeOp resume:
+                _pauseTracker.HandleResume(op, resume);
+                break;
+            default:
+                _reads.ListObjects(op);
+                break;
         }
     }
 
-    /// <summary>Whether a running read overlaps the data that the operation would change.</summary>
-    private bool ConflictsWithRead(WaitingOp op, ObjectId id, ObjectLockState lockState) =>
-        lockState.Readers > 0
-        && lockState.OverlapsRead(
-            OpRange.ExpandForSizeChange(op.Range, _pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) ? stat : null)
-        );
-
-    /// <summary>Starts an operation that has reached the front of its object's queue.</summary>
-    /// <returns>False if it must keep waiting.</returns>
-    public bool TryRun(WaitingOp op, ObjectId id, ObjectLockState lockState)
+    /// <summary>
+    /// Records whether the request has already been applied. This cannot be left until the operation runs, because the
+    /// request may be trimmed from the log while the operation waits for its object.
+    /// </summary>
+    private void CheckForDuplicate(WaitingOp op)
     {
-        bool mustWait =
-            lockState.Exclusive is not null
-            || (op.NeedsQuiesce && lockState.WritesInFlight > 0)
-            || (op.IsWrite ? ConflictsWithRead(op, id, lockState) : lockState.OverlapsWrite(op.Range));
-        if (mustWait || _pauseTracker.IsPaused(op) || _locks.TryDeferUntilWriteVisible(id, lockState))
+        if (op.IsWrite && _pg.Log.TryFindRequest(op.Id, out DupEntry original))
+        {
+            op.MarkAsDuplicate(original, _pg.NowMs);
+            return;
+        }
+
+        op.Duplicate = null;
+
+        // If the log reaches back far enough, the request was not applied, and from now on the log records its outcome.
+        if (op.InDoubtSinceMs is long sinceMs && _pg.Log.CanDetectDupsWithin(_pg.NowMs - sinceMs))
+        {
+            op.InDoubtSinceMs = null;
+        }
+    }
+
+    private bool ConflictsWithRunningOp(WaitingOp op, ObjectId id, ObjectLockState lockState)
+    {
+        if (lockState.Exclusive is not null)
+        {
+            return true;
+        }
+
+        if (op.NeedsQuiesce && lockState.WritesInFlight > 0)
+        {
+            return true;
+        }
+
+        return op.IsWrite ? ConflictsWithRead(op, id, lockState) : lockState.OverlapsWrite(op.Range);
+    }
+
+    /// <summary>Whether a running read overlaps the data that the operation would change.</summary>
+    private bool ConflictsWithRead(WaitingOp op, ObjectId id, ObjectLockState lockState)
+    {
+        if (lockState.Readers == 0)
         {
             return false;
         }
 
-        if (_pg.Missing.Contains(id) || (op.IsWrite ? !_coordinator.CanWrite(id) : !_pg.Backend.IsReadable(id)))
-        {
-            if (op.IsWrite && _writes.GetFullStatus(op, id) is not null)
-            {
-                // The write will be rejected, so the object need not be recovered first, especially not to a full OSD.
-                return _writes.TryWrite(op, id, lockState, null);
-            }
+        ObjectStat? before = _pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) ? stat : null;
+        DataRange changed = OpRange.ExpandForSizeChange(op.Range, before);
+        return lockState.OverlapsRead(changed);
+    }
 
-            _recovery.PrioritizeObject(id);
-            return false;
+    /// <summary>Whether the object must be recovered, here or on other OSDs, before the operation can run.</summary>
+    private bool NeedsRecovery(WaitingOp op, ObjectId id)
+    {
+        if (_pg.Missing.Contains(id))
+        {
+            return true;
         }
 
-        return op.IsWrite ? _writes.TryWrite(op, id, lockState, null) : _reads.TryRead(op, id, lockState, null);
+        return op.IsWrite ? !_coordinator.CanWrite(id) : !_pg.Backend.IsReadable(id);
     }
 }

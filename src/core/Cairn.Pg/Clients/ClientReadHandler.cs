@@ -26,6 +26,8 @@ internal sealed class ClientReadHandler(
 {
     private readonly List<ObjectId> _waitingForLease = [];
     private readonly List<WaitingOp> _listingsWaiting = [];
+
+    /// <summary>The reads that are waiting for data from the store or from other OSDs.</summary>
     private readonly List<WaitingOp> _inProgress = [];
 
     /// <summary>A transaction that stays empty, because reads change nothing.</summary>
@@ -34,6 +36,10 @@ internal sealed class ClientReadHandler(
 
     public bool HasWaitingOps => _waitingForLease.Count + _listingsWaiting.Count > 0;
 
+    /// <summary>
+    /// Executes a read of an object. If the read needs data, it is executed again when that data has arrived.
+    /// </summary>
+    /// <param name="fetched">The data that a previous execution requested, or null.</param>
     /// <returns>False if the operation must wait.</returns>
     [Borrows(Until.RequestEnds)]
     public bool TryRead(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
@@ -43,33 +49,33 @@ internal sealed class ClientReadHandler(
             return true;
         }
 
-        if (fetched is null && !CheckLeaseOrEnqueue(id))
+        if (fetched is null)
         {
-            return false;
+            lease.RenewIfNeeded();
+            if (!lease.IsReadable)
+            {
+                _waitingForLease.Add(id);
+                return false;
+            }
         }
 
-        if (ValidateSnapshots(op.Op) is { } refusal)
+        if (TryRejectMissingSnapshot(op))
         {
-            replies.Send(op, OpStatus.NoSuchSnapshot, Eversion.Zero, [], refusal);
             return true;
         }
 
-        // Find the clone that serves the snapshot. If the object has not changed since the snapshot, that is the head.
-        ObjectId requested = op.Op.Object!;
-        ObjectId target =
-            requested.Snapshot == ObjectId.Head
-                ? id
-                : ObjectCloneQuery.FindAtSnapshot(pg.Catalog, pg.Id, id, requested.Snapshot)?.Id ?? requested;
+        ObjectId target = FindObjectToRead(op.Op.Object!, id);
         pg.Backend.BeginExecution(op, id);
         OpOutcome outcome = executor.Execute(
             target,
             op.Op.Steps,
             Eversion.Zero,
-            0,
+            nowUnixMs: 0,
             _emptyTransaction,
             fetched,
             caller: op.Caller
         );
+
         if (pg.Backend.NeedsGather(op, outcome, _emptyTransaction))
         {
             uint failuresBeforeRead = BeginRead(op, lockState);
@@ -82,24 +88,9 @@ internal sealed class ClientReadHandler(
                 OnFetched(op, id, lockState, failuresBeforeRead, error, data)
             );
         }
-        else if (outcome.Status == OpStatus.Ok && op.Op.Steps[0] is PollWatchOp poll)
-        {
-            watches.OnPoll(op, id, poll);
-        }
-        else if (outcome.Status == OpStatus.Ok && op.Op.Steps[0] is NotifyOp notify)
-        {
-            watches.OnNotify(op, id, notify, LeaseList.Parser.ParseFrom(outcome.Results[0].Data.Span));
-        }
         else
         {
-            counters.RecordRead(outcome.Results);
-            replies.Send(
-                op,
-                outcome.Status,
-                lockState.GetCommittedVersion(outcome.Version),
-                outcome.Results,
-                outcome.Message
-            );
+            CompleteRead(op, id, lockState, outcome);
         }
 
         return true;
@@ -118,42 +109,31 @@ internal sealed class ClientReadHandler(
         }
 
         lease.RenewIfNeeded();
-        Eversion before = op.LogHeadAtArrival ??= pg.Log.Head;
-        if (!lease.IsReadable || (writeReplicator.InFlightCount > 0 && writeReplicator.Committed < before))
+        op.LogHeadAtArrival ??= pg.Log.Head;
+        if (!lease.IsReadable || HasUncommittedWritesUpTo(op.LogHeadAtArrival.Value))
         {
             _listingsWaiting.Add(op);
             return;
         }
 
-        if (ValidateSnapshots(op.Op) is { } refusal)
+        if (TryRejectMissingSnapshot(op))
         {
-            replies.Send(op, OpStatus.NoSuchSnapshot, Eversion.Zero, [], refusal);
             return;
         }
 
-        StepResult[] results =
-        [
-            .. op.Op.Steps.Select(step =>
-                step is FindObjectsOp find
-                    ? ObjectLister.GetExistenceBitmap(pg.Catalog, pg.Id, find, pg.Missing.Contains)
-                : step is ListIntentsOp intents ? ObjectLister.ListIntents(pg.Catalog, pg.Id, intents)
-                : ObjectLister.List(
-                    pg.Catalog,
-                    pg.Id,
-                    step,
-                    pg.Options.Limits,
-                    pg.Missing.Items.Select(static m => m.Object)
-                )
-            ),
-        ];
+        StepResult[] results = [.. op.Op.Steps.Select(ExecuteListingStep)];
         replies.Send(op, OpStatus.Ok, pg.Log.Head, results, "");
     }
 
+    /// <summary>Retries the reads and listings that were waiting for the read lease.</summary>
     public void OnReadable()
     {
-        ObjectId[] ids = [.. _waitingForLease];
-        _waitingForLease.Clear();
-        Array.ForEach(ids, locks.RetryWaiting);
+        ObjectId[] ids = TakeAll(_waitingForLease);
+        foreach (ObjectId id in ids)
+        {
+            locks.RetryWaiting(id);
+        }
+
         RetryPendingListOps();
     }
 
@@ -173,6 +153,64 @@ internal sealed class ClientReadHandler(
 
     public IReadOnlyList<WaitingOp> TakePendingListOps() => TakeAll(_listingsWaiting);
 
+    /// <summary>
+    /// Finds the clone that serves the requested snapshot. If the object has not changed since the snapshot, that is
+    /// the head.
+    /// </summary>
+    /// <returns>The requested ID if the object did not exist in the snapshot.</returns>
+    private ObjectId FindObjectToRead(ObjectId requested, ObjectId head)
+    {
+        if (requested.Snapshot == ObjectId.Head)
+        {
+            return head;
+        }
+
+        var clone = ObjectCloneQuery.FindAtSnapshot(pg.Catalog, pg.Id, head, requested.Snapshot);
+        return clone?.Id ?? requested;
+    }
+
+    /// <summary>
+    /// Replies to an executed read. A poll or notification is passed to the notifier, which replies later.
+    /// </summary>
+    private void CompleteRead(WaitingOp op, ObjectId id, ObjectLockState lockState, OpOutcome outcome)
+    {
+        bool hasSucceeded = outcome.Status == OpStatus.Ok;
+        if (hasSucceeded && op.Op.Steps[0] is PollWatchOp poll)
+        {
+            watches.OnPoll(op, id, poll);
+            return;
+        }
+
+        if (hasSucceeded && op.Op.Steps[0] is NotifyOp notify)
+        {
+            LeaseList liveLeases = LeaseList.Parser.ParseFrom(outcome.Results[0].Data.Span);
+            watches.OnNotify(op, id, notify, liveLeases);
+            return;
+        }
+
+        counters.RecordRead(outcome.Results);
+        Eversion version = lockState.GetCommittedVersion(outcome.Version);
+        replies.Send(op, outcome.Status, version, outcome.Results, outcome.Message);
+    }
+
+    private bool HasUncommittedWritesUpTo(Eversion version) =>
+        writeReplicator.InFlightCount > 0 && writeReplicator.Committed < version;
+
+    private StepResult ExecuteListingStep(ObjectOp step)
+    {
+        switch (step)
+        {
+            case FindObjectsOp find:
+                return ObjectLister.GetExistenceBitmap(pg.Catalog, pg.Id, find, pg.Missing.Contains);
+            case ListIntentsOp intents:
+                return ObjectLister.ListIntents(pg.Catalog, pg.Id, intents);
+            default:
+                IEnumerable<ObjectId> missing = pg.Missing.Items.Select(static item => item.Object);
+                return ObjectLister.List(pg.Catalog, pg.Id, step, pg.Options.Limits, missing);
+        }
+    }
+
+    /// <summary>Locks the operation's range against writes until its data has arrived.</summary>
     /// <returns>The current <see cref="ObjectLockState.LocalCopyFailures"/>.</returns>
     private uint BeginRead(WaitingOp op, ObjectLockState lockState)
     {
@@ -192,61 +230,102 @@ internal sealed class ClientReadHandler(
     {
         lockState.EndRead(op.Range);
         _inProgress.Remove(op);
+
         if (failuresBeforeRead != lockState.LocalCopyFailures)
         {
-            ObjectLockTable.RequeueAtFront(op, lockState); // Retry with the good copy that replaces the local one.
-        }
-        else if (error is not null && ValidateSnapshots(op.Op) is { } snapshotError)
-        {
-            // The snapshot and its data were removed.
-            replies.Send(op, OpStatus.NoSuchSnapshot, Eversion.Zero, [], snapshotError);
-        }
-        else if (error is not null && lockState.WritesInFlight > 0)
-        {
-            op.NeedsQuiesce = true;
-            ObjectLockTable.RequeueAtFront(op, lockState);
-        }
-        else if (
-            error is not null
-                ? fetcher.TryRepair(id, error)
-                : !TryRead(op, id, lockState, fetched is null ? null : fetched with { IsRangeLocked = true })
-        )
-        {
+            // The local copy was found to be corrupt during the read, so the read is retried with its replacement.
             ObjectLockTable.RequeueAtFront(op, lockState);
         }
         else if (error is not null)
         {
-            replies.Send(op, OpStatus.IoError, Eversion.Zero, [], $"no readable replica of {id}: {error}");
+            HandleReadError(op, id, lockState, error);
+        }
+        else
+        {
+            ResumeRead(op, id, lockState, fetched);
         }
 
         locks.Drain(id, lockState);
     }
 
-    /// <returns>An error message if the operation refers to a snapshot that no longer exists; otherwise null.</returns>
-    private string? ValidateSnapshots(OsdOp op)
+    private void ResumeRead(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
-        ulong at = op.Object?.Snapshot ?? ObjectId.Head;
-        for (int i = 0; i < op.Steps.Count; i++)
+        if (fetched is not null)
         {
-            (string? ns, ulong snapshot, ulong since) = op.Steps[i] switch
-            {
-                ListObjectsOp list => (list.Namespace, list.Snapshot, 0ul),
-                FindObjectsOp find => ((string?)find.Namespace, find.Snapshot, 0ul),
-                ListChangedObjectsOp list => (list.Namespace, list.Snapshot, list.Since),
-                ListChangedExtentsOp map => (op.Object!.Namespace, at, map.Since),
-                _ => (op.Object?.Namespace, at, 0ul),
-            };
-            if (snapshot == ObjectId.Head && since == 0)
-            {
-                continue;
-            }
+            fetched = fetched with { IsRangeLocked = true };
+        }
 
-            SnapshotSet live = pg.Map.GetSnapshots(op.Pg.Pool, ns!);
-            if (!(snapshot == ObjectId.Head || live.Contains(snapshot)) || !(since == 0 || live.Contains(since)))
+        if (!TryRead(op, id, lockState, fetched))
+        {
+            ObjectLockTable.RequeueAtFront(op, lockState);
+        }
+    }
+
+    private void HandleReadError(WaitingOp op, ObjectId id, ObjectLockState lockState, string error)
+    {
+        // The read may have failed only because the snapshot and its data were removed in the meantime.
+        if (TryRejectMissingSnapshot(op))
+        {
+            return;
+        }
+
+        if (!fetcher.TryRequeueAfterError(op, id, lockState, error))
+        {
+            replies.SendError(op, OpStatus.IoError, $"no readable replica of {id}: {error}");
+        }
+    }
+
+    /// <summary>Rejects an operation that refers to a snapshot that no longer exists.</summary>
+    /// <returns>False if the operation may continue.</returns>
+    private bool TryRejectMissingSnapshot(WaitingOp op)
+    {
+        for (int i = 0; i < op.Op.Steps.Count; i++)
+        {
+            SnapshotUse use = GetSnapshotUse(op.Op, op.Op.Steps[i]);
+            ulong? missing = FindMissingSnapshot(op.Op.Pg.Pool, use);
+            if (missing is not null)
             {
-                return $"snapshot {(snapshot == ObjectId.Head || live.Contains(snapshot) ? since : snapshot)} does not exist in "
-                    + $"namespace '{ns}'";
+                string message = $"snapshot {missing.Value} does not exist in namespace '{use.Namespace}'";
+                replies.SendError(op, OpStatus.NoSuchSnapshot, message);
+                return true;
             }
+        }
+
+        return false;
+    }
+
+    private static SnapshotUse GetSnapshotUse(OsdOp op, ObjectOp step)
+    {
+        ulong objectSnapshot = op.Object?.Snapshot ?? ObjectId.Head;
+        return step switch
+        {
+            ListObjectsOp list => new SnapshotUse(list.Namespace, list.Snapshot),
+            FindObjectsOp find => new SnapshotUse(find.Namespace, find.Snapshot),
+            ListChangedObjectsOp list => new SnapshotUse(list.Namespace, list.Snapshot, list.Since),
+            ListChangedExtentsOp list => new SnapshotUse(op.Object!.Namespace, objectSnapshot, list.Since),
+            _ => new SnapshotUse(op.Object?.Namespace, objectSnapshot),
+        };
+    }
+
+    /// <returns>Null if all snapshots that the step uses exist.</returns>
+    private ulong? FindMissingSnapshot(long pool, SnapshotUse use)
+    {
+        bool readsSnapshot = use.Snapshot != ObjectId.Head;
+        bool comparesWithSnapshot = use.Since != 0;
+        if (!readsSnapshot && !comparesWithSnapshot)
+        {
+            return null;
+        }
+
+        SnapshotSet existing = pg.Map.GetSnapshots(pool, use.Namespace!);
+        if (readsSnapshot && !existing.Contains(use.Snapshot))
+        {
+            return use.Snapshot;
+        }
+
+        if (comparesWithSnapshot && !existing.Contains(use.Since))
+        {
+            return use.Since;
         }
 
         return null;
@@ -254,27 +333,23 @@ internal sealed class ClientReadHandler(
 
     private void RetryPendingListOps()
     {
-        WaitingOp[] listings = [.. _listingsWaiting];
-        _listingsWaiting.Clear();
-        Array.ForEach(listings, ListObjects);
-    }
-
-    private bool CheckLeaseOrEnqueue(ObjectId id)
-    {
-        lease.RenewIfNeeded();
-        if (lease.IsReadable)
+        WaitingOp[] listings = TakeAll(_listingsWaiting);
+        foreach (WaitingOp listing in listings)
         {
-            return true;
+            ListObjects(listing);
         }
-
-        _waitingForLease.Add(id);
-        return false;
     }
 
-    private static WaitingOp[] TakeAll(List<WaitingOp> from)
+    private static T[] TakeAll<T>(List<T> list)
     {
-        WaitingOp[] taken = [.. from];
-        from.Clear();
+        T[] taken = [.. list];
+        list.Clear();
         return taken;
     }
+
+    /// <summary>The snapshots that a step refers to.</summary>
+    /// <param name="Namespace">The namespace that the snapshots belong to.</param>
+    /// <param name="Snapshot">The snapshot that the step reads, or <see cref="ObjectId.Head"/>.</param>
+    /// <param name="Since">The older snapshot that the step compares it with, or 0 if there is none.</param>
+    private readonly record struct SnapshotUse(string? Namespace, ulong Snapshot, ulong Since = 0);
 }

@@ -1,10 +1,8 @@
-using Cairn.Maps;
 using Cairn.Maps.Snapshots;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Buffers;
-using Cairn.Pg.Inputs;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Log;
 using Cairn.Pg.Ops;
@@ -16,6 +14,10 @@ namespace Cairn.Pg.Clients;
 /// Executes operations that modify an object. Each operation is detected as a resend, rejected, or turned into a log
 /// entry and a transaction for every replica.
 /// </summary>
+/// <remarks>
+/// The log entry records the request's ID and result, and is stored in the same transaction as the changes. After a
+/// crash, a resend therefore finds either both or neither. A request that is too old for the log to decide is rejected.
+/// </remarks>
 internal sealed class ClientWriteHandler(
     PgContext pg,
     WriteReplicator writeReplicator,
@@ -24,65 +26,45 @@ internal sealed class ClientWriteHandler(
     ObjectLockTable locks,
     OpReplySender replies,
     ObjectDataFetcher fetcher,
-    LeaseTable leases
+    LeaseTable leases,
+    WriteSpaceChecker space
 )
 {
-    /// <summary>A smaller hole frees no block, and splits an extent, which takes space in the store's index.</summary>
-    private const ulong MinReclaimBytes = 4096;
+    private static readonly OpError OutcomeUnknownError = new(
+        OpStatus.OutcomeUnknown,
+        "outcome unknown: the request was resent too late for duplicate detection, so it was not executed again"
+    );
 
-    private bool IsOsdFull => pg.Fullness == StoreFullness.Full || writeReplicator.IsReplicaFull;
+    private static readonly OpError NoSpaceForParityError = new(
+        OpStatus.NoSpace,
+        "an OSD is full, and removing part of a stripe needs space for its new parity"
+    );
 
+    /// <summary>
+    /// Executes a write. If the write depends on stored data, it locks the entire object, and is executed again when
+    /// that data has arrived.
+    /// </summary>
+    /// <param name="fetched">The data that a previous execution requested, or null.</param>
     /// <returns>False if the operation must wait.</returns>
     [Borrows(Until.RequestEnds)]
     public bool TryWrite(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
-        if (op.Duplicate is { } before || pg.Log.TryFindRequest(op.Id, out before))
+        if (TryFindOriginal(op, out DupEntry original))
         {
-            replies.ReplyToDuplicate(op, before);
+            replies.ReplyToDuplicate(op, original);
             return true;
         }
 
-        if (op.InDoubtSinceMs is not null)
+        OpError? rejection = FindRejectionReason(op, id);
+        if (rejection is not null)
         {
-            Reject(
-                op,
-                id,
-                lockState,
-                OpStatus.OutcomeUnknown,
-                "outcome unknown: the request was resent too late for duplicate detection, so it was not executed again"
-            );
-            return true;
-        }
-
-        if (ClientAuthorizer.Authorize(pg.Map, op.Client, op.Op) is { } forbidden)
-        {
-            Reject(op, id, lockState, forbidden.Status, forbidden.Message);
-            return true;
-        }
-
-        if (GetFullStatus(op, id) is { } full)
-        {
-            Reject(
-                op,
-                id,
-                lockState,
-                full,
-                full == OpStatus.QuotaExceeded
-                    ? "remove objects or snapshots, or raise quota_max_bytes or quota_max_objects with 'cairn pool set'"
-                    : "the cluster, the pool or an OSD is full; deletes are still allowed"
-            );
+            Reject(op, id, lockState, rejection);
             return true;
         }
 
         Eversion version = writeReplicator.NextVersion;
         var changes = new StoreTransaction();
         SnapshotSet snapshots = pg.Map.GetSnapshots(id.Pool, id.Namespace);
-        if (op.Op.Steps is [RollbackOp restore] && !snapshots.Contains(restore.Snapshot))
-        {
-            Reject(op, id, lockState, OpStatus.NoSuchSnapshot, $"snapshot {restore.Snapshot} does not exist");
-            return true;
-        }
-
         pg.Backend.BeginExecution(op, id);
         OpOutcome outcome = executor.Execute(
             id,
@@ -94,24 +76,70 @@ internal sealed class ClientWriteHandler(
             snapshots.Newest,
             op.Caller
         );
+
         if (pg.Backend.NeedsGather(op, outcome, changes))
         {
             lockState.Exclusive = op;
             pg.Backend.Gather(op, error => OnFetched(op, id, lockState, error, fetched));
-            return true;
         }
-
-        if (outcome.NeedsData)
+        else if (outcome.NeedsData)
         {
             lockState.Exclusive = op;
             fetcher.Fetch(op, id, outcome, (error, data) => OnFetched(op, id, lockState, error, data));
-            return true;
+        }
+        else
+        {
+            Submit(op, id, lockState, outcome, version, changes);
         }
 
-        Submit(op, id, lockState, outcome, version, changes);
         return true;
     }
 
+    /// <returns>True if the operation is a resend of a request that has already been logged.</returns>
+    private bool TryFindOriginal(WaitingOp op, out DupEntry original)
+    {
+        if (op.Duplicate is not null)
+        {
+            original = op.Duplicate.Value;
+            return true;
+        }
+
+        return pg.Log.TryFindRequest(op.Id, out original);
+    }
+
+    /// <returns>Null if the write may be executed.</returns>
+    private OpError? FindRejectionReason(WaitingOp op, ObjectId id)
+    {
+        if (op.InDoubtSinceMs is not null)
+        {
+            return OutcomeUnknownError;
+        }
+
+        OsdOpReply? refusal = ClientAuthorizer.Authorize(pg.Map, op.Client, op.Op);
+        if (refusal is not null)
+        {
+            return new OpError(refusal.Status, refusal.Message);
+        }
+
+        OpError? spaceError = space.Check(op, id);
+        if (spaceError is not null)
+        {
+            return spaceError;
+        }
+
+        if (op.Op.Steps is [RollbackOp rollback])
+        {
+            SnapshotSet snapshots = pg.Map.GetSnapshots(id.Pool, id.Namespace);
+            if (!snapshots.Contains(rollback.Snapshot))
+            {
+                return new OpError(OpStatus.NoSuchSnapshot, $"snapshot {rollback.Snapshot} does not exist");
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Logs and replicates an outcome. The client gets the reply when the write is committed.</summary>
     private void Submit(
         WaitingOp op,
         ObjectId id,
@@ -121,61 +149,78 @@ internal sealed class ClientWriteHandler(
         StoreTransaction changes
     )
     {
-        var reply = new OsdOpReply(op.Op.Id, outcome.Status, outcome.Version, outcome.Results, outcome.Message)
-        {
-            SnapshotEpoch = replies.GetSnapshotEpoch(op.Op),
-        };
-        LogEntryKind kind =
-            !outcome.Mutated ? LogEntryKind.Noop
-            : outcome.IsFullyRemoved ? LogEntryKind.Delete
-            : LogEntryKind.Modify;
-
-        // The last is a parity shard, which changes wherever another does.
         StoreTransaction[]? shards = pg.Backend.Encode(op, changes);
-        if (IsOsdFull && shards?.Any(static s => s.DataBytes > 0) == true)
+        if (space.IsOsdFull && WritesData(shards))
         {
-            Reject(
-                op,
-                id,
-                lockState,
-                OpStatus.NoSpace,
-                "an OSD is full, and removing part of a stripe needs space for its new parity"
-            );
+            Reject(op, id, lockState, NoSpaceForParityError);
             return;
         }
 
+        // The last shard is a parity shard, which changes wherever any other shard does.
+        StoreTransaction loggedChanges = shards is null ? changes : shards[^1];
+        LogEntryKind kind = GetEntryKind(outcome);
+        bool isModify = kind == LogEntryKind.Modify;
         var entry = new LogEntry(kind, id, version, outcome.Prior, op.Id, pg.Now.UnixMs, outcome.Status)
         {
-            Changes =
-                kind == LogEntryKind.Modify ? ObjectChanges.FromTransaction(shards?[^1] ?? changes) : ObjectChanges.All,
+            Changes = isModify ? ObjectChanges.FromTransaction(loggedChanges) : ObjectChanges.All,
             Results = LoggedResultCodec.TryEncode(outcome.Results),
         };
+
         if (outcome.WasRemoved)
         {
             leases.EndAll(id);
         }
 
-        DataRange written =
-            kind == LogEntryKind.Modify ? OpRange.ExpandForSizeChange(op.Range, outcome.Before) : DataRange.All;
-        locks.RecordWrite(lockState, written, outcome.Before?.Version ?? Eversion.Zero);
-        InFlightWrite write = writeReplicator.Submit(
-            entry,
-            changes,
-            (outcome.After is null ? 0 : 1) - (outcome.Before is null ? 0 : 1),
-            (long)(outcome.After?.Size ?? 0) - (long)(outcome.Before?.Size ?? 0),
-            shards: shards
-        );
-        write.Replies.Add(
-            (op.ConnectionToken, outcome is { Mutated: true, After: null } ? reply with { Version = version } : reply)
-        );
-        write.Ops.Add(op);
+        DataRange written = isModify ? OpRange.ExpandForSizeChange(op.Range, outcome.Before) : DataRange.All;
+        Eversion priorUserVersion = outcome.Before?.Version ?? Eversion.Zero;
+        locks.RecordWrite(lockState, written, priorUserVersion);
+
+        long objectDelta = CountObjects(outcome.After) - CountObjects(outcome.Before);
+        long byteDelta = CountBytes(outcome.After) - CountBytes(outcome.Before);
+        InFlightWrite write = writeReplicator.Submit(entry, changes, objectDelta, byteDelta, shards: shards);
+        write.ReplyOnCommit(op, CreateReply(op, outcome, version));
+
         counters.RecordWrite(changes.DataBytes);
+        MarkWaitingResends(op, lockState);
+    }
+
+    private static bool WritesData(StoreTransaction[]? shards) =>
+        shards is not null && shards.Any(static shard => shard.DataBytes > 0);
+
+    private static LogEntryKind GetEntryKind(OpOutcome outcome)
+    {
+        if (!outcome.Mutated)
+        {
+            return LogEntryKind.Noop;
+        }
+
+        return outcome.IsFullyRemoved ? LogEntryKind.Delete : LogEntryKind.Modify;
+    }
+
+    private static long CountObjects(ObjectStat? stat) => stat is null ? 0 : 1;
+
+    private static long CountBytes(ObjectStat? stat) => (long)(stat?.Size ?? 0);
+
+    private OsdOpReply CreateReply(WaitingOp op, OpOutcome outcome, Eversion entryVersion)
+    {
+        // A removed object has no new version of its own, so the reply has the version of the log entry.
+        bool isRemoval = outcome.Mutated && outcome.After is null;
+        Eversion version = isRemoval ? entryVersion : outcome.Version;
+        return replies.CreateReply(op, outcome.Status, version, outcome.Results, outcome.Message);
+    }
+
+    /// <summary>
+    /// Marks the waiting resends of a request that has just been logged as duplicates. By the time that they run, the
+    /// request may have been trimmed from the log.
+    /// </summary>
+    private void MarkWaitingResends(WaitingOp op, ObjectLockState lockState)
+    {
         foreach (WaitingOp waiting in lockState.Waiting)
         {
-            // By the time that a resend gets its turn, the request may have been trimmed from the log.
-            if (waiting != op && waiting.Id == op.Id && pg.Log.TryFindRequest(op.Id, out DupEntry done))
+            bool isResend = waiting != op && waiting.Id == op.Id;
+            if (isResend && pg.Log.TryFindRequest(op.Id, out DupEntry original))
             {
-                (waiting.Duplicate, waiting.InDoubtSinceMs) = (done, waiting.InDoubtSinceMs ?? pg.NowMs);
+                waiting.MarkAsDuplicate(original, pg.NowMs);
             }
         }
     }
@@ -184,131 +229,40 @@ internal sealed class ClientWriteHandler(
     /// Rejects the operation and logs the result, so that a duplicate of the request that is still in transit is not
     /// executed later.
     /// </summary>
-    private void Reject(WaitingOp op, ObjectId id, ObjectLockState lockState, OpStatus status, string message) =>
-        Submit(
-            op,
-            id,
-            lockState,
-            OpOutcome.CreateRejected(status, message),
-            writeReplicator.NextVersion,
-            new StoreTransaction()
-        );
+    private void Reject(WaitingOp op, ObjectId id, ObjectLockState lockState, OpError error)
+    {
+        OpOutcome outcome = OpOutcome.CreateRejected(error.Status, error.Message);
+        Submit(op, id, lockState, outcome, writeReplicator.NextVersion, new StoreTransaction());
+    }
 
     private void OnFetched(WaitingOp op, ObjectId id, ObjectLockState lockState, string? error, FetchedData? fetched)
     {
         lockState.Exclusive = null;
+
         if (error is null)
         {
-            // Reading may have revealed a corrupt shard, which must be rebuilt first.
-            if (
-                (!pg.Backend.HasWholeCopies && !pg.Backend.CanWriteDegraded(id))
-                || !TryWrite(op, id, lockState, fetched)
-            )
-            {
-                ObjectLockTable.RequeueAtFront(op, lockState);
-            }
+            ResumeWrite(op, id, lockState, fetched);
         }
-        else if (lockState.WritesInFlight > 0)
+        else if (!fetcher.TryRequeueAfterError(op, id, lockState, error))
         {
-            op.NeedsQuiesce = true;
-            ObjectLockTable.RequeueAtFront(op, lockState);
-        }
-        else if (fetcher.TryRepair(id, error))
-        {
-            ObjectLockTable.RequeueAtFront(op, lockState);
-        }
-        else
-        {
-            Reject(op, id, lockState, OpStatus.IoError, $"no readable replica of {id}: {error}");
+            Reject(op, id, lockState, new OpError(OpStatus.IoError, $"no readable replica of {id}: {error}"));
         }
 
         locks.Drain(id, lockState);
     }
 
-    /// <returns>
-    /// The status to reject the write with, or null if it is not prevented by a full OSD, pool or cluster.
-    /// </returns>
-    public OpStatus? GetFullStatus(WaitingOp op, ObjectId id)
+    private void ResumeWrite(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
-        // The monitors back up the volume catalog to the pool, and a client must not prevent that by exhausting the
-        // quota.
-        bool poolFull = pg.Pool.Flags.HasFlag(PoolFlags.Full) && !op.Client.IsMonitor;
-        if (
-            (!poolFull && !IsOsdFull && !pg.Map.Flags.HasFlag(OsdMapFlags.Full))
-            || NeedsNoSpace(op.Op.Steps, id, IsOsdFull)
-        )
+        // Reading may have revealed a corrupt shard, which must be rebuilt first.
+        if (!pg.Backend.HasWholeCopies && !pg.Backend.CanWriteDegraded(id))
         {
-            return null;
+            ObjectLockTable.RequeueAtFront(op, lockState);
+            return;
         }
 
-        return poolFull && (pg.Pool.QuotaMaxBytes > 0 || pg.Pool.QuotaMaxObjects > 0)
-            ? OpStatus.QuotaExceeded
-            : OpStatus.NoSpace;
-    }
-
-    /// <summary>
-    /// Whether the operation's own conditions prove that it replaces entries with smaller ones. That is how an index,
-    /// such as a bucket's, records a deletion and updates its counters.
-    /// </summary>
-    private static bool ShrinksOmap(IReadOnlyList<ObjectOp> steps)
-    {
-        HashSet<string> replaced =
-        [
-            .. steps.Where(static s => s is OmapSetOp or OmapRemoveKeysOp).SelectMany(static s => s.OmapKeys),
-        ];
-        long freed = steps
-            .TakeWhile(static s => !s.IsWrite)
-            .OfType<OmapCompareOp>()
-            .Where(c => c is { Comparison: Comparison.Equal, Value.IsEmpty: false } && replaced.Remove(c.Key))
-            .Sum(static c => c.Key.Length + c.PayloadBytes);
-        return steps
-                .OfType<OmapSetOp>()
-                .SelectMany(static s => s.Values)
-                .Sum(static v => (long)v.Key.Length + v.Value.Length) < freed;
-    }
-
-    private bool NeedsNoSpace(IReadOnlyList<ObjectOp> steps, ObjectId id, bool isOsdFull) =>
-        steps.All(s =>
-            !s.IsWrite
-            || (s.Traits & (StepTraits.FreesSpace | StepTraits.EnablesReclaim)) != 0
-            || IsShrink(s, steps, id, isOsdFull)
-            || (s is OmapSetOp or OmapAddOp && ShrinksOmap(steps))
-            // An abandoned upload may be what has filled the pool, and its removal begins with the lock on its intent.
-            || (
-                s is AcquireLeaseOp
-                && StripeNamespace.FindIntentParent(id.Namespace) is not null
-                && pg.Catalog.TryStat(pg.Id, id, out _)
-            )
-        );
-
-    /// <summary>Whether the step can only remove data from the object.</summary>
-    private bool IsShrink(ObjectOp step, IReadOnlyList<ObjectOp> steps, ObjectId id, bool isOsdFull)
-    {
-        if (step is not (TruncateOp or ZeroOp or WriteFullOp { Data.IsEmpty: true }))
+        if (!TryWrite(op, id, lockState, fetched))
         {
-            return false;
+            ObjectLockTable.RequeueAtFront(op, lockState);
         }
-
-        if (isOsdFull && (pg.Missing.Contains(id) || pg.Replicas.Any(o => pg.Peers[o].Missing?.Contains(id) == true)))
-        {
-            return false; // The step might wait for a recovery that needs space.
-        }
-
-        if (pg.Missing.Contains(id))
-        {
-            return true; // The size is not known yet. The operation waits for the object, and is then checked again.
-        }
-
-        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || stat.IsWhiteout)
-        {
-            return step is not WriteFullOp && !steps.Any(static s => s is OmapSetOp); // Nothing may create the object.
-        }
-
-        return step switch
-        {
-            TruncateOp truncate => truncate.Size <= stat.Size,
-            ZeroOp zero => !isOsdFull || zero.Length >= MinReclaimBytes || zero.Offset + zero.Length >= stat.Size,
-            _ => true,
-        };
     }
 }

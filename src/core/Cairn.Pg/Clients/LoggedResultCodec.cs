@@ -11,29 +11,19 @@ namespace Cairn.Pg.Clients;
 internal static class LoggedResultCodec
 {
     /// <summary>
-    /// An OSD tracks several hundred thousand requests. Source: Ceph, <c>osd_max_write_op_reply_len</c> of 64.
+    /// The limit is small because an OSD tracks several hundred thousand requests. Source: Ceph,
+    /// <c>osd_max_write_op_reply_len</c> of 64.
     /// </summary>
     private const int MaxBytes = 128;
 
-    private const byte HasStat = 1,
-        HasMore = 2;
+    private const byte HasStat = 1;
+    private const byte HasMore = 2;
 
+    /// <summary>Encodes the number of steps, and then the index and result of each step that has a result.</summary>
     /// <returns>Null if no step has a result, or if the results are too large.</returns>
     public static ByteString? TryEncode(IReadOnlyList<StepResult> results)
     {
-        if (
-            results is [var only]
-                ? ReferenceEquals(only, StepResult.Done)
-                : results.All(static r => ReferenceEquals(r, StepResult.Done))
-        )
-        {
-            return null;
-        }
-
-        if (
-            results.Sum(static r => r.Data.Length + r.Values.Sum(static v => 1L + v.Key.Length + v.Value.Length))
-            > MaxBytes
-        )
+        if (!HasAnyResult(results) || results.Sum(GetMinEncodedBytes) > MaxBytes)
         {
             return null;
         }
@@ -41,27 +31,12 @@ internal static class LoggedResultCodec
         ArrayBufferWriter<byte> bytes = new();
         var writer = new ByteWriter(bytes);
         writer.WriteVarUInt((ulong)results.Count);
-        foreach (
-            (int index, StepResult result) in results
-                .Index()
-                .Where(static r => !ReferenceEquals(r.Item, StepResult.Done))
-        )
+        for (int i = 0; i < results.Count; i++)
         {
-            writer.WriteVarUInt((ulong)index);
-            writer.WriteByte((byte)((result.Stat is null ? 0 : HasStat) | (result.More ? HasMore : 0)));
-            writer.WriteBytes(result.Data.Span);
-            writer.WriteVarUInt((ulong)result.Values.Count);
-            foreach ((string key, ReadOnlyMemory<byte> value) in result.Values)
+            if (HasResult(results[i]))
             {
-                writer.WriteOmapKey(key);
-                writer.WriteBytes(value.Span);
-            }
-
-            if (result.Stat is { } stat)
-            {
-                writer.WriteVarUInt(stat.Size);
-                PgCodec.Write(writer, stat.Version);
-                writer.WriteVarInt(stat.ModifiedUnixMs);
+                writer.WriteVarUInt((ulong)i);
+                WriteResult(writer, results[i]);
             }
         }
 
@@ -71,32 +46,86 @@ internal static class LoggedResultCodec
     public static StepResult[] Decode(ByteString bytes)
     {
         var reader = new ByteReader(bytes.Span);
-        StepResult[] results = [.. Enumerable.Repeat(StepResult.Done, reader.ReadCount(ObjectLimits.MaxSteps))];
+        int stepCount = reader.ReadCount(ObjectLimits.MaxSteps);
+        StepResult[] results = [.. Enumerable.Repeat(StepResult.Done, stepCount)];
         while (reader.Remaining > 0)
         {
-            (int index, byte flags, byte[] data) = (
-                reader.ReadCount(results.Length - 1),
-                reader.ReadByte(),
-                reader.ReadBytes().ToArray()
-            );
-            var values = new KeyValuePair<string, ReadOnlyMemory<byte>>[reader.ReadCount(MaxBytes)];
-            for (int i = 0; i < values.Length; i++)
-            {
-                values[i] = new(reader.ReadOmapKey(), reader.ReadBytes().ToArray());
-            }
-
-            results[index] = new StepResult(OpStatus.Ok)
-            {
-                Data = data,
-                Values = values,
-                More = (flags & HasMore) != 0,
-                Stat =
-                    (flags & HasStat) == 0
-                        ? null
-                        : new(reader.ReadVarUInt(), PgCodec.ReadEversion(ref reader), reader.ReadVarInt()),
-            };
+            int index = reader.ReadCount(stepCount - 1);
+            results[index] = ReadResult(ref reader);
         }
 
         return results;
+    }
+
+    private static bool HasAnyResult(IReadOnlyList<StepResult> results)
+    {
+        for (int i = 0; i < results.Count; i++)
+        {
+            if (HasResult(results[i]))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    private static bool HasResult(StepResult result) => !ReferenceEquals(result, StepResult.Done);
+
+    private static long GetMinEncodedBytes(StepResult result) =>
+        result.Data.Length + result.Values.Sum(static entry => 1L + entry.Key.Length + entry.Value.Length);
+
+    private static void WriteResult(ByteWriter writer, StepResult result)
+    {
+        int statFlag = result.Stat is null ? 0 : HasStat;
+        int moreFlag = result.More ? HasMore : 0;
+        writer.WriteByte((byte)(statFlag | moreFlag));
+        writer.WriteBytes(result.Data.Span);
+
+        writer.WriteVarUInt((ulong)result.Values.Count);
+        foreach ((string key, ReadOnlyMemory<byte> value) in result.Values)
+        {
+            writer.WriteOmapKey(key);
+            writer.WriteBytes(value.Span);
+        }
+
+        if (result.Stat is ObjectStat stat)
+        {
+            writer.WriteVarUInt(stat.Size);
+            PgCodec.Write(writer, stat.Version);
+            writer.WriteVarInt(stat.ModifiedUnixMs);
+        }
+    }
+
+    private static StepResult ReadResult(ref ByteReader reader)
+    {
+        byte flags = reader.ReadByte();
+        byte[] data = reader.ReadBytes().ToArray();
+
+        int valueCount = reader.ReadCount(MaxBytes);
+        var values = new KeyValuePair<string, ReadOnlyMemory<byte>>[valueCount];
+        for (int i = 0; i < values.Length; i++)
+        {
+            string key = reader.ReadOmapKey();
+            byte[] value = reader.ReadBytes().ToArray();
+            values[i] = new(key, value);
+        }
+
+        ObjectStat? stat = null;
+        if ((flags & HasStat) != 0)
+        {
+            ulong size = reader.ReadVarUInt();
+            Eversion version = PgCodec.ReadEversion(ref reader);
+            long modifiedUnixMs = reader.ReadVarInt();
+            stat = new ObjectStat(size, version, modifiedUnixMs);
+        }
+
+        return new StepResult(OpStatus.Ok)
+        {
+            Data = data,
+            Values = values,
+            More = (flags & HasMore) != 0,
+            Stat = stat,
+        };
     }
 }

@@ -11,32 +11,40 @@ namespace Cairn.Pg.Clients;
 /// <summary>Sends replies to clients, including replies to resent requests that were already applied.</summary>
 internal sealed class OpReplySender(PgContext pg, WriteReplicator writeReplicator)
 {
-    public void Send(
+    public void Send(WaitingOp op, OpStatus status, Eversion version, IReadOnlyList<StepResult> results, string message)
+    {
+        OsdOpReply reply = CreateReply(op, status, version, results, message);
+        pg.Effects.Add(new ReplyToClient(op.ConnectionToken, reply));
+    }
+
+    public void SendError(WaitingOp op, OpStatus status, string message) =>
+        Send(op, status, Eversion.Zero, [], message);
+
+    /// <summary>
+    /// Creates a reply. If the client's map predates the newest snapshot, the reply includes the epoch that the client
+    /// needs in order to see that snapshot.
+    /// </summary>
+    public OsdOpReply CreateReply(
         WaitingOp op,
         OpStatus status,
         Eversion version,
         IReadOnlyList<StepResult> results,
-        string message
-    ) =>
-        pg.Effects.Add(
-            new ReplyToClient(
-                op.ConnectionToken,
-                new OsdOpReply(op.Op.Id, status, version, results, message) { SnapshotEpoch = GetSnapshotEpoch(op.Op) }
-            )
-        );
-
-    /// <summary>
-    /// Returns the epoch that the client needs in order to see the newest snapshot. It is only set shortly after a
-    /// snapshot is created.
-    /// </summary>
-    public Epoch GetSnapshotEpoch(OsdOp op) =>
-        pg.Map.LastSnapshotEpoch > op.MapEpoch ? pg.Map.LastSnapshotEpoch : Epoch.None;
+        string message = ""
+    )
+    {
+        Epoch lastSnapshotEpoch = pg.Map.LastSnapshotEpoch;
+        return new OsdOpReply(op.Op.Id, status, version, results, message)
+        {
+            SnapshotEpoch = lastSnapshotEpoch > op.Op.MapEpoch ? lastSnapshotEpoch : Epoch.None,
+        };
+    }
 
     /// <summary>Rejects an operation if the current map does not allow it.</summary>
     /// <returns>False if the operation may continue.</returns>
     public bool TryReject(WaitingOp op)
     {
-        if (ClientAuthorizer.Authorize(pg.Map, op.Client, op.Op) is not { } refusal)
+        OsdOpReply? refusal = ClientAuthorizer.Authorize(pg.Map, op.Client, op.Op);
+        if (refusal is null)
         {
             return false;
         }
@@ -56,39 +64,44 @@ internal sealed class OpReplySender(PgContext pg, WriteReplicator writeReplicato
 
     /// <summary>
     /// Replies to a resend of a request that is already in the log. The reply has the result of the original write,
-    /// which is never applied twice.
+    /// which is never applied twice. If that write is still in flight, the reply waits until it is committed.
     /// </summary>
-    /// <remarks>
-    /// The log stores only small results, and the object has changed since. A client that expects others is informed
-    /// that they are lost.
-    /// </remarks>
-    public void ReplyToDuplicate(WaitingOp op, DupEntry done)
+    public void ReplyToDuplicate(WaitingOp op, DupEntry original)
     {
-        InFlightWrite? write = writeReplicator.Find(done.Version);
-        Epoch snapshotEpoch = GetSnapshotEpoch(op.Op);
-        OsdOpReply reply =
-            done.Status != OpStatus.Ok
-                ? new OsdOpReply(
-                    op.Op.Id,
-                    done.Status,
-                    Eversion.Zero,
-                    [],
-                    "duplicate request; returning the original result"
-                )
-            : done.Results is { } results
-                ? new OsdOpReply(op.Op.Id, OpStatus.Ok, done.Version, LoggedResultCodec.Decode(results))
-            : op.Op.Steps.Any(static s => s.Traits.HasFlag(StepTraits.ReturnsResult))
-                ? new OsdOpReply(op.Op.Id, OpStatus.ResultsLost, done.Version, [], "the operation was already applied")
-            : new OsdOpReply(op.Op.Id, OpStatus.Ok, done.Version, [.. op.Op.Steps.Select(static _ => StepResult.Done)]);
-        reply = snapshotEpoch > Epoch.None ? reply with { SnapshotEpoch = snapshotEpoch } : reply;
+        InFlightWrite? write = writeReplicator.Find(original.Version);
+        OsdOpReply reply = CreateDuplicateReply(op, original);
         if (write is null)
         {
             pg.Effects.Add(new ReplyToClient(op.ConnectionToken, reply));
         }
         else
         {
-            write.Replies.Add((op.ConnectionToken, reply));
-            write.Ops.Add(op);
+            write.ReplyOnCommit(op, reply);
         }
+    }
+
+    private OsdOpReply CreateDuplicateReply(WaitingOp op, DupEntry original)
+    {
+        if (original.Status != OpStatus.Ok)
+        {
+            const string Message = "duplicate request; returning the original result";
+            return CreateReply(op, original.Status, Eversion.Zero, [], Message);
+        }
+
+        if (original.Results is not null)
+        {
+            StepResult[] loggedResults = LoggedResultCodec.Decode(original.Results);
+            return CreateReply(op, OpStatus.Ok, original.Version, loggedResults);
+        }
+
+        // The log stores only small results. Larger ones cannot be computed again, because the object has changed.
+        bool expectsResults = op.Op.Steps.Any(static step => step.Traits.HasFlag(StepTraits.ReturnsResult));
+        if (expectsResults)
+        {
+            return CreateReply(op, OpStatus.ResultsLost, original.Version, [], "the operation was already applied");
+        }
+
+        StepResult[] emptyResults = [.. op.Op.Steps.Select(static _ => StepResult.Done)];
+        return CreateReply(op, OpStatus.Ok, original.Version, emptyResults);
     }
 }

@@ -30,35 +30,34 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
             return;
         }
 
-        if (_active.Find(p => p.Request == op.Id) is { } duplicate)
+        Pause? original = _active.Find(pause => pause.Request == op.Id);
+        if (original is not null)
         {
-            replies.Send(op, OpStatus.Ok, duplicate.Name, [StepResult.Done], "");
+            replies.Send(op, OpStatus.Ok, original.Id, [StepResult.Done], "");
             return;
         }
 
-        if (_active.Count(p => p.Entity == op.Client.Entity) >= MaxPerEntity)
+        string entity = op.Client.Entity;
+        if (_active.Count(pause => pause.Entity == entity) >= MaxPerEntity)
         {
-            replies.Send(
-                op,
-                OpStatus.TooLarge,
-                Eversion.Zero,
-                [],
-                $"{op.Client.Entity} has reached the limit of {MaxPerEntity} concurrent snapshot operations"
-            );
+            string message = $"{entity} has reached the limit of {MaxPerEntity} concurrent snapshot operations";
+            replies.SendError(op, OpStatus.TooLarge, message);
             return;
         }
 
-        // The id is unique: no other primary uses this epoch, and neither does this OSD after a restart.
-        var name = new Eversion(pg.Map.Epoch, ++Newest);
-        _active.Add(new Pause(name, op.Id, op.Client.Entity, [.. step.PausedNamespaces], pg.NowMs + PauseOp.TimeoutMs));
-        replies.Send(op, OpStatus.Ok, name, [StepResult.Done], "");
+        // The ID is unique: no other primary uses this epoch, and neither does this OSD after a restart.
+        Newest++;
+        var id = new Eversion(pg.Map.Epoch, Newest);
+        _active.Add(new Pause(id, op.Id, entity, [.. step.PausedNamespaces], pg.NowMs + PauseOp.TimeoutMs));
+        replies.Send(op, OpStatus.Ok, id, [StepResult.Done], "");
     }
 
     public void HandleResume(WaitingOp op, ResumeOp step)
     {
-        if (_active.RemoveAll(p => p.Name == step.Pause && p.Entity == op.Client.Entity) == 0)
+        int resumedCount = _active.RemoveAll(pause => pause.Id == step.Pause && pause.Entity == op.Client.Entity);
+        if (resumedCount == 0)
         {
-            replies.Send(op, OpStatus.NotFound, Eversion.Zero, [], "writes are no longer paused for the snapshot");
+            replies.SendError(op, OpStatus.NotFound, "writes are no longer paused for the snapshot");
             return;
         }
 
@@ -66,14 +65,19 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
         locks.RetryAllWaiting();
     }
 
+    /// <summary>Whether an operation on an object must wait for a pause of its namespace.</summary>
     public bool IsPaused(WaitingOp op)
     {
         foreach (Pause pause in _active)
         {
-            if (
-                pause.Name.Version <= op.NewestPause
-                && pause.Namespaces.Contains(StripeNamespace.GetParentNamespace(op.Op.Object!.Namespace))
-            )
+            bool beganAfterOp = pause.Id.Version > op.NewestPause;
+            if (beganAfterOp)
+            {
+                continue;
+            }
+
+            string ns = StripeNamespace.GetParentNamespace(op.Op.Object!.Namespace);
+            if (pause.Namespaces.Contains(ns))
             {
                 return true;
             }
@@ -82,9 +86,16 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
         return false;
     }
 
+    /// <summary>Ends the pauses that have timed out.</summary>
     public void OnTick()
     {
-        if (_active.Count > 0 && _active.RemoveAll(p => p.UntilMs <= pg.NowMs) > 0)
+        if (_active.Count == 0)
+        {
+            return;
+        }
+
+        int expiredCount = _active.RemoveAll(pause => pause.UntilMs <= pg.NowMs);
+        if (expiredCount > 0)
         {
             locks.RetryAllWaiting();
         }
@@ -92,8 +103,9 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
 
     public void Clear() => _active.Clear();
 
+    /// <summary>An active pause. Its ID consists of the epoch in which it began and its number.</summary>
     private sealed record Pause(
-        Eversion Name,
+        Eversion Id,
         RequestId Request,
         string Entity,
         HashSet<string> Namespaces,

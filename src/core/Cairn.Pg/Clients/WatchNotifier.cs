@@ -23,83 +23,73 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
     /// </summary>
     private const int PollsPerLease = 3;
 
+    /// <summary>The reply to a poll takes no further notifications once it has reached this size.</summary>
     private const int MaxPollBytes = 256 << 10;
+
+    private const long NoDeadline = long.MaxValue;
 
     private readonly Dictionary<LeaseState, Watcher> _watchers = [];
     private readonly Dictionary<string, Notification> _notifications = [];
-    private long _nextDeadlineMs = long.MaxValue;
+    private long _nextDeadlineMs = NoDeadline;
 
     /// <summary>Handles a poll that has renewed its watch.</summary>
     public void OnPoll(WaitingOp op, ObjectId id, PollWatchOp poll)
     {
-        Watcher watcher = GetWatcher(leases.Find(id, poll.Id)!);
-        foreach ((string key, ReadOnlyMemory<byte> payload) in poll.Acknowledgements)
+        LeaseState watch = leases.Find(id, poll.Id)!;
+        Watcher watcher = GetOrAddWatcher(watch);
+        foreach ((string notificationId, ReadOnlyMemory<byte> payload) in poll.Acknowledgements)
         {
-            if (
-                _notifications.GetValueOrDefault(key) is { } notification
-                && notification.Pending.TryGetValue(watcher, out var pending)
-            )
-            {
-                (pending.Reply.Acknowledged, pending.Reply.Payload) = (true, ByteString.CopyFrom(payload.Span));
-                StopWaitingFor(notification, watcher);
-            }
+            Acknowledge(watcher, notificationId, payload.Span);
         }
 
-        AnswerPoll(watcher, isDue: true); // The new poll replaces the waiting one.
-        (watcher.Poll, watcher.PollDeadlineMs) = (op, pg.NowMs + (watcher.Lease.DurationMs / PollsPerLease));
-        AnswerPoll(watcher, isDue: false);
+        // The new poll replaces the waiting one, if there is one.
+        AnswerPoll(watcher);
+        watcher.Poll = op;
+        watcher.PollDeadlineMs = pg.NowMs + (watcher.Lease.DurationMs / PollsPerLease);
+
+        AnswerPollIfBehind(watcher);
         if (watcher.Poll is not null)
         {
             Park(op, watcher.PollDeadlineMs);
         }
     }
 
+    /// <summary>
+    /// Passes a notification to the object's watchers. The operation is answered when all of them have acknowledged it,
+    /// or when it times out.
+    /// </summary>
     /// <param name="live">The object's leases.</param>
     public void OnNotify(WaitingOp op, ObjectId id, NotifyOp notify, LeaseList live)
     {
-        string key = $"{op.Client.Entity}/{op.Id.Client:x16}/{op.Id.Sequence}";
-        if (_notifications.TryGetValue(key, out Notification? resent))
+        string entity = op.Client.Entity;
+        string notificationId = $"{entity}/{op.Id.Client:x16}/{op.Id.Sequence}";
+        if (_notifications.TryGetValue(notificationId, out Notification? original))
         {
-            replies.Drop(resent.Op); // Its connection may be closed.
-            Park(resent.Op = op, resent.DeadlineMs);
+            // The resend replaces the original operation, whose connection may be closed.
+            replies.Drop(original.Op);
+            original.Op = op;
+            Park(op, original.DeadlineMs);
             return;
         }
 
         Lease[] watches = [.. live.Leases.Where(static lease => lease.Kind == LeaseKind.Watch)];
         long bytes =
             LeaseBudget.LeaseBytes + notify.Payload.Length + (watches.Length * ObjectLimits.MaxNotifyReplyBytes);
-        if (watches.Length > 0 && !pg.Environment.LeaseBudget.HasRoom(op.Client.Entity, bytes))
+        if (watches.Length > 0 && !pg.Environment.LeaseBudget.HasRoom(entity, bytes))
         {
-            replies.Send(
-                op,
-                OpStatus.TooLarge,
-                default,
-                [],
-                $"{op.Client.Entity} has too many notifications in progress on this OSD"
-            );
+            replies.SendError(op, OpStatus.TooLarge, $"{entity} has too many notifications in progress on this OSD");
             return;
         }
 
-        Notification notification = new(key, notify.Payload.ToArray(), pg.NowMs + (long)notify.TimeoutMs, bytes)
-        {
-            Op = op,
-        };
-        pg.Environment.LeaseBudget.Charge(op.Client.Entity, bytes);
-        _notifications.Add(key, notification);
-        Park(op, notification.DeadlineMs);
+        long deadlineMs = pg.NowMs + (long)notify.TimeoutMs;
+        var notification = new Notification(notificationId, notify.Payload.ToArray(), deadlineMs, bytes) { Op = op };
+        pg.Environment.LeaseBudget.Charge(entity, bytes);
+        _notifications.Add(notificationId, notification);
+        Park(op, deadlineMs);
+
         foreach (Lease watch in watches)
         {
-            Watcher watcher = GetWatcher(leases.Track(id, watch));
-            WatcherReply reply = new()
-            {
-                Watch = watch.Id,
-                Entity = watch.Entity,
-                Client = watch.Client,
-            };
-            notification.Result.Replies.Add(reply);
-            notification.Pending.Add(watcher, (++watcher.Sequence, reply));
-            watcher.Queue.Add(watcher.Sequence, notification);
-            AnswerPoll(watcher, isDue: false);
+            Deliver(notification, id, watch);
         }
 
         if (watches.Length == 0)
@@ -112,16 +102,11 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
     {
         if (pg.NowMs >= _nextDeadlineMs)
         {
-            _notifications.Values.Where(n => n.DeadlineMs <= pg.NowMs).ToList().ForEach(Complete);
-            _watchers.Values.Where(w => w.PollDeadlineMs <= pg.NowMs).ToList().ForEach(w => AnswerPoll(w, isDue: true));
-            _nextDeadlineMs = _notifications
-                .Values.Select(static n => n.DeadlineMs)
-                .Concat(_watchers.Values.Where(static w => w.Poll is not null).Select(static w => w.PollDeadlineMs))
-                .Append(long.MaxValue)
-                .Min();
+            HandleTimeouts();
+            _nextDeadlineMs = FindNextDeadline();
         }
 
-        if (_nextDeadlineMs != long.MaxValue)
+        if (_nextDeadlineMs != NoDeadline)
         {
             pg.WakeAt(_nextDeadlineMs);
         }
@@ -139,123 +124,271 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         foreach ((LeaseState state, Watcher watcher) in _watchers)
         {
             state.OnEnded = null;
-            if (watcher.Poll is { } poll)
+            if (watcher.Poll is not null)
             {
-                replies.Drop(poll);
+                replies.Drop(watcher.Poll);
             }
         }
 
         _notifications.Clear();
         _watchers.Clear();
-        _nextDeadlineMs = long.MaxValue;
+        _nextDeadlineMs = NoDeadline;
     }
 
-    private Watcher GetWatcher(LeaseState state)
+    private Watcher GetOrAddWatcher(LeaseState watch)
     {
-        if (!_watchers.TryGetValue(state, out Watcher? watcher))
+        if (_watchers.TryGetValue(watch, out Watcher? existing))
         {
-            _watchers.Add(state, watcher = new Watcher(state.Lease));
-            state.OnEnded = () =>
-            {
-                _watchers.Remove(state);
-                watcher.Queue.Values.ToList().ForEach(notification => StopWaitingFor(notification, watcher));
-                AnswerPoll(watcher, isDue: true); // The next poll fails.
-            };
+            return existing;
         }
 
+        var watcher = new Watcher(watch.Lease);
+        _watchers.Add(watch, watcher);
+        watch.OnEnded = () => OnWatchEnded(watch, watcher);
         return watcher;
     }
 
+    private void OnWatchEnded(LeaseState watch, Watcher watcher)
+    {
+        _watchers.Remove(watch);
+
+        List<Notification> unacknowledged = [.. watcher.Queue.Values];
+        foreach (Notification notification in unacknowledged)
+        {
+            StopWaitingFor(notification, watcher);
+        }
+
+        // The client learns that the watch has ended when its next poll fails.
+        AnswerPoll(watcher);
+    }
+
+    /// <summary>Queues a notification for one watcher, and answers that watcher's poll.</summary>
+    private void Deliver(Notification notification, ObjectId id, Lease watch)
+    {
+        LeaseState state = leases.Track(id, watch);
+        Watcher watcher = GetOrAddWatcher(state);
+
+        WatcherReply reply = new()
+        {
+            Watch = watch.Id,
+            Entity = watch.Entity,
+            Client = watch.Client,
+        };
+        notification.Result.Replies.Add(reply);
+
+        watcher.Sequence++;
+        notification.Pending.Add(watcher, new Delivery(watcher.Sequence, reply));
+        watcher.Queue.Add(watcher.Sequence, notification);
+        AnswerPollIfBehind(watcher);
+    }
+
+    /// <summary>Records a watcher's reply, if the notification is still waiting for it.</summary>
+    private void Acknowledge(Watcher watcher, string notificationId, ReadOnlySpan<byte> payload)
+    {
+        if (!_notifications.TryGetValue(notificationId, out Notification? notification))
+        {
+            return;
+        }
+
+        if (!notification.Pending.TryGetValue(watcher, out Delivery delivery))
+        {
+            return;
+        }
+
+        delivery.Reply.Acknowledged = true;
+        delivery.Reply.Payload = ByteString.CopyFrom(payload);
+        StopWaitingFor(notification, watcher);
+    }
+
+    private void HandleTimeouts()
+    {
+        List<Notification> expired = [.. _notifications.Values.Where(n => n.DeadlineMs <= pg.NowMs)];
+        foreach (Notification notification in expired)
+        {
+            Complete(notification);
+        }
+
+        List<Watcher> overdue = [.. _watchers.Values.Where(w => w.PollDeadlineMs <= pg.NowMs)];
+        foreach (Watcher watcher in overdue)
+        {
+            AnswerPoll(watcher);
+        }
+    }
+
+    private long FindNextDeadline()
+    {
+        long deadlineMs = NoDeadline;
+        foreach (Notification notification in _notifications.Values)
+        {
+            deadlineMs = Math.Min(deadlineMs, notification.DeadlineMs);
+        }
+
+        foreach (Watcher watcher in _watchers.Values)
+        {
+            if (watcher.Poll is not null)
+            {
+                deadlineMs = Math.Min(deadlineMs, watcher.PollDeadlineMs);
+            }
+        }
+
+        return deadlineMs;
+    }
+
+    /// <summary>
+    /// Keeps an operation waiting until a deadline. The shell can then reuse the operation's payload.
+    /// </summary>
     private void Park(WaitingOp op, long deadlineMs)
     {
         pg.Effects.Add(new ParkClientOp(op.ConnectionToken));
         if (deadlineMs < _nextDeadlineMs)
         {
-            pg.WakeAt(_nextDeadlineMs = deadlineMs);
+            _nextDeadlineMs = deadlineMs;
+            pg.WakeAt(deadlineMs);
         }
     }
 
-    /// <param name="isDue">Whether to answer even if there is nothing new.</param>
-    private void AnswerPoll(Watcher watcher, bool isDue)
+    /// <summary>
+    /// Answers the watcher's waiting poll if the client has not seen this interval yet, or wants notifications that it
+    /// has not received.
+    /// </summary>
+    private void AnswerPollIfBehind(Watcher watcher)
     {
-        if (watcher.Poll is not { Op.Steps: [PollWatchOp poll] } op)
+        PollWatchOp? poll = watcher.PollStep;
+        if (poll is null)
         {
             return;
         }
 
-        bool isCurrent = poll.Received.Epoch == pg.Interval.Since;
-        ulong covered = isCurrent ? Math.Min(poll.Received.Version, watcher.Sequence) : 0;
-        if (!isDue && isCurrent && (poll.Max == 0 || covered == watcher.Sequence))
+        bool isNewInterval = poll.Received.Epoch != pg.Interval.Since;
+        bool wantsNotifications = poll.Max != 0 && poll.Received.Version < watcher.Sequence;
+        if (isNewInterval || wantsNotifications)
+        {
+            AnswerPoll(watcher);
+        }
+    }
+
+    /// <summary>Answers the watcher's waiting poll, if it has one, even if there is nothing new.</summary>
+    private void AnswerPoll(Watcher watcher)
+    {
+        PollWatchOp? poll = watcher.PollStep;
+        if (poll is null)
         {
             return;
         }
 
+        WaitingOp op = watcher.Poll!;
         watcher.Poll = null;
-        (List<KeyValuePair<string, ReadOnlyMemory<byte>>> found, long bytes, bool isComplete) = ([], 0, true);
+
+        List<KeyValuePair<string, ReadOnlyMemory<byte>>> notifications = [];
+        ulong coveredSequence = CollectNotifications(watcher, poll, notifications);
+        if (replies.TryReject(op))
+        {
+            return;
+        }
+
+        var version = new Eversion(pg.Interval.Since, coveredSequence);
+        var result = new StepResult(OpStatus.Ok) { Values = notifications };
+        replies.Send(op, OpStatus.Ok, version, [result], "");
+    }
+
+    /// <summary>
+    /// Adds the notifications that the client has not received to a list, as many as fit in one reply.
+    /// </summary>
+    /// <returns>The number up to which the reply covers the watcher's notifications.</returns>
+    private ulong CollectNotifications(
+        Watcher watcher,
+        PollWatchOp poll,
+        List<KeyValuePair<string, ReadOnlyMemory<byte>>> notifications
+    )
+    {
+        // The numbers of an earlier interval mean nothing in this one.
+        bool isSameInterval = poll.Received.Epoch == pg.Interval.Since;
+        ulong coveredSequence = isSameInterval ? Math.Min(poll.Received.Version, watcher.Sequence) : 0;
+
+        long bytes = 0;
         foreach ((ulong sequence, Notification notification) in watcher.Queue)
         {
-            if (sequence > covered && (isComplete = found.Count < poll.Max && bytes < MaxPollBytes))
+            if (sequence <= coveredSequence)
             {
-                found.Add(new($"{sequence}/{notification.Id}", notification.Payload));
-                (covered, bytes) = (sequence, bytes + notification.Payload.Length + found[^1].Key.Length);
+                continue;
             }
+
+            bool isReplyFull = notifications.Count >= poll.Max || bytes >= MaxPollBytes;
+            if (isReplyFull)
+            {
+                return coveredSequence;
+            }
+
+            string key = $"{sequence}/{notification.Id}";
+            notifications.Add(new(key, notification.Payload));
+            bytes += notification.Payload.Length + key.Length;
+            coveredSequence = sequence;
         }
 
-        if (!replies.TryReject(op))
-        {
-            Eversion version = new(pg.Interval.Since, isComplete ? watcher.Sequence : covered);
-            replies.Send(op, OpStatus.Ok, version, [new StepResult(OpStatus.Ok) { Values = found }], "");
-        }
+        return watcher.Sequence;
     }
 
     private void StopWaitingFor(Notification notification, Watcher watcher)
     {
-        notification.Pending.Remove(watcher, out var pending);
-        watcher.Queue.Remove(pending.Sequence);
+        notification.Pending.Remove(watcher, out Delivery delivery);
+        watcher.Queue.Remove(delivery.Sequence);
         if (notification.Pending.Count == 0)
         {
             Complete(notification);
         }
     }
 
+    /// <summary>Ends a notification, and sends the replies that have arrived to the notifier.</summary>
     private void Complete(Notification notification)
     {
-        foreach ((Watcher watcher, var pending) in notification.Pending)
+        foreach ((Watcher watcher, Delivery delivery) in notification.Pending)
         {
-            watcher.Queue.Remove(pending.Sequence);
+            watcher.Queue.Remove(delivery.Sequence);
         }
 
         _notifications.Remove(notification.Id);
         pg.Environment.LeaseBudget.Charge(notification.Op.Client.Entity, -notification.Bytes);
-        if (!replies.TryReject(notification.Op))
+        if (replies.TryReject(notification.Op))
         {
-            StepResult result = new(OpStatus.Ok) { Data = notification.Result.ToByteArray() };
-            replies.Send(notification.Op, OpStatus.Ok, default, [result], "");
+            return;
         }
+
+        var result = new StepResult(OpStatus.Ok) { Data = notification.Result.ToByteArray() };
+        replies.Send(notification.Op, OpStatus.Ok, Eversion.Zero, [result], "");
     }
 
     private sealed class Watcher(Lease lease)
     {
         public Lease Lease => lease;
 
-        /// <summary>The number of its newest notification.</summary>
+        /// <summary>The number of the watcher's newest notification.</summary>
         public ulong Sequence { get; set; }
 
-        /// <summary>The notifications that wait for its acknowledgement, by number.</summary>
+        /// <summary>The notifications that wait for the watcher's acknowledgement, by number.</summary>
         public SortedDictionary<ulong, Notification> Queue { get; } = [];
 
+        /// <summary>The poll that is waiting for an answer, if any.</summary>
         public WaitingOp? Poll { get; set; }
+
+        /// <summary>The only step of <see cref="Poll"/>, or null if no poll is waiting.</summary>
+        public PollWatchOp? PollStep => Poll?.Op.Steps is [PollWatchOp step] ? step : null;
 
         public long PollDeadlineMs { get; set; }
     }
 
-    /// <param name="Bytes">Its charge in the <see cref="LeaseBudget"/>.</param>
+    /// <param name="Bytes">The notification's charge in the <see cref="LeaseBudget"/>.</param>
     private sealed record Notification(string Id, byte[] Payload, long DeadlineMs, long Bytes)
     {
         public required WaitingOp Op { get; set; }
 
         public NotifyResult Result { get; } = new();
 
-        public Dictionary<Watcher, (ulong Sequence, WatcherReply Reply)> Pending { get; } = [];
+        /// <summary>The watchers that have not acknowledged the notification yet.</summary>
+        public Dictionary<Watcher, Delivery> Pending { get; } = [];
     }
+
+    /// <summary>The state of a notification for one watcher.</summary>
+    /// <param name="Sequence">The notification's number in the watcher's queue.</param>
+    /// <param name="Reply">The watcher's entry in the notification's result.</param>
+    private readonly record struct Delivery(ulong Sequence, WatcherReply Reply);
 }

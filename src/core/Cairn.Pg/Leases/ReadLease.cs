@@ -20,16 +20,25 @@ namespace Cairn.Pg.Leases;
 /// <param name="onReadable">Called when the lease is held and waiting reads can proceed.</param>
 internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action onReadable)
 {
-    // For each replica, when we sent the last request that it acknowledged, on our clock.
+    private const long Never = long.MinValue;
+
+    /// <summary>
+    /// For each replica, the time at which the last request that it has acknowledged was sent from here.
+    /// </summary>
     private readonly SortedDictionary<PeerId, long> _acknowledged = [];
 
-    // For each holder, the upper bound on its lease's expiry, on our clock.
+    /// <summary>For each other holder, the upper bound on its lease's expiry, on the local clock.</summary>
     private readonly SortedDictionary<PeerId, long> _bounds = [];
 
-    // The latest of all bounds, including those that no longer apply. After that time, none needs checking.
+    /// <summary>
+    /// The latest of all bounds, including those that no longer apply. After that time, none needs checking.
+    /// </summary>
     private long _lastBoundMs;
+
     private long _readableUntilMs;
-    private long _requestedAtMs = long.MinValue;
+    private long _requestedAtMs = Never;
+
+    /// <summary>Whether a request to renew the lease is waiting for acknowledgements.</summary>
     private bool _isRequested;
 
     /// <summary>Whether reads are waiting for an overdue acknowledgement.</summary>
@@ -38,9 +47,15 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     /// <summary>Whether the leases of past primaries have expired, so that clients may be served.</summary>
     public bool CanServe => _lastBoundMs <= pg.NowMs || !GetEffectiveBounds().Any(b => b.Value > pg.NowMs);
 
+    /// <summary>Whether this primary holds the lease. A primary without replicas does not need one.</summary>
     public bool IsReadable => IsSoleMember || pg.NowMs < _readableUntilMs;
 
     private long DurationMs => pg.Options.ReadLeaseMs;
+
+    /// <summary>
+    /// The longest time that another OSD's lease can last on the local clock, allowing for clock drift.
+    /// </summary>
+    private long PaddedDurationMs => DurationMs + (DurationMs / PgTime.DriftDivisor);
 
     private bool IsSoleMember => pg.Interval.ActingCount == 1;
 
@@ -52,12 +67,13 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     {
         foreach (PastInterval interval in pg.PastIntervals.Intervals)
         {
-            ExtendBound(interval.Primary, DurationMs + (DurationMs / PgTime.DriftDivisor));
+            ExtendBound(interval.Primary, PaddedDurationMs);
         }
 
-        ExtendBound(pg.Interval.Primary, DurationMs + (DurationMs / PgTime.DriftDivisor));
+        ExtendBound(pg.Interval.Primary, PaddedDurationMs);
     }
 
+    /// <summary>Makes the child of a split wait for the same leases as its parent.</summary>
     public void CopyFrom(ReadLease parent)
     {
         foreach (var (holder, untilMs) in parent._bounds)
@@ -73,7 +89,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         _acknowledged.Clear();
         _readableUntilMs = 0;
         _isRequested = false;
-        _requestedAtMs = long.MinValue;
+        _requestedAtMs = Never;
         IsLaggy = false;
     }
 
@@ -112,16 +128,26 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     /// <summary>Called for each read. Renews the lease once half of it has elapsed.</summary>
     public void RenewIfNeeded()
     {
-        if (!_isRequested && !IsSoleMember && pg.NowMs >= _readableUntilMs - (DurationMs / 2))
+        if (_isRequested || IsSoleMember)
+        {
+            return;
+        }
+
+        long renewAtMs = _readableUntilMs - (DurationMs / 2);
+        if (pg.NowMs >= renewAtMs)
         {
             SendLeaseRequests();
         }
     }
 
+    /// <summary>
+    /// Requests the lease again if reads are still waiting for it, and otherwise gives up an overdue request.
+    /// </summary>
     public void OnTick()
     {
         bool isOverdue = _isRequested && pg.NowMs - _requestedAtMs >= DurationMs;
-        if (areReadsWaiting() && !IsReadable && (isOverdue || !_isRequested))
+        bool areReadsBlocked = areReadsWaiting() && !IsReadable;
+        if (areReadsBlocked && (isOverdue || !_isRequested))
         {
             IsLaggy = true;
             pg.MarkStatsDirty();
@@ -135,15 +161,17 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         }
     }
 
+    /// <summary>Grants a lease to the primary. This runs on a replica.</summary>
     public void OnRequest(PeerId from, LeaseRequest message)
     {
         if (from == pg.Interval.Primary)
         {
-            ExtendBound(from, DurationMs + (DurationMs / PgTime.DriftDivisor));
+            ExtendBound(from, PaddedDurationMs);
             pg.Send(from, new LeaseAck(message.SentAtMs) { Pg = pg.Id, Epoch = pg.Map.Epoch });
         }
     }
 
+    /// <summary>Extends the lease as far as all acting replicas have now acknowledged it.</summary>
     public void OnAck(PeerId from, LeaseAck message)
     {
         if (!pg.IsActive)
@@ -151,24 +179,18 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
             return;
         }
 
-        _acknowledged[from] = Math.Max(message.SentAtMs, _acknowledged.GetValueOrDefault(from, long.MinValue));
-        long oldest = long.MaxValue;
-        foreach (PeerId osd in pg.Interval.Acting)
-        {
-            if (osd.IsValid && osd != pg.Whoami)
-            {
-                oldest = Math.Min(oldest, _acknowledged.GetValueOrDefault(osd, long.MinValue));
-            }
-        }
+        long previousMs = _acknowledged.GetValueOrDefault(from, Never);
+        _acknowledged[from] = Math.Max(message.SentAtMs, previousMs);
 
-        if (oldest == long.MinValue)
+        long leaseStartMs = GetOldestAcknowledgedRequestMs();
+        if (leaseStartMs == Never)
         {
             return;
         }
 
-        Invariant.Require(oldest <= pg.NowMs, $"the read lease of pg {pg.Id} must not start in the future");
-        _readableUntilMs = Math.Max(_readableUntilMs, oldest + DurationMs);
-        if (oldest >= _requestedAtMs)
+        Invariant.Require(leaseStartMs <= pg.NowMs, $"the read lease of pg {pg.Id} must not start in the future");
+        _readableUntilMs = Math.Max(_readableUntilMs, leaseStartMs + DurationMs);
+        if (leaseStartMs >= _requestedAtMs)
         {
             _isRequested = false;
         }
@@ -189,13 +211,28 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         }
     }
 
+    /// <returns><see cref="Never"/> if an acting replica has not acknowledged any request.</returns>
+    private long GetOldestAcknowledgedRequestMs()
+    {
+        long oldestMs = long.MaxValue;
+        foreach (PeerId osd in pg.Interval.Acting)
+        {
+            if (IsOtherOsd(osd))
+            {
+                oldestMs = Math.Min(oldestMs, _acknowledged.GetValueOrDefault(osd, Never));
+            }
+        }
+
+        return oldestMs;
+    }
+
     private void SendLeaseRequests()
     {
         _isRequested = true;
         _requestedAtMs = pg.NowMs;
         foreach (PeerId osd in pg.Interval.Acting)
         {
-            if (osd.IsValid && osd != pg.Whoami)
+            if (IsOtherOsd(osd))
             {
                 pg.Send(osd, new LeaseRequest(pg.NowMs) { Pg = pg.Id, Epoch = pg.Map.Epoch });
             }
@@ -204,17 +241,24 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
 
     private void ExtendBound(PeerId holder, long remainingMs)
     {
-        if (holder.IsValid && holder != pg.Whoami)
+        if (!IsOtherOsd(holder))
         {
-            _bounds[holder] = Math.Max(_bounds.GetValueOrDefault(holder), pg.NowMs + remainingMs);
-            _lastBoundMs = Math.Max(_lastBoundMs, _bounds[holder]);
+            return;
         }
+
+        long boundMs = Math.Max(_bounds.GetValueOrDefault(holder), pg.NowMs + remainingMs);
+        _bounds[holder] = boundMs;
+        _lastBoundMs = Math.Max(_lastBoundMs, boundMs);
     }
+
+    private bool IsOtherOsd(PeerId osd) => osd.IsValid && osd != pg.Whoami;
 
     /// <summary>
     /// Returns the bounds that still apply. A holder that has reported in this interval has stopped serving the
     /// previous one, so its lease is ignored.
     /// </summary>
     private IEnumerable<KeyValuePair<PeerId, long>> GetEffectiveBounds() =>
-        _bounds.Where(b => !(pg.IsPrimary && pg.Peers.Contains(b.Key)));
+        _bounds.Where(bound => !HasReported(bound.Key));
+
+    private bool HasReported(PeerId holder) => pg.IsPrimary && pg.Peers.Contains(holder);
 }

@@ -11,7 +11,7 @@ namespace Cairn.Pg.Locking;
 /// </summary>
 internal sealed class ObjectLockState
 {
-    private readonly Queue<(DataRange Range, Eversion Prior)> _writes = [];
+    private readonly Queue<UncommittedWrite> _writes = [];
     private readonly List<DataRange> _readers = [];
 
     /// <summary>The number of writes that are not committed yet.</summary>
@@ -23,18 +23,21 @@ internal sealed class ObjectLockState
     /// <summary>The write that is reading data it depends on, if any. All other operations wait for it.</summary>
     public WaitingOp? Exclusive { get; set; }
 
-    /// <summary>A write of the PG's own that waits for the running operations. The waiting ones wait for it.</summary>
+    /// <summary>
+    /// A write that the PG itself makes when the running operations have ended, before any waiting operation.
+    /// </summary>
     public Action? InternalWrite { get; set; }
 
     /// <summary>The waiting operations, in order of arrival.</summary>
     public List<WaitingOp> Waiting { get; } = [];
 
-    /// <summary>
-    /// Whether the waiting operations are being retried. If the object is unblocked in the meantime, they are retried
-    /// again afterwards.
-    /// </summary>
+    /// <summary>Whether operations are being started on this object right now, further up the call stack.</summary>
     public bool IsDraining { get; set; }
 
+    /// <summary>
+    /// Whether the object was unblocked while <see cref="IsDraining"/> was set, so that the waiting operations must be
+    /// retried again afterwards.
+    /// </summary>
     public bool NeedsRedrain { get; set; }
 
     /// <summary>
@@ -58,15 +61,23 @@ internal sealed class ObjectLockState
 
     /// <summary>Returns the newest version that can no longer be rolled back.</summary>
     /// <param name="newest">The version of the head, including all writes in flight, or that of a clone.</param>
-    public Eversion GetCommittedVersion(Eversion newest) =>
-        _writes.TryPeek(out var oldest) && oldest.Prior < newest ? oldest.Prior : newest;
+    public Eversion GetCommittedVersion(Eversion newest)
+    {
+        if (_writes.TryPeek(out UncommittedWrite oldest) && oldest.Prior < newest)
+        {
+            return oldest.Prior;
+        }
+
+        return newest;
+    }
 
     /// <summary>Whether an earlier waiting operation conflicts with this one.</summary>
     public bool ConflictsWithWaiter(WaitingOp other)
     {
         foreach (WaitingOp op in Waiting)
         {
-            if ((op.IsWrite || other.IsWrite) && op.Range.Overlaps(other.Range))
+            bool isEitherWrite = op.IsWrite || other.IsWrite;
+            if (isEitherWrite && op.Range.Overlaps(other.Range))
             {
                 return true;
             }
@@ -77,9 +88,9 @@ internal sealed class ObjectLockState
 
     public bool OverlapsWrite(DataRange range)
     {
-        foreach ((DataRange written, _) in _writes)
+        foreach (UncommittedWrite write in _writes)
         {
-            if (written.Overlaps(range))
+            if (write.Range.Overlaps(range))
             {
                 return true;
             }
@@ -102,13 +113,20 @@ internal sealed class ObjectLockState
     }
 
     /// <param name="prior">The object's version before the write.</param>
-    public void BeginWrite(DataRange range, Eversion prior) => _writes.Enqueue((range, prior));
+    public void BeginWrite(DataRange range, Eversion prior) => _writes.Enqueue(new UncommittedWrite(range, prior));
 
     /// <summary>Removes the oldest write, since writes commit in order.</summary>
     public void EndWrite() => _writes.Dequeue();
 
     public void BeginRead(DataRange range) => _readers.Add(range);
 
-    public void EndRead(DataRange range) =>
-        Invariant.Require(_readers.Remove(range), "EndRead must match an earlier BeginRead");
+    public void EndRead(DataRange range)
+    {
+        bool wasReading = _readers.Remove(range);
+        Invariant.Require(wasReading, "EndRead must match an earlier BeginRead");
+    }
+
+    /// <param name="Range">The range of data that the write may have changed.</param>
+    /// <param name="Prior">The object's version before the write.</param>
+    private readonly record struct UncommittedWrite(DataRange Range, Eversion Prior);
 }

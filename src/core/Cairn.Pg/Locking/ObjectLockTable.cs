@@ -13,7 +13,8 @@ namespace Cairn.Pg.Locking;
 /// </param>
 internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, ObjectLockState, bool> tryRun)
 {
-    private const int MaxSpares = 64;
+    /// <summary>The maximum number of idle lock states that are kept for reuse.</summary>
+    private const int MaxFreeStates = 64;
 
     private readonly Dictionary<ObjectId, ObjectLockState> _states = [];
     private readonly Stack<ObjectLockState> _freeStates = [];
@@ -21,26 +22,43 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
 
     public IEnumerable<KeyValuePair<ObjectId, ObjectLockState>> All => _states;
 
-    public int WaitingCount => _states.Values.Sum(static g => g.Waiting.Count);
+    public int WaitingCount => _states.Values.Sum(static lockState => lockState.Waiting.Count);
 
     /// <summary>
     /// Whether the object has no uncommitted writes, so that a copy taken now cannot contain changes that are later
     /// rolled back.
     /// </summary>
-    public bool IsQuiesced(ObjectId id) =>
-        !_states.TryGetValue(id, out ObjectLockState? lockState)
-        || (lockState.WritesInFlight == 0 && lockState.Exclusive is null);
+    public bool IsQuiesced(ObjectId id)
+    {
+        if (!_states.TryGetValue(id, out ObjectLockState? lockState))
+        {
+            return true;
+        }
+
+        return lockState.WritesInFlight == 0 && lockState.Exclusive is null;
+    }
 
     public bool IsIdle(ObjectId id) => !_states.ContainsKey(id);
 
     /// <summary>
-    /// Whether the object may be modified now, which requires that no write is reading data that it depends on.
+    /// Whether the object may be modified now, which requires that no write is reading data that it depends on. If the
+    /// object is stored in shards, no other operation may be running either.
     /// </summary>
-    public bool CanStartInternalWrite(ObjectId id) =>
-        !_states.TryGetValue(id, out ObjectLockState? lockState)
-        || (
-            lockState.Exclusive is null && (pg.Backend.HasWholeCopies || lockState is { WritesInFlight: 0, Readers: 0 })
-        );
+    public bool CanStartInternalWrite(ObjectId id)
+    {
+        if (!_states.TryGetValue(id, out ObjectLockState? lockState))
+        {
+            return true;
+        }
+
+        if (lockState.Exclusive is not null)
+        {
+            return false;
+        }
+
+        bool hasRunningOps = lockState.WritesInFlight > 0 || lockState.Readers > 0;
+        return pg.Backend.HasWholeCopies || !hasRunningOps;
+    }
 
     /// <summary>
     /// Holds back client operations until <see cref="CanStartInternalWrite"/> is true, and then runs the action.
@@ -48,8 +66,11 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     public void EnqueueInternalWrite(ObjectId id, Action write) => _states[id].InternalWrite = write;
 
     /// <summary>Returns the first matching object that has an uncommitted write, or null if there is none.</summary>
-    public ObjectId? FindFirstUncommitted(Func<ObjectId, bool> predicate) =>
-        _states.Where(g => g.Value.WritesInFlight > 0 && predicate(g.Key)).Select(static g => g.Key).Min();
+    public ObjectId? FindFirstUncommitted(Func<ObjectId, bool> predicate)
+    {
+        var matches = _states.Where(entry => entry.Value.WritesInFlight > 0 && predicate(entry.Key));
+        return matches.Select(static entry => entry.Key).Min();
+    }
 
     /// <summary>Runs an operation immediately if nothing is ahead of it; otherwise queues it.</summary>
     public void RunOrEnqueue(WaitingOp op, ObjectId id)
@@ -57,7 +78,13 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         ObjectLockState lockState = GetOrCreate(id);
         lockState.NeedsRedrain = false;
         lockState.IsDraining = true;
-        if (lockState.InternalWrite is not null || lockState.ConflictsWithWaiter(op) || !tryRun(op, id, lockState))
+
+        bool mustQueue = lockState.InternalWrite is not null || lockState.ConflictsWithWaiter(op);
+        if (mustQueue)
+        {
+            lockState.Waiting.Add(op);
+        }
+        else if (!tryRun(op, id, lockState))
         {
             lockState.Waiting.Add(op);
         }
@@ -106,11 +133,9 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     /// <summary>Removes the waiting operations that <paramref name="tryReject"/> rejects.</summary>
     public void RejectWaiting(Func<WaitingOp, bool> tryReject)
     {
-        foreach (
-            (ObjectId id, ObjectLockState lockState) in _states.Where(static g => g.Value.Waiting.Count > 0).ToList()
-        )
+        foreach ((ObjectId id, ObjectLockState lockState) in ListStatesWithWaiters())
         {
-            lockState.Waiting.RemoveAll(o => tryReject(o));
+            lockState.Waiting.RemoveAll(op => tryReject(op));
             Drain(id, lockState);
         }
     }
@@ -124,11 +149,13 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         }
     }
 
-    public void RetryAllWaiting() =>
-        Array.ForEach(
-            [.. _states.Where(static g => g.Value.Waiting.Count > 0).Select(static g => g.Key)],
-            RetryWaiting
-        );
+    public void RetryAllWaiting()
+    {
+        foreach ((ObjectId id, _) in ListStatesWithWaiters())
+        {
+            RetryWaiting(id);
+        }
+    }
 
     /// <summary>
     /// Whether the object's newest write is not visible in the catalog yet. If so, the waiting operations are retried
@@ -150,7 +177,10 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     {
         ObjectId[] ids = [.. _waitingForNextInput];
         _waitingForNextInput.Clear();
-        Array.ForEach(ids, RetryWaiting);
+        foreach (ObjectId id in ids)
+        {
+            RetryWaiting(id);
+        }
     }
 
     /// <summary>Requeues an operation that must start over at the front of the queue, to preserve ordering.</summary>
@@ -162,23 +192,15 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         lockState.NeedsRedrain = true;
         if (lockState.IsDraining)
         {
-            return; // Called from within a running operation: the outer call will try again.
+            // This call comes from within a running operation. The outer call sees the flag and tries again.
+            return;
         }
 
         lockState.IsDraining = true;
         while (lockState.NeedsRedrain)
         {
             lockState.NeedsRedrain = false;
-            if (
-                lockState.InternalWrite is { } write
-                && CanStartInternalWrite(id)
-                && !TryDeferUntilWriteVisible(id, lockState)
-            )
-            {
-                lockState.InternalWrite = null;
-                write();
-            }
-
+            RunInternalWriteIfReady(id, lockState);
             if (lockState.InternalWrite is null)
             {
                 RunWaitingOps(id, lockState);
@@ -189,37 +211,79 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         RemoveIfIdle(id, lockState);
     }
 
-    private void RunWaitingOps(ObjectId id, ObjectLockState lockState)
-    {
-        DataRange written = default,
-            read = default; // The ranges of operations that keep waiting. Later ones must not overtake them there.
-        for (
-            int i = 0;
-            i < lockState.Waiting.Count
-                && written != DataRange.All
-                && (i == 0 || lockState.LastWriteInput != pg.InputSerial);
-
-        )
-        {
-            WaitingOp op = lockState.Waiting[i];
-            bool isBehind = i > 0 && (written.Overlaps(op.Range) || (op.IsWrite && read.Overlaps(op.Range)));
-            if (!isBehind && tryRun(op, id, lockState))
-            {
-                lockState.Waiting.RemoveAt(i);
-                continue;
-            }
-
-            written = op.IsWrite ? written.Union(op.Range) : written;
-            read = op.IsWrite ? read : read.Union(op.Range);
-            i++;
-        }
-    }
-
     public void Clear()
     {
         _states.Clear();
         _waitingForNextInput.Clear();
     }
+
+    private void RunInternalWriteIfReady(ObjectId id, ObjectLockState lockState)
+    {
+        Action? write = lockState.InternalWrite;
+        if (write is null || !CanStartInternalWrite(id))
+        {
+            return;
+        }
+
+        if (TryDeferUntilWriteVisible(id, lockState))
+        {
+            return;
+        }
+
+        lockState.InternalWrite = null;
+        write();
+    }
+
+    /// <summary>
+    /// Tries the waiting operations in order. An operation may overtake earlier ones that keep waiting only if it does
+    /// not conflict with them.
+    /// </summary>
+    private void RunWaitingOps(ObjectId id, ObjectLockState lockState)
+    {
+        // These ranges span the writes and the reads that have been passed over.
+        DataRange waitingWrites = default;
+        DataRange waitingReads = default;
+
+        int index = 0;
+        while (index < lockState.Waiting.Count && waitingWrites != DataRange.All)
+        {
+            // No operation can start until the newest write is visible in the catalog, so only the first one is tried.
+            bool isFirst = index == 0;
+            if (!isFirst && lockState.LastWriteInput == pg.InputSerial)
+            {
+                return;
+            }
+
+            WaitingOp op = lockState.Waiting[index];
+            bool mayRun = isFirst || !Conflicts(op, waitingWrites, waitingReads);
+            if (mayRun)
+            {
+                if (tryRun(op, id, lockState))
+                {
+                    lockState.Waiting.RemoveAt(index);
+                    continue;
+                }
+            }
+
+            if (op.IsWrite)
+            {
+                waitingWrites = waitingWrites.Union(op.Range);
+            }
+            else
+            {
+                waitingReads = waitingReads.Union(op.Range);
+            }
+
+            index++;
+        }
+    }
+
+    private static bool Conflicts(WaitingOp op, DataRange writes, DataRange reads) =>
+        writes.Overlaps(op.Range) || (op.IsWrite && reads.Overlaps(op.Range));
+
+    /// <summary>Returns a copy, because running an operation can add or remove lock states.</summary>
+    private List<KeyValuePair<ObjectId, ObjectLockState>> ListStatesWithWaiters() =>
+        [.. _states.Where(static entry => entry.Value.Waiting.Count > 0)];
 
     private ObjectLockState GetOrCreate(ObjectId id)
     {
@@ -235,7 +299,13 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
 
     private void RemoveIfIdle(ObjectId id, ObjectLockState lockState)
     {
-        if (lockState.IsIdle && _states.Remove(id) && _freeStates.Count < MaxSpares)
+        if (!lockState.IsIdle)
+        {
+            return;
+        }
+
+        bool wasRemoved = _states.Remove(id);
+        if (wasRemoved && _freeStates.Count < MaxFreeStates)
         {
             _freeStates.Push(lockState);
         }

@@ -28,10 +28,21 @@ internal static class OpRange
     /// </summary>
     /// <param name="range">The range that the write's steps specify.</param>
     /// <param name="before">The object before the write, or null if it does not exist.</param>
-    public static DataRange ExpandForSizeChange(DataRange range, ObjectStat? before) =>
-        before is not { } stat ? DataRange.All
-        : range.To > stat.Size ? new DataRange(Math.Min(range.From, stat.Size), DataRange.Unbounded)
-        : range;
+    public static DataRange ExpandForSizeChange(DataRange range, ObjectStat? before)
+    {
+        if (before is null)
+        {
+            return DataRange.All;
+        }
+
+        ulong oldSize = before.Value.Size;
+        if (range.To > oldSize)
+        {
+            return new DataRange(Math.Min(range.From, oldSize), DataRange.Unbounded);
+        }
+
+        return range;
+    }
 
     private static DataRange GetRange(ObjectOp step) =>
         step switch

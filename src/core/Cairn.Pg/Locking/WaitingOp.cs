@@ -14,18 +14,18 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
 
     public OsdOp Op { get; } = op;
 
-    /// <summary>The request id as the log records it, with the sender.</summary>
+    /// <summary>The request ID as the log records it, with the sender.</summary>
     public RequestId Id { get; } = op.Id with { Sender = client.EntityHash };
 
     public ClientPermissions Client { get; } = client;
 
-    public (string Entity, ulong Client) Caller => (Client.Entity, Id.Client);
+    public OpCaller Caller => new(Client.Entity, Id.Client);
 
     public long ConnectionToken { get; } = connectionToken;
 
     public bool IsWrite { get; } = op.IsWrite;
 
-    /// <summary>The part of the object's data that it reads or writes.</summary>
+    /// <summary>The part of the object's data that the operation reads or writes.</summary>
     public DataRange Range => NeedsQuiesce ? DataRange.All : _range;
 
     /// <summary>
@@ -54,4 +54,14 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     /// The request's dup entry, if it was found to be already applied on arrival or at the start of the interval.
     /// </summary>
     public DupEntry? Duplicate { get; set; }
+
+    /// <summary>
+    /// Records that the log contains the request. The operation is also in doubt from then on, in case a later interval
+    /// no longer finds it there.
+    /// </summary>
+    public void MarkAsDuplicate(in DupEntry original, long nowMs)
+    {
+        Duplicate = original;
+        InDoubtSinceMs ??= nowMs;
+    }
 }

@@ -24,11 +24,11 @@ internal sealed class DataOverlay
     {
         if (!data.IsEmpty)
         {
-            _changes.Add(new(offset, (ulong)data.Length, data));
+            _changes.Add(new Change(offset, (ulong)data.Length, data));
         }
     }
 
-    public void Zero(ulong offset, ulong length) => _changes.Add(new(offset, length, default));
+    public void Zero(ulong offset, ulong length) => _changes.Add(new Change(offset, length, Data: default));
 
     /// <summary>Truncates the data. If the object grows again, the bytes past the new end read as zeroes.</summary>
     public void Truncate(ulong size)
@@ -41,8 +41,15 @@ internal sealed class DataOverlay
     }
 
     /// <summary>Returns the part of a range that must be read from the store, which may be empty.</summary>
-    public DataExtent GetStoredPart(ulong offset, ulong length) =>
-        offset >= _storedEnd ? new(offset, 0) : new(offset, Math.Min(length, _storedEnd - offset));
+    public DataExtent GetStoredPart(ulong offset, ulong length)
+    {
+        if (offset >= _storedEnd)
+        {
+            return new DataExtent(offset, 0);
+        }
+
+        return new DataExtent(offset, Math.Min(length, _storedEnd - offset));
+    }
 
     /// <summary>Returns the bytes of a range, given its stored part.</summary>
     public ReadOnlyMemory<byte> ApplyChanges(ulong offset, int length, ReadOnlyMemory<byte> stored)
@@ -54,6 +61,7 @@ internal sealed class DataOverlay
 
         byte[] bytes = new byte[length];
         stored.CopyTo(bytes);
+
         ulong end = offset + (ulong)length;
         foreach (Change change in _changes)
         {
@@ -71,13 +79,14 @@ internal sealed class DataOverlay
             }
             else
             {
-                change.Data.Span.Slice((int)(from - change.Offset), target.Length).CopyTo(target);
+                int offsetInChange = (int)(from - change.Offset);
+                change.Data.Span.Slice(offsetInChange, target.Length).CopyTo(target);
             }
         }
 
         return bytes;
     }
 
-    /// <param name="Data">Empty for zeroes.</param>
+    /// <summary>A range that was overwritten with <paramref name="Data"/>, or with zeroes if that is empty.</summary>
     private readonly record struct Change(ulong Offset, ulong Length, ReadOnlyMemory<byte> Data);
 }

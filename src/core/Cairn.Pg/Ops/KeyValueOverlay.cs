@@ -9,7 +9,7 @@ namespace Cairn.Pg.Ops;
 [Borrows(Until.InputEnds)]
 internal sealed class KeyValueOverlay
 {
-    // Null marks a removed entry. In Utf8Order, as the store lists them.
+    // A null value marks a removed entry. The keys are in Utf8Order, which is the order in which the store lists them.
     private SortedDictionary<string, ReadOnlyMemory<byte>?>? _changes;
 
     /// <summary>Whether all stored entries were removed before these changes.</summary>
@@ -34,24 +34,30 @@ internal sealed class KeyValueOverlay
     /// <returns>Whether the overlay determines the value. If not, the stored value applies.</returns>
     public bool TryGet(string key, out ReadOnlyMemory<byte>? value)
     {
+        if (_changes is not null && _changes.TryGetValue(key, out value))
+        {
+            return true;
+        }
+
         value = null;
-        return (_changes is not null && _changes.TryGetValue(key, out value)) || Cleared;
+        return Cleared;
     }
 
     /// <summary>Returns the first entries of a range: the stored entries with the changes applied.</summary>
-    /// <param name="stored">Reads up to a number of the range's entries from the store.</param>
+    /// <param name="readStored">Reads up to a number of the range's entries from the store.</param>
     public List<KeyValuePair<string, ReadOnlyMemory<byte>>> GetRange(
         OmapRange range,
         int max,
-        Func<int, IReadOnlyList<KeyValuePair<string, byte[]>>> stored
+        Func<int, IReadOnlyList<KeyValuePair<string, byte[]>>> readStored
     )
     {
-        // Each removed entry may hide one stored entry, so read that many more.
-        int hidden = _changes?.Count ?? 0;
         var merged = new SortedDictionary<string, ReadOnlyMemory<byte>?>(Utf8Order.Instance);
         if (!Cleared)
         {
-            foreach (var (key, value) in stored((int)Math.Min(int.MaxValue, (long)max + hidden)))
+            // Each removed entry may hide one stored entry, so read that many more.
+            int maxHidden = _changes?.Count ?? 0;
+            int readCount = (int)Math.Min(int.MaxValue, (long)max + maxHidden);
+            foreach (var (key, value) in readStored(readCount))
             {
                 merged[key] = value;
             }
@@ -65,11 +71,9 @@ internal sealed class KeyValueOverlay
             }
         }
 
-        return (range.IsReverse ? merged.Reverse() : merged)
-            .Where(static e => e.Value is not null)
-            .Take(max)
-            .Select(static e => KeyValuePair.Create(e.Key, e.Value!.Value))
-            .ToList();
+        var ordered = range.IsReverse ? merged.Reverse() : merged;
+        var existing = ordered.Where(static entry => entry.Value is not null);
+        return existing.Take(max).Select(static entry => KeyValuePair.Create(entry.Key, entry.Value!.Value)).ToList();
     }
 
     private SortedDictionary<string, ReadOnlyMemory<byte>?> Changes => _changes ??= new(Utf8Order.Instance);

@@ -21,59 +21,158 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
 
     private ObjectId Id => context.Object.Id;
 
-    private Lease[] Stored =>
-        table.Decode(context.Object.Exists ? context.Object.GetXattr(ObjectLimits.LeaseXattr) : null);
-
-    private Lease[] Live => Array.FindAll(Stored, lease => table.IsLive(Id, lease));
-
+    /// <param name="step">The step to execute.</param>
+    /// <param name="result">Receives the step's result, if it has one.</param>
+    /// <param name="error">The reason why the step failed, or null if it succeeded.</param>
     /// <returns>False if the step is of another kind.</returns>
-    public bool TryRun(ObjectOp step, ref StepResult result, out OpError? fault)
+    public bool TryRun(ObjectOp step, ref StepResult result, out OpError? error)
     {
-        fault = null;
+        error = null;
         switch (step)
         {
-            case AcquireLeaseOp s:
-                fault = Acquire(s.Lease, ref result);
+            case AcquireLeaseOp acquire:
+                error = Acquire(acquire.Lease, ref result);
                 return true;
-            case ReleaseLeaseOp s:
-                fault = Release(s);
+            case ReleaseLeaseOp release:
+                error = Release(release);
                 return true;
-            case RenewLockOp s:
-                fault = Renew(FindOwn(s.Id) is { Kind: not LeaseKind.Watch } held ? held : null);
+            case RenewLockOp renew:
+                error = RenewLock(renew.Id);
                 return true;
-            case PollWatchOp s:
-                fault = Renew(
-                    FindOwn(s.Id) is { Kind: LeaseKind.Watch } watch && table.IsLive(Id, watch) ? watch : null
-                );
+            case PollWatchOp poll:
+                error = RenewWatch(poll.Id);
                 return true;
-            case AssertLockOp s:
-                fault =
-                    FindOwn(s.Id) is { Kind: not LeaseKind.Watch } guard && table.IsLive(Id, guard) ? null : LostError;
+            case AssertLockOp assert:
+                error = AssertLock(assert.Id);
                 return true;
             case ListLeasesOp or NotifyOp:
-                result = new StepResult(OpStatus.Ok) { Data = new LeaseList { Leases = { Live } }.ToByteArray() };
-                fault = context.Object.Exists ? null : ReadStepExecutor.NotFoundError;
+                error = ListLeases(ref result);
                 return true;
             case ReadClockOp:
-                result = new StepResult(OpStatus.Ok) { Stat = new ObjectStat(0, table.Now, 0) };
+                result = new StepResult(OpStatus.Ok) { Stat = new ObjectStat(Size: 0, table.Now, ModifiedUnixMs: 0) };
                 return true;
-            case AssertBeforeOp { Deadline: var deadline }:
-                fault =
-                    table.Now.Epoch == deadline.Epoch && table.Now.Version < deadline.Version
-                        ? null
-                        : new(OpStatus.CompareFailed, "the deadline has passed, or the PG's interval has changed");
+            case AssertBeforeOp assert:
+                error = AssertBefore(assert.Deadline);
                 return true;
             default:
                 return false;
         }
     }
 
-    private Lease? FindOwn(ulong id) =>
-        Array.Find(Stored, lease => lease.Id == id && lease.Entity == context.Caller.Entity);
-
-    private OpError? Renew(Lease? lease)
+    /// <summary>
+    /// Grants a lease, or renews it if the caller already has it. The result holds the version that granted it.
+    /// </summary>
+    private OpError? Acquire(Lease request, ref StepResult result)
     {
+        Lease[] live = GetLiveLeases();
+        Lease? lease = Array.Find(live, other => other.Id == request.Id);
         if (lease is null)
+        {
+            lease = CreateLease(request);
+
+            // The expired leases are left out of the new list, so this write also removes them.
+            LeaseList newList = new() { Leases = { live, lease } };
+            OpError? error = CheckNewLease(lease, newList);
+            if (error is not null)
+            {
+                return error;
+            }
+
+            table.End(Id, lease.Id);
+            context.Object.SetLeases(newList.ToByteArray());
+        }
+        else if (!IsSameRequest(lease, request))
+        {
+            return new OpError(OpStatus.Exists, "another lease has this ID");
+        }
+
+        Lease token = new() { VersionEpoch = lease.VersionEpoch, Version = lease.Version };
+        result = new StepResult(OpStatus.Ok) { Data = token.ToByteArray() };
+        table.Renew(Id, lease);
+        return null;
+    }
+
+    private Lease CreateLease(Lease request) =>
+        new()
+        {
+            Id = request.Id,
+            Kind = request.Kind,
+            DurationMs = request.DurationMs,
+            Name = request.Name,
+            Tag = request.Tag,
+            Description = request.Description,
+            Entity = context.Caller.Entity,
+            Client = context.Caller.Client,
+            VersionEpoch = context.Version.Epoch.Value,
+            Version = context.Version.Version,
+        };
+
+    private bool IsSameRequest(Lease existing, Lease request) =>
+        existing.Entity == context.Caller.Entity && existing.Kind == request.Kind && existing.Name == request.Name;
+
+    /// <param name="lease">The new lease.</param>
+    /// <param name="newList">The object's live leases, including the new one.</param>
+    /// <returns>Null if the lease can be granted.</returns>
+    private OpError? CheckNewLease(Lease lease, LeaseList newList)
+    {
+        if (lease.Kind == LeaseKind.Watch && !context.Object.Exists)
+        {
+            return ReadStepExecutor.NotFoundError;
+        }
+
+        Lease? holder = newList.Leases.FirstOrDefault(other => other.Id != lease.Id && Conflicts(lease, other));
+        if (holder is not null)
+        {
+            return new OpError(OpStatus.Locked, $"lock '{lease.Name}' is held by {holder.Entity} ({holder.Id:x16})");
+        }
+
+        if (newList.Leases.Count > ObjectLimits.MaxLeases || newList.CalculateSize() > ObjectLimits.MaxLeaseBytes)
+        {
+            int count = newList.Leases.Count - 1;
+            return new OpError(OpStatus.TooLarge, $"the object has {count} locks and watches, and no room for more");
+        }
+
+        if (!table.HasRoomFor(lease))
+        {
+            return new OpError(OpStatus.TooLarge, $"{lease.Entity} has too many locks and watches on this OSD");
+        }
+
+        return null;
+    }
+
+    /// <summary>Two locks with the same name conflict unless both are shared and have the same tag.</summary>
+    private static bool Conflicts(Lease first, Lease second)
+    {
+        if (first.Kind == LeaseKind.Watch || second.Kind == LeaseKind.Watch || first.Name != second.Name)
+        {
+            return false;
+        }
+
+        bool isEitherExclusive = first.Kind == LeaseKind.Exclusive || second.Kind == LeaseKind.Exclusive;
+        return isEitherExclusive || first.Tag != second.Tag;
+    }
+
+    /// <summary>Removes one of the caller's leases, or, if the step breaks the lease, that of any holder.</summary>
+    private OpError? Release(ReleaseLeaseOp step)
+    {
+        Lease? released = step.IsBreak ? FindLease(step.Id) : FindOwnLease(step.Id);
+        if (released is null)
+        {
+            return LostError;
+        }
+
+        IEnumerable<Lease> others = GetStoredLeases().Where(lease => lease.Id != released.Id);
+        LeaseList newList = new() { Leases = { others } };
+        context.Object.SetLeases(newList.ToByteArray());
+        table.End(Id, released.Id);
+        return null;
+    }
+
+    /// <summary>Renews a lock. An expired lock can still be renewed as long as it is stored with the object.</summary>
+    private OpError? RenewLock(ulong leaseId)
+    {
+        Lease? lease = FindOwnLease(leaseId);
+        if (lease is null || lease.Kind == LeaseKind.Watch)
         {
             return LostError;
         }
@@ -82,71 +181,58 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
         return null;
     }
 
-    private OpError? Acquire(Lease request, ref StepResult result)
+    private OpError? RenewWatch(ulong leaseId)
     {
-        Lease[] live = Live;
-        Lease? lease = Array.Find(live, other => other.Id == request.Id);
-        if (lease is null)
-        {
-            lease = new Lease
-            {
-                Id = request.Id,
-                Kind = request.Kind,
-                DurationMs = request.DurationMs,
-                Name = request.Name,
-                Tag = request.Tag,
-                Description = request.Description,
-                Entity = context.Caller.Entity,
-                Client = context.Caller.Client,
-                VersionEpoch = context.Version.Epoch.Value,
-                Version = context.Version.Version,
-            };
-            LeaseList next = new() { Leases = { live, lease } };
-            if (CheckNewLease(lease, next) is { } fault)
-            {
-                return fault;
-            }
-
-            table.End(Id, lease.Id);
-            context.Object.SetLeases(next.ToByteArray());
-        }
-        else if ((lease.Entity, lease.Kind, lease.Name) != (context.Caller.Entity, request.Kind, request.Name))
-        {
-            return new(OpStatus.Exists, "another lease has this ID");
-        }
-
-        Lease token = new() { VersionEpoch = lease.VersionEpoch, Version = lease.Version };
-        result = new StepResult(OpStatus.Ok) { Data = token.ToByteArray() };
-        return Renew(lease);
-    }
-
-    private OpError? CheckNewLease(Lease lease, LeaseList next) =>
-        lease.Kind == LeaseKind.Watch && !context.Object.Exists ? ReadStepExecutor.NotFoundError
-        : next.Leases.FirstOrDefault(other => other.Id != lease.Id && Conflicts(lease, other)) is { } holder
-            ? new(OpStatus.Locked, $"lock '{lease.Name}' is held by {holder.Entity} ({holder.Id:x16})")
-        : next.Leases.Count > ObjectLimits.MaxLeases || next.CalculateSize() > ObjectLimits.MaxLeaseBytes
-            ? new(OpStatus.TooLarge, $"the object has {next.Leases.Count - 1} locks and watches, and no room for more")
-        : !table.HasRoomFor(lease)
-            ? new(OpStatus.TooLarge, $"{lease.Entity} has too many locks and watches on this OSD")
-        : null;
-
-    private static bool Conflicts(Lease a, Lease b) =>
-        a.Kind != LeaseKind.Watch
-        && b.Kind != LeaseKind.Watch
-        && a.Name == b.Name
-        && (a.Kind == LeaseKind.Exclusive || b.Kind == LeaseKind.Exclusive || a.Tag != b.Tag);
-
-    private OpError? Release(ReleaseLeaseOp step)
-    {
-        if ((step.IsBreak ? Array.Find(Stored, lease => lease.Id == step.Id) : FindOwn(step.Id)) is not { } released)
+        Lease? lease = FindOwnLease(leaseId);
+        if (lease is null || lease.Kind != LeaseKind.Watch || !table.IsLive(Id, lease))
         {
             return LostError;
         }
 
-        context.Object.SetLeases(
-            new LeaseList { Leases = { Stored.Where(lease => lease.Id != released.Id) } }.ToByteArray()
-        );
-        table.End(Id, released.Id);
+        table.Renew(Id, lease);
         return null;
     }
+
+    private OpError? AssertLock(ulong leaseId)
+    {
+        Lease? lease = FindOwnLease(leaseId);
+        bool isHeld = lease is not null && lease.Kind != LeaseKind.Watch && table.IsLive(Id, lease);
+        return isHeld ? null : LostError;
+    }
+
+    private OpError? ListLeases(ref StepResult result)
+    {
+        LeaseList list = new() { Leases = { GetLiveLeases() } };
+        result = new StepResult(OpStatus.Ok) { Data = list.ToByteArray() };
+        return context.Object.Exists ? null : ReadStepExecutor.NotFoundError;
+    }
+
+    private OpError? AssertBefore(Eversion deadline)
+    {
+        Eversion now = table.Now;
+        if (now.Epoch == deadline.Epoch && now.Version < deadline.Version)
+        {
+            return null;
+        }
+
+        return new OpError(OpStatus.CompareFailed, "the deadline has passed, or the PG's interval has changed");
+    }
+
+    /// <summary>Returns the leases that are stored with the object, including those that have expired.</summary>
+    private Lease[] GetStoredLeases()
+    {
+        if (!context.Object.Exists)
+        {
+            return [];
+        }
+
+        return table.Decode(context.Object.GetXattr(ObjectLimits.LeaseXattr));
+    }
+
+    private Lease[] GetLiveLeases() => Array.FindAll(GetStoredLeases(), lease => table.IsLive(Id, lease));
+
+    private Lease? FindLease(ulong leaseId) => Array.Find(GetStoredLeases(), lease => lease.Id == leaseId);
+
+    private Lease? FindOwnLease(ulong leaseId) =>
+        Array.Find(GetStoredLeases(), lease => lease.Id == leaseId && lease.Entity == context.Caller.Entity);
 }

@@ -16,7 +16,8 @@ internal sealed class LeaseTable(Func<Eversion> clock, LeaseBudget budget)
     private const long SweepIntervalMs = 1000;
 
     private readonly Dictionary<ObjectId, Dictionary<ulong, LeaseState>> _objects = [];
-    private (byte[] Bytes, Lease[] Leases) _decoded = ([], []);
+    private byte[] _lastDecodedXattr = [];
+    private Lease[] _lastDecodedLeases = [];
     private long? _servingSinceMs;
     private long _sweepAtMs;
 
@@ -26,13 +27,36 @@ internal sealed class LeaseTable(Func<Eversion> clock, LeaseBudget budget)
     private long NowMs => (long)Now.Version;
 
     /// <summary>Decodes an object's leases. The last result is kept, because all its watchers ask in turn.</summary>
-    public Lease[] Decode(ReadOnlyMemory<byte>? xattr) =>
-        xattr is not { } bytes ? []
-        : bytes.Span.SequenceEqual(_decoded.Bytes) ? _decoded.Leases
-        : (_decoded = (bytes.ToArray(), [.. LeaseList.Parser.ParseFrom(bytes.Span).Leases])).Leases;
+    public Lease[] Decode(ReadOnlyMemory<byte>? xattr)
+    {
+        if (xattr is null)
+        {
+            return [];
+        }
 
-    public bool IsLive(ObjectId id, Lease lease) =>
-        lease.DurationMs == 0 || NowMs < (Find(id, lease.Id)?.ExpiresAtMs ?? GetInitialExpiry(lease));
+        ReadOnlySpan<byte> bytes = xattr.Value.Span;
+        if (!bytes.SequenceEqual(_lastDecodedXattr))
+        {
+            LeaseList list = LeaseList.Parser.ParseFrom(bytes);
+            _lastDecodedXattr = bytes.ToArray();
+            _lastDecodedLeases = [.. list.Leases];
+        }
+
+        return _lastDecodedLeases;
+    }
+
+    /// <summary>Whether the lease has not expired. A lease with a duration of 0 never expires.</summary>
+    public bool IsLive(ObjectId id, Lease lease)
+    {
+        if (lease.DurationMs == 0)
+        {
+            return true;
+        }
+
+        LeaseState? state = Find(id, lease.Id);
+        long expiresAtMs = state?.ExpiresAtMs ?? GetInitialExpiry(lease);
+        return NowMs < expiresAtMs;
+    }
 
     public LeaseState? Find(ObjectId id, ulong lease) => _objects.GetValueOrDefault(id)?.GetValueOrDefault(lease);
 
@@ -44,13 +68,16 @@ internal sealed class LeaseTable(Func<Eversion> clock, LeaseBudget budget)
     /// </summary>
     public LeaseState Track(ObjectId id, Lease lease)
     {
-        if (Find(id, lease.Id) is not { } state)
+        LeaseState? state = Find(id, lease.Id);
+        if (state is not null)
         {
-            _objects.TryAdd(id, []);
-            _objects[id].Add(lease.Id, state = new LeaseState(lease) { ExpiresAtMs = GetInitialExpiry(lease) });
-            budget.Charge(lease.Entity, LeaseBudget.LeaseBytes);
+            return state;
         }
 
+        state = new LeaseState(lease) { ExpiresAtMs = GetInitialExpiry(lease) };
+        _objects.TryAdd(id, []);
+        _objects[id].Add(lease.Id, state);
+        budget.Charge(lease.Entity, LeaseBudget.LeaseBytes);
         return state;
     }
 
@@ -58,25 +85,49 @@ internal sealed class LeaseTable(Func<Eversion> clock, LeaseBudget budget)
     {
         if (lease.DurationMs > 0)
         {
-            Track(id, lease).ExpiresAtMs = NowMs + GetPaddedDuration(lease);
+            LeaseState state = Track(id, lease);
+            state.ExpiresAtMs = NowMs + GetPaddedDuration(lease);
         }
     }
 
+    /// <summary>
+    /// Stops tracking a lease, if it is tracked. The list that is stored with the object does not change.
+    /// </summary>
     public void End(ObjectId id, ulong lease)
     {
-        if (
-            _objects.TryGetValue(id, out Dictionary<ulong, LeaseState>? states)
-            && states.Remove(lease, out LeaseState? state)
-        )
+        if (!_objects.TryGetValue(id, out Dictionary<ulong, LeaseState>? states))
         {
-            _ = states.Count == 0 && _objects.Remove(id);
-            budget.Charge(state.Lease.Entity, -LeaseBudget.LeaseBytes);
-            state.OnEnded?.Invoke();
+            return;
         }
+
+        if (!states.Remove(lease, out LeaseState? state))
+        {
+            return;
+        }
+
+        if (states.Count == 0)
+        {
+            _objects.Remove(id);
+        }
+
+        budget.Charge(state.Lease.Entity, -LeaseBudget.LeaseBytes);
+        state.OnEnded?.Invoke();
     }
 
     /// <summary>Called when an object is removed.</summary>
-    public void EndAll(ObjectId id) => _objects.GetValueOrDefault(id)?.Keys.ToList().ForEach(lease => End(id, lease));
+    public void EndAll(ObjectId id)
+    {
+        if (!_objects.TryGetValue(id, out Dictionary<ulong, LeaseState>? states))
+        {
+            return;
+        }
+
+        List<ulong> leaseIds = [.. states.Keys];
+        foreach (ulong leaseId in leaseIds)
+        {
+            End(id, leaseId);
+        }
+    }
 
     /// <summary>Called regularly while the PG can serve.</summary>
     public void OnServing()
@@ -92,17 +143,37 @@ internal sealed class LeaseTable(Func<Eversion> clock, LeaseBudget budget)
     public void EndInterval()
     {
         EndWhere(static _ => true);
-        (_servingSinceMs, _decoded) = (null, ([], []));
+        _servingSinceMs = null;
+        _lastDecodedXattr = [];
+        _lastDecodedLeases = [];
     }
 
-    private void EndWhere(Func<LeaseState, bool> match) =>
-        _objects
-            .SelectMany(o => o.Value.Values.Where(match).Select(state => (Object: o.Key, state.Lease.Id)))
-            .ToList()
-            .ForEach(lease => End(lease.Object, lease.Id));
+    private void EndWhere(Func<LeaseState, bool> match)
+    {
+        // The matches are collected first, because ending a lease removes it from the table.
+        List<(ObjectId Id, ulong LeaseId)> matches = [];
+        foreach ((ObjectId id, Dictionary<ulong, LeaseState> states) in _objects)
+        {
+            foreach (LeaseState state in states.Values.Where(match))
+            {
+                matches.Add((id, state.Lease.Id));
+            }
+        }
 
-    private long GetInitialExpiry(Lease lease) => (_servingSinceMs ??= NowMs) + GetPaddedDuration(lease);
+        foreach ((ObjectId id, ulong leaseId) in matches)
+        {
+            End(id, leaseId);
+        }
+    }
 
+    /// <summary>Returns when a lease expires if it is not renewed in this interval.</summary>
+    private long GetInitialExpiry(Lease lease)
+    {
+        _servingSinceMs ??= NowMs;
+        return _servingSinceMs.Value + GetPaddedDuration(lease);
+    }
+
+    /// <summary>Returns the lease's duration with an allowance for the drift of the holder's clock.</summary>
     private static long GetPaddedDuration(Lease lease) => lease.DurationMs + (lease.DurationMs / PgTime.DriftDivisor);
 }
 

@@ -8,7 +8,7 @@ namespace Cairn.Pg.Ops;
 /// <summary>Lists a PG's objects as clients see them, in order, one page at a time.</summary>
 public static class ObjectLister
 {
-    private const int Batch = 256;
+    private const int BatchSize = 256;
 
     /// <summary>
     /// The maximum number of objects scanned in one call. Listing a sparse namespace may scan the entire PG, and must
@@ -16,6 +16,7 @@ public static class ObjectLister
     /// </summary>
     internal const int MaxScanned = 2048;
 
+    /// <summary>Lists the next page of objects.</summary>
     /// <param name="missing">
     /// The objects that are missing on the primary, in order. They exist, so they are listed too.
     /// </param>
@@ -32,27 +33,19 @@ public static class ObjectLister
         Func<ObjectId, bool>? isRemoved = null
     )
     {
-        ListChangedObjectsOp? changed = step as ListChangedObjectsOp;
-        ListObjectsOp op =
-            step as ListObjectsOp
-            ?? new ListObjectsOp(changed!.After, changed.Max, changed.Namespace) { Snapshot = changed.Snapshot };
+        var changesOp = step as ListChangedObjectsOp;
+        ListObjectsOp op = step as ListObjectsOp ?? ToListOp(changesOp!);
         int max = Math.Min(op.Max, limits.MaxListEntries);
-        var found = new List<ObjectId>(Math.Min(max, Batch));
+
+        IEnumerable<Candidate> storedObjects = EnumerateStoredObjects(catalog, pg, op, changesOp);
+        IEnumerable<Candidate> missingObjects = EnumerateMissingObjects(missing ?? [], op);
+
+        var found = new List<ObjectId>(Math.Min(max, BatchSize));
         uint lastHash = 0;
         int scanned = 0;
-        bool IsMatch((ObjectId Id, ObjectStat Stat) o) =>
-            op.Namespace is not null && o.Id.Namespace != op.Namespace ? false
-            : changed is not null ? IsChanged(catalog, pg, o, changed)
-            : op.Snapshot != ObjectId.Head ? ObjectCloneQuery.FindAtSnapshot(catalog, pg, o.Id, op.Snapshot) is not null
-            : !o.Stat.IsWhiteout;
-        foreach (
-            (ObjectId id, bool isMatch) in Merge(
-                EnumerateStoredObjects(catalog, pg, op.After, IsMatch),
-                EnumerateAfter(missing, op.After)
-            )
-        )
+        foreach ((ObjectId id, bool isMatch) in Merge(storedObjects, missingObjects))
         {
-            if (scanned++ >= MaxScanned && id.Hash != lastHash)
+            if (scanned >= MaxScanned && id.Hash != lastHash)
             {
                 // The cursor holds only the hash, because the client may not be allowed to see this object's name.
                 return new StepResult(OpStatus.Ok)
@@ -63,8 +56,9 @@ public static class ObjectLister
                 };
             }
 
+            scanned++;
             lastHash = id.Hash;
-            if (!isMatch || (op.Namespace is not null && id.Namespace != op.Namespace) || isRemoved?.Invoke(id) == true)
+            if (!isMatch || isRemoved?.Invoke(id) == true)
             {
                 continue;
             }
@@ -80,19 +74,20 @@ public static class ObjectLister
         return new StepResult(OpStatus.Ok) { Objects = found };
     }
 
+    /// <summary>Lists the next page of the objects that record unfinished changes to striped objects.</summary>
     public static StepResult ListIntents(IObjectCatalog catalog, PgId pg, ListIntentsOp op)
     {
-        static bool IsIntent(ObjectId id) =>
-            id.Snapshot == ObjectId.Head && StripeNamespace.FindIntentParent(id.Namespace) is not null;
-        IReadOnlyList<ObjectId> page = catalog.ListByNamespace(pg, op.After, Batch, static id => !IsIntent(id));
+        IReadOnlyList<ObjectId> page = catalog.ListByNamespace(pg, op.After, BatchSize, static id => !IsIntent(id));
+        bool hasMore = page.Count == BatchSize;
         return new StepResult(OpStatus.Ok)
         {
             Objects = [.. page.Where(IsIntent)],
-            More = page.Count == Batch,
-            ListedTo = page.Count == Batch ? page[^1] : null,
+            More = hasMore,
+            ListedTo = hasMore ? page[^1] : null,
         };
     }
 
+    /// <summary>Returns one bit for each of the step's object names, which is set if that object exists.</summary>
     /// <param name="isMissing">Whether an object is missing on the primary. Such an object still exists.</param>
     public static StepResult GetExistenceBitmap(
         IObjectCatalog catalog,
@@ -101,55 +96,105 @@ public static class ObjectLister
         Func<ObjectId, bool> isMissing
     )
     {
-        byte[] found = new byte[(op.ObjectNames.Count + 7) / 8];
+        byte[] bitmap = new byte[(op.ObjectNames.Count + 7) / 8];
         for (int i = 0; i < op.ObjectNames.Count; i++)
         {
             var id = new ObjectId(pg.Pool, op.Namespace, op.ObjectNames[i]);
-            bool exists =
-                op.Snapshot == ObjectId.Head
-                    ? catalog.TryStat(pg, id, out ObjectStat stat) && !stat.IsWhiteout
-                    : ObjectCloneQuery.FindAtSnapshot(catalog, pg, id, op.Snapshot) is not null;
-            if (exists || isMissing(id))
+            if (IsStored(catalog, pg, id, op.Snapshot) || isMissing(id))
             {
-                found[i / 8] |= (byte)(1 << (i % 8));
+                bitmap[i / 8] |= (byte)(1 << (i % 8));
             }
         }
 
-        return new StepResult(OpStatus.Ok) { Data = found };
+        return new StepResult(OpStatus.Ok) { Data = bitmap };
     }
 
-    private static bool IsChanged(
-        IObjectCatalog catalog,
-        PgId pg,
-        (ObjectId Id, ObjectStat Stat) o,
-        ListChangedObjectsOp op
-    )
+    private static ListObjectsOp ToListOp(ListChangedObjectsOp op) =>
+        new(op.After, op.Max, op.Namespace) { Snapshot = op.Snapshot };
+
+    private static bool IsIntent(ObjectId id) =>
+        id.Snapshot == ObjectId.Head && StripeNamespace.FindIntentParent(id.Namespace) is not null;
+
+    private static bool IsStored(IObjectCatalog catalog, PgId pg, ObjectId head, ulong snapshot)
     {
-        (ObjectId Id, ObjectStat Stat)? now =
-            op.Snapshot != ObjectId.Head ? ObjectCloneQuery.FindAtSnapshot(catalog, pg, o.Id, op.Snapshot)
-            : o.Stat.IsWhiteout ? null
-            : o;
-        (ObjectId Id, ObjectStat Stat)? then =
-            op.Since == 0 ? null : ObjectCloneQuery.FindAtSnapshot(catalog, pg, o.Id, op.Since);
-        return !Equals(now?.Id, then?.Id);
+        if (snapshot == ObjectId.Head)
+        {
+            return catalog.TryStat(pg, head, out ObjectStat stat) && !stat.IsWhiteout;
+        }
+
+        return ObjectCloneQuery.FindAtSnapshot(catalog, pg, head, snapshot) is not null;
     }
 
-    private static IEnumerable<(ObjectId Id, bool IsMatch)> EnumerateStoredObjects(
+    private static bool IsInListedNamespace(ObjectId id, ListObjectsOp op) =>
+        op.Namespace is null || id.Namespace == op.Namespace;
+
+    /// <summary>Finds the head or clone that serves a snapshot, which may be <see cref="ObjectId.Head"/>.</summary>
+    /// <returns>Null if the object does not exist in that snapshot.</returns>
+    private static ObjectId? FindServingObject(
         IObjectCatalog catalog,
         PgId pg,
-        ObjectId? after,
-        Func<(ObjectId Id, ObjectStat Stat), bool> isMatch
+        ObjectId head,
+        bool isWhiteout,
+        ulong snapshot
     )
     {
+        if (snapshot == ObjectId.Head)
+        {
+            return isWhiteout ? null : head;
+        }
+
+        return ObjectCloneQuery.FindAtSnapshot(catalog, pg, head, snapshot)?.Id;
+    }
+
+    /// <summary>Whether a stored object belongs in the listing.</summary>
+    private static bool IsMatch(
+        IObjectCatalog catalog,
+        PgId pg,
+        ObjectId head,
+        bool isWhiteout,
+        ListObjectsOp op,
+        ListChangedObjectsOp? changesOp
+    )
+    {
+        if (!IsInListedNamespace(head, op))
+        {
+            return false;
+        }
+
+        ObjectId? current = FindServingObject(catalog, pg, head, isWhiteout, op.Snapshot);
+        if (changesOp is null)
+        {
+            return current is not null;
+        }
+
+        // An object is unchanged if the same head or clone serves both snapshots, or if it exists in neither.
+        ObjectId? earlier = null;
+        if (changesOp.Since != 0)
+        {
+            earlier = ObjectCloneQuery.FindAtSnapshot(catalog, pg, head, changesOp.Since)?.Id;
+        }
+
+        return !Equals(current, earlier);
+    }
+
+    private static IEnumerable<Candidate> EnumerateStoredObjects(
+        IObjectCatalog catalog,
+        PgId pg,
+        ListObjectsOp op,
+        ListChangedObjectsOp? changesOp
+    )
+    {
+        ObjectId? after = op.After;
         while (true)
         {
-            IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch = catalog.ListObjects(pg, after, Batch);
-            foreach (var o in batch)
+            IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch = catalog.ListObjects(pg, after, BatchSize);
+            foreach ((ObjectId id, ObjectStat stat) in batch)
             {
-                yield return (o.Id, isMatch(o));
+                bool isMatch = IsMatch(catalog, pg, id, stat.IsWhiteout, op, changesOp);
+                yield return new Candidate(id, isMatch);
             }
 
-            if (batch.Count < Batch)
+            if (batch.Count < BatchSize)
             {
                 yield break;
             }
@@ -158,29 +203,58 @@ public static class ObjectLister
         }
     }
 
-    private static IEnumerable<(ObjectId Id, bool IsMatch)> EnumerateAfter(
-        IEnumerable<ObjectId>? ids,
-        ObjectId? after
-    ) => (ids ?? []).Where(id => after is null || id.CompareTo(after) > 0).Select(static id => (id, true));
-
-    private static IEnumerable<(ObjectId Id, bool IsMatch)> Merge(
-        IEnumerable<(ObjectId Id, bool IsMatch)> left,
-        IEnumerable<(ObjectId Id, bool IsMatch)> right
-    )
+    private static IEnumerable<Candidate> EnumerateMissingObjects(IEnumerable<ObjectId> missing, ListObjectsOp op)
     {
-        using var a = left.GetEnumerator();
-        using var b = right.GetEnumerator();
-        bool hasA = a.MoveNext(),
-            hasB = b.MoveNext();
-        while (hasA || hasB)
+        foreach (ObjectId id in missing)
         {
-            int order =
-                !hasA ? 1
-                : !hasB ? -1
-                : a.Current.Id.CompareTo(b.Current.Id);
-            yield return order < 0 ? a.Current : b.Current;
-            hasA = order <= 0 ? a.MoveNext() : hasA;
-            hasB = order >= 0 ? b.MoveNext() : hasB;
+            if (op.After is null || id.CompareTo(op.After) > 0)
+            {
+                yield return new Candidate(id, IsInListedNamespace(id, op));
+            }
         }
     }
+
+    /// <summary>Merges two ordered sequences. An object that is in both is taken from the missing objects.</summary>
+    private static IEnumerable<Candidate> Merge(
+        IEnumerable<Candidate> storedObjects,
+        IEnumerable<Candidate> missingObjects
+    )
+    {
+        using IEnumerator<Candidate> stored = storedObjects.GetEnumerator();
+        using IEnumerator<Candidate> missing = missingObjects.GetEnumerator();
+        bool hasStored = stored.MoveNext();
+        bool hasMissing = missing.MoveNext();
+        while (hasStored && hasMissing)
+        {
+            int order = stored.Current.Id.CompareTo(missing.Current.Id);
+            yield return order < 0 ? stored.Current : missing.Current;
+
+            if (order <= 0)
+            {
+                hasStored = stored.MoveNext();
+            }
+
+            if (order >= 0)
+            {
+                hasMissing = missing.MoveNext();
+            }
+        }
+
+        while (hasStored)
+        {
+            yield return stored.Current;
+            hasStored = stored.MoveNext();
+        }
+
+        while (hasMissing)
+        {
+            yield return missing.Current;
+            hasMissing = missing.MoveNext();
+        }
+    }
+
+    /// <summary>
+    /// An object that a listing scans. It counts toward <see cref="MaxScanned"/> even if it does not match.
+    /// </summary>
+    private readonly record struct Candidate(ObjectId Id, bool IsMatch);
 }

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Buffers;
@@ -10,6 +11,8 @@ namespace Cairn.Pg.Ops;
 [Borrows(Until.InputEnds)]
 internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
 {
+    private const int OmapBatchEntries = 128;
+
     private readonly List<DataExtent> _requiredExtents = [];
     private FetchedData? _fetched;
     private int _consumedExtents;
@@ -22,12 +25,13 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
 
     public Eversion Version { get; private set; }
 
-    /// <summary>The sender's entity and client ID.</summary>
-    public (string Entity, ulong Client) Caller { get; set; }
+    public OpCaller Caller { get; set; }
 
     public IReadOnlyList<ObjectOp> Steps { get; set; } = [];
 
-    /// <summary>What range removals have added to the transaction, which validation could not know.</summary>
+    /// <summary>
+    /// The size of the keys that range removals have added to the transaction, which validation could not know.
+    /// </summary>
     public long RemovedKeyBytes { get; set; }
 
     public long NowUnixMs { get; private set; }
@@ -35,8 +39,18 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
     /// <summary>
     /// The object's stat: the stored one until a step changes the object, and this operation's after that.
     /// </summary>
-    public ObjectStat Stat =>
-        target.Mutations.Count == 0 && target.Before is { } before ? before : new(target.Size, Version, NowUnixMs);
+    public ObjectStat Stat
+    {
+        get
+        {
+            if (target.Mutations.Count == 0 && target.Before is ObjectStat before)
+            {
+                return before;
+            }
+
+            return new ObjectStat(target.Size, Version, NowUnixMs);
+        }
+    }
 
     public IReadOnlyList<DataExtent> RequiredExtents => _requiredExtents;
 
@@ -48,13 +62,17 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
     /// </summary>
     public bool NeedsData { get; set; }
 
+    /// <summary>Loads the object, and discards the state of the previous execution.</summary>
     public void Start(ObjectId id, Eversion version, long nowUnixMs, FetchedData? fetched, ulong newestSnapshot = 0)
     {
         target.Load(id, newestSnapshot);
         Version = version;
         NowUnixMs = nowUnixMs;
+
         // If the object has changed since the fetch, the data is stale and must be fetched again.
-        _fetched = fetched is not null && (fetched.IsRangeLocked || fetched.Base == target.Before) ? fetched : null;
+        bool isFetchedDataValid = fetched is not null && (fetched.IsRangeLocked || fetched.Base == target.Before);
+        _fetched = isFetchedDataValid ? fetched : null;
+
         _consumedExtents = 0;
         _replyBytes = 0;
         _replyNameBytes = 0;
@@ -69,13 +87,16 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
     {
         _replyBytes += bytes;
         _replyNameBytes += names;
-        return _replyBytes > Limits.MaxReplyBytes || _replyNameBytes > Limits.MaxReplyNamesBytes
-            ? new(
-                OpStatus.TooLarge,
-                $"the reply would exceed the limit of {Limits.MaxReplyBytes} bytes of data or {Limits.MaxReplyNamesBytes} bytes of "
-                    + "names and keys"
-            )
-            : null;
+        if (_replyBytes <= Limits.MaxReplyBytes && _replyNameBytes <= Limits.MaxReplyNamesBytes)
+        {
+            return null;
+        }
+
+        return new OpError(
+            OpStatus.TooLarge,
+            $"the reply would exceed the limit of {Limits.MaxReplyBytes} bytes of data or "
+                + $"{Limits.MaxReplyNamesBytes} bytes of names and keys"
+        );
     }
 
     /// <summary>Returns the data of a clone.</summary>
@@ -113,8 +134,9 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
                 return false;
             }
 
-            storedBytes = _fetched.Extents[_consumedExtents++];
-            Common.Invariant.Require(
+            storedBytes = _fetched.Extents[_consumedExtents];
+            _consumedExtents++;
+            Invariant.Require(
                 (ulong)storedBytes.Length == stored.Length,
                 "short read: the store returned fewer bytes than the object size"
             );
@@ -125,7 +147,8 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
     }
 
     /// <summary>
-    /// Values that are read but not returned count as well, so that they cannot make a small request expensive.
+    /// Counts values that are read but not returned toward the size of the reply, so that they cannot make a small
+    /// request expensive.
     /// </summary>
     public OpError? ReserveDiscardedValues(List<KeyValuePair<string, ReadOnlyMemory<byte>>> entries) =>
         ReserveReplyBytes(entries.Sum(static e => (long)e.Value.Length));
@@ -136,16 +159,21 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
     /// <returns>Whether the range has more.</returns>
     public bool ReadOmapPage(OmapRange range, int max, out List<KeyValuePair<string, ReadOnlyMemory<byte>>> page)
     {
-        const int BatchEntries = 128;
-        (page, max) = ([], Math.Min(max, Limits.MaxOmapEntries));
-        for (long bytes = 0; ; range = range.After(page[^1].Key))
+        int maxEntries = Math.Min(max, Limits.MaxOmapEntries);
+        page = [];
+        long bytes = 0;
+        while (true)
         {
-            int count = Math.Min(BatchEntries, max + 1 - page.Count);
+            // Reading one entry more than fits in the page shows whether the range has more.
+            int count = Math.Min(OmapBatchEntries, maxEntries + 1 - page.Count);
             IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> batch = Object.ListOmap(range, count);
             foreach (KeyValuePair<string, ReadOnlyMemory<byte>> entry in batch)
             {
                 bytes += StepValidator.GetAttributeBytes(entry.Key, entry.Value.Length);
-                if (page.Count == max || (bytes > Limits.MaxOmapRangeBytes && page.Count > 0))
+
+                // The first entry is returned whatever its size.
+                bool isTooLarge = bytes > Limits.MaxOmapRangeBytes && page.Count > 0;
+                if (page.Count == maxEntries || isTooLarge)
                 {
                     return true;
                 }
@@ -157,6 +185,8 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
             {
                 return false;
             }
+
+            range = range.After(page[^1].Key);
         }
     }
 }

@@ -11,12 +11,15 @@ namespace Cairn.Pg.Ops;
 /// </summary>
 /// <remarks>
 /// The core does not read data itself, so an operation that needs data is executed twice. The first run changes nothing
-/// and reports which extents it <see cref="OpOutcome.RequiredExtents"/>. The second run receives their data and
-/// determines the result. The caller should keep the object unchanged in between; if it did change, the executor
+/// and reports the extents that it needs (<see cref="OpOutcome.RequiredExtents"/>). The second run receives their data
+/// and determines the result. The caller should keep the object unchanged in between; if it did change, the executor
 /// requests the data again rather than mix two versions. Each PG has one executor, which reuses its working memory.
 /// </remarks>
 public sealed class OpExecutor
 {
+    /// <summary>
+    /// The results of all operations that consist of one plain write. It is shared, so it never changes.
+    /// </summary>
     private static readonly StepResult[] SingleOkResult = [StepResult.Done];
 
     private readonly WorkingObject _object;
@@ -31,7 +34,10 @@ public sealed class OpExecutor
     }
 
     internal OpExecutor(IObjectCatalog catalog, PgId pg, Func<OpLimits> limits, LeaseTable leases)
-        : this(catalog, pg, limits) => _leases = new LeaseStepExecutor(_context, leases);
+        : this(catalog, pg, limits)
+    {
+        _leases = new LeaseStepExecutor(_context, leases);
+    }
 
     /// <summary>Executes steps that have passed <see cref="OpValidator.Validate"/>.</summary>
     /// <param name="version">The version the object gets if the operation changes it.</param>
@@ -52,82 +58,117 @@ public sealed class OpExecutor
         StoreTransaction transaction,
         FetchedData? fetched = null,
         ulong newestSnapshot = 0,
-        (string Entity, ulong Client) caller = default
+        OpCaller caller = default
     )
     {
-        (_context.Caller, _context.Steps, _context.RemovedKeyBytes) = (caller, steps, 0);
+        _context.Caller = caller;
+        _context.Steps = steps;
+        _context.RemovedKeyBytes = 0;
         _context.Start(id, version, nowUnixMs, fetched, newestSnapshot);
-        StepResult[] results =
-            steps.Count == 1 && (steps[0].Traits & (StepTraits.Writes | StepTraits.ReturnsResult)) == StepTraits.Writes
-                ? SingleOkResult
-                : new StepResult[steps.Count];
+
+        bool canShareResults = steps.Count == 1 && IsWriteWithoutResult(steps[0]);
+        StepResult[] results = canShareResults ? SingleOkResult : new StepResult[steps.Count];
         for (int i = 0; i < steps.Count; i++)
         {
-            StepResult result = StepResult.Done;
-            OpError? fault = StripedObjectGuard.Check(steps[i], steps, _object) ?? Run(steps[i], ref result);
-            if (fault is null)
+            OpError? error = RunStep(steps[i], out StepResult result);
+            if (error is not null)
             {
-                if (results != SingleOkResult)
+                // An earlier comparison that is still waiting for data may fail first, so this error is not final.
+                if (_context.NeedsData)
                 {
-                    results[i] = result;
+                    break;
                 }
 
-                continue;
+                return CreateFailure(error.WithStep(steps, i));
             }
 
-            if (_context.NeedsData)
+            if (!canShareResults)
             {
-                break; // An earlier compare is still waiting for data, and may fail first.
+                results[i] = result;
             }
-
-            return CreateFailure(fault.WithStep(steps, i));
         }
 
         if (_context.RequiredExtents.Count > 0)
         {
-            return new OpOutcome
-            {
-                RequiredExtents = [.. _context.RequiredExtents],
-                RequiredObject = _context.RequiredObject,
-                Before = _object.Before,
-                After = _object.Before,
-            };
+            return CreateDataRequest();
         }
 
-        return _object.HasSetXattrs && _object.XattrBytes is var bytes && bytes > _context.Limits.MaxAttributeBytes
-            ? CreateFailure(
-                new(
-                    OpStatus.TooLarge,
-                    $"the object's xattrs would total {bytes} bytes, which exceeds the limit of {_context.Limits.MaxAttributeBytes}"
-                )
-            )
-            : CreateSuccess(results, transaction);
-    }
-
-    private OpError? Run(ObjectOp step, ref StepResult result)
-    {
-        bool usesLeases = (step.Traits & StepTraits.UsesLeases) != 0;
-        if (usesLeases && _leases is not null && _leases.TryRun(step, ref result, out OpError? fault))
+        OpError? xattrError = CheckXattrSize();
+        if (xattrError is not null)
         {
-            return fault;
+            return CreateFailure(xattrError);
         }
 
-        return step.IsWrite
-            ? WriteStepExecutor.Apply(step, _context, ref result)
-            : ReadStepExecutor.Run(step, _context, out result);
+        return Complete(results, transaction);
     }
 
-    private OpOutcome CreateFailure(OpError fault) =>
+    private static bool IsWriteWithoutResult(ObjectOp step) =>
+        (step.Traits & (StepTraits.Writes | StepTraits.ReturnsResult)) == StepTraits.Writes;
+
+    /// <returns>Null if the step succeeded or is waiting for data.</returns>
+    private OpError? RunStep(ObjectOp step, out StepResult result)
+    {
+        result = StepResult.Done;
+        OpError? error = StripedObjectGuard.Check(step, _context.Steps, _object);
+        if (error is not null)
+        {
+            return error;
+        }
+
+        bool usesLeases = (step.Traits & StepTraits.UsesLeases) != 0;
+        if (usesLeases && _leases is not null && _leases.TryRun(step, ref result, out error))
+        {
+            return error;
+        }
+
+        if (step.IsWrite)
+        {
+            return WriteStepExecutor.Apply(step, _context, ref result);
+        }
+
+        return ReadStepExecutor.Run(step, _context, out result);
+    }
+
+    /// <returns>Null unless the operation has set an xattr and the object's xattrs now exceed the limit.</returns>
+    private OpError? CheckXattrSize()
+    {
+        if (!_object.HasSetXattrs)
+        {
+            return null;
+        }
+
+        long bytes = _object.XattrBytes;
+        long maxBytes = _context.Limits.MaxAttributeBytes;
+        if (bytes <= maxBytes)
+        {
+            return null;
+        }
+
+        string message = $"the object's xattrs would total {bytes} bytes, which exceeds the limit of {maxBytes}";
+        return new OpError(OpStatus.TooLarge, message);
+    }
+
+    private OpOutcome CreateDataRequest() =>
         new()
         {
-            Status = fault.Status,
-            Message = fault.Message,
+            RequiredExtents = [.. _context.RequiredExtents],
+            RequiredObject = _context.RequiredObject,
+            Before = _object.Before,
+            After = _object.Before,
+        };
+
+    private OpOutcome CreateFailure(OpError error) =>
+        new()
+        {
+            Status = error.Status,
+            Message = error.Message,
             Prior = _object.Stored?.Version ?? Eversion.Zero,
             Before = _object.Before,
             After = _object.Before,
         };
 
-    private OpOutcome CreateSuccess(StepResult[] results, StoreTransaction transaction)
+    /// <summary>Adds the changes of a successful operation to the transaction, and returns the outcome.</summary>
+    private OpOutcome Complete(StepResult[] results, StoreTransaction transaction)
     {
         bool mutated = _object.Mutations.Count > 0;
         if (mutated)
@@ -144,10 +185,20 @@ public sealed class OpExecutor
             IsFullyRemoved = mutated && !_object.Exists && !_object.HasClones,
             WasRemoved = _object.WasRemoved,
             Before = _object.Before,
-            After =
-                _object.KeepsUserVersion ? _object.Before
-                : _object.Exists ? _context.Stat
-                : null,
+            After = GetFinalStat(),
         };
+    }
+
+    /// <returns>
+    /// The object's stat as clients see it after the operation, or null if the object does not exist.
+    /// </returns>
+    private ObjectStat? GetFinalStat()
+    {
+        if (_object.KeepsUserVersion)
+        {
+            return _object.Before;
+        }
+
+        return _object.Exists ? _context.Stat : null;
     }
 }

@@ -23,57 +23,53 @@ internal static class ReadStepExecutor
 
         switch (step)
         {
-            case ReadOp s:
-                return Read(s, context, ref result);
-            case ListExtentsOp s:
-                return MapAllocatedRanges(s, context, ref result);
-            case ListChangedExtentsOp s:
-                return MapChangedRanges(s, context, ref result);
-            case ChecksumOp s:
-                return Checksum(s, context, ref result);
+            case ReadOp read:
+                return Read(read, context, ref result);
+            case ListExtentsOp list:
+                return ListAllocatedExtents(list, context, ref result);
+            case ListChangedExtentsOp list:
+                return ListChangedExtents(list, context, ref result);
+            case ChecksumOp checksum:
+                return Checksum(checksum, context, ref result);
             case StatOp:
                 result = new StepResult(OpStatus.Ok) { Stat = context.Stat };
                 return null;
-            case GetXattrOp s:
-                return GetXattr(s, context, ref result);
+            case GetXattrOp get:
+                return GetXattr(get, context, ref result);
             case GetXattrsOp:
                 return SetKeyValueResult(context.Object.GetXattrs(), more: false, context, ref result);
-            case OmapGetKeysOp s:
-                return OmapGetKeys(s, context, ref result);
-            case OmapGetRangeOp s:
-                return OmapGetRange(s, context, ref result);
+            case OmapGetKeysOp get:
+                return OmapGetKeys(get, context, ref result);
+            case OmapGetRangeOp get:
+                return OmapGetRange(get, context, ref result);
             case AssertExistsOp:
                 return null;
-            case AssertVersionOp s:
-                // The reply to a resent request reports the stored version instead of the user version.
-                return
-                    context.Stat.Version == s.Version
-                    || (context.Object.Mutations.Count == 0 && context.Object.Stored?.Version == s.Version)
-                    ? null
-                    : new(
-                        OpStatus.VersionMismatch,
-                        $"version mismatch: expected {s.Version}, but the object is at {context.Stat.Version}"
-                    );
-            case CompareXattrOp s:
-                return Compare($"xattr '{s.Name}'", context.Object.GetXattr(s.Name), s.Comparison, s.Value);
-            case OmapCompareOp s:
-                return Compare($"omap key '{s.Key}'", context.Object.GetOmap(s.Key), s.Comparison, s.Value);
-            case CompareExtentOp s:
-                return CompareExtent(s, context);
+            case AssertVersionOp assert:
+                return AssertVersion(assert.Version, context);
+            case CompareXattrOp compare:
+                return CompareXattr(compare, context);
+            case OmapCompareOp compare:
+                return OmapCompare(compare, context);
+            case CompareExtentOp compare:
+                return CompareExtent(compare, context);
             default:
-                return new(OpStatus.NotSupported, "this OSD does not support this type of step");
+                return new OpError(OpStatus.NotSupported, "this OSD does not support this type of step");
         }
     }
 
     private static OpError? Read(ReadOp step, OpContext context, ref StepResult result)
     {
-        ulong length = Math.Min(
-            step.Length == 0 ? ulong.MaxValue : step.Length,
-            context.Object.Size - Math.Min(context.Object.Size, step.Offset)
-        );
-        if (context.ReserveReplyBytes((long)length) is { } fault)
+        ulong size = context.Object.Size;
+        ulong bytesToEnd = step.Offset < size ? size - step.Offset : 0;
+
+        // A length of 0 means the rest of the object.
+        ulong length = step.Length == 0 ? bytesToEnd : Math.Min(step.Length, bytesToEnd);
+
+        // The size of the reply is checked first, so that a read that is too large never reaches the disk.
+        OpError? error = context.ReserveReplyBytes((long)length);
+        if (error is not null)
         {
-            return fault; // Fail before reading from disk.
+            return error;
         }
 
         if (context.TryRead(step.Offset, length, out ReadOnlyMemory<byte> bytes))
@@ -86,50 +82,62 @@ internal static class ReadStepExecutor
 
     private static OpError? Checksum(ChecksumOp step, OpContext context, ref StepResult result)
     {
-        if (Read(new ReadOp(step.Offset, step.Length), context, ref result) is { } fault)
+        OpError? error = Read(new ReadOp(step.Offset, step.Length), context, ref result);
+        if (error is not null)
         {
-            return fault;
+            return error;
         }
 
+        // Without a chunk size, the entire range is one chunk, even if it is empty.
         ReadOnlySpan<byte> data = result.Data.Span;
-        int chunk = step.ChunkBytes > 0 ? step.ChunkBytes : Math.Max(data.Length, 1);
-        long count = step.ChunkBytes > 0 ? (data.Length + (long)chunk - 1) / chunk : 1;
-        if (count > ChecksumOp.MaxChunks)
+        int chunkBytes = data.Length;
+        long chunkCount = 1;
+        if (step.ChunkBytes > 0)
         {
-            return new(
-                OpStatus.TooLarge,
-                $"the range has {count} chunks, which exceeds the limit of {ChecksumOp.MaxChunks}"
-            );
+            chunkBytes = step.ChunkBytes;
+            chunkCount = (data.Length + (long)chunkBytes - 1) / chunkBytes;
         }
 
-        ArrayBufferWriter<byte> sums = new();
-        var writer = new ByteWriter(sums);
-        for (int i = 0; i < count; i++)
+        if (chunkCount > ChecksumOp.MaxChunks)
         {
-            ReadOnlySpan<byte> part = data.Slice(i * chunk, Math.Min(chunk, data.Length - (i * chunk)));
-            if (step.Algorithm == ChecksumKind.XxHash64)
-            {
-                writer.WriteUInt64(XxHash64.HashToUInt64(part, (long)step.Seed));
-            }
-            else
-            {
-                writer.WriteUInt32(
-                    step.Algorithm == ChecksumKind.Crc32C
-                        ? Crc32C.Append((uint)step.Seed, part)
-                        : XxHash32.HashToUInt32(part, (int)step.Seed)
-                );
-            }
+            string message = $"the range has {chunkCount} chunks, which exceeds the limit of {ChecksumOp.MaxChunks}";
+            return new OpError(OpStatus.TooLarge, message);
         }
 
-        result = new StepResult(OpStatus.Ok) { Data = sums.WrittenMemory };
-        return context.ReserveReplyBytes(sums.WrittenCount);
+        ArrayBufferWriter<byte> checksums = new();
+        var writer = new ByteWriter(checksums);
+        for (int i = 0; i < chunkCount; i++)
+        {
+            int start = i * chunkBytes;
+            int length = Math.Min(chunkBytes, data.Length - start);
+            WriteChecksum(writer, step, data.Slice(start, length));
+        }
+
+        result = new StepResult(OpStatus.Ok) { Data = checksums.WrittenMemory };
+        return context.ReserveReplyBytes(checksums.WrittenCount);
     }
 
-    private static OpError? MapAllocatedRanges(ListExtentsOp step, OpContext context, ref StepResult result)
+    private static void WriteChecksum(ByteWriter writer, ChecksumOp step, ReadOnlySpan<byte> chunk)
+    {
+        switch (step.Algorithm)
+        {
+            case ChecksumKind.XxHash64:
+                writer.WriteUInt64(XxHash64.HashToUInt64(chunk, (long)step.Seed));
+                break;
+            case ChecksumKind.Crc32C:
+                writer.WriteUInt32(Crc32C.Append((uint)step.Seed, chunk));
+                break;
+            default:
+                writer.WriteUInt32(XxHash32.HashToUInt32(chunk, (int)step.Seed));
+                break;
+        }
+    }
+
+    private static OpError? ListAllocatedExtents(ListExtentsOp step, OpContext context, ref StepResult result)
     {
         if (context.Object.Mutations.Count > 0)
         {
-            return new(
+            return new OpError(
                 OpStatus.NotSupported,
                 "cannot list allocated extents after modifying the object in the same operation"
             );
@@ -140,17 +148,19 @@ internal static class ReadStepExecutor
         return context.ReserveReplyBytes(ranges.Length);
     }
 
-    private static OpError? MapChangedRanges(ListChangedExtentsOp step, OpContext context, ref StepResult result)
+    private static OpError? ListChangedExtents(ListChangedExtentsOp step, OpContext context, ref StepResult result)
     {
         if (context.Object.Mutations.Count > 0)
         {
-            return new(
+            return new OpError(
                 OpStatus.NotSupported,
                 "cannot list changed extents after modifying the object in the same operation"
             );
         }
 
-        ulong end = step.Length > ulong.MaxValue - step.Offset ? ulong.MaxValue : step.Offset + step.Length;
+        bool endOverflows = step.Length > ulong.MaxValue - step.Offset;
+        ulong end = endOverflows ? ulong.MaxValue : step.Offset + step.Length;
+
         List<StoredRange> changed = [];
         foreach (StoredRange range in context.Object.ListChangedRanges(step.Since))
         {
@@ -167,91 +177,138 @@ internal static class ReadStepExecutor
 
     private static OpError? GetXattr(GetXattrOp step, OpContext context, ref StepResult result)
     {
-        if (context.Object.GetXattr(step.Name) is not { } value)
+        ReadOnlyMemory<byte>? xattr = context.Object.GetXattr(step.Name);
+        if (xattr is null)
         {
-            return new(OpStatus.NoData, $"the object has no xattr '{step.Name}'");
+            return new OpError(OpStatus.NoData, $"the object has no xattr '{step.Name}'");
         }
 
-        result = new StepResult(OpStatus.Ok) { Data = value };
-        return context.ReserveReplyBytes(value.Length);
+        result = new StepResult(OpStatus.Ok) { Data = xattr.Value };
+        return context.ReserveReplyBytes(xattr.Value.Length);
     }
 
     private static OpError? OmapGetKeys(OmapGetKeysOp step, OpContext context, ref StepResult result)
     {
-        var values = new List<KeyValuePair<string, ReadOnlyMemory<byte>>>(step.Keys.Count);
+        var entries = new List<KeyValuePair<string, ReadOnlyMemory<byte>>>(step.Keys.Count);
         foreach (string key in step.Keys)
         {
             // Nonexistent keys are omitted from the result, as in Ceph.
-            if (context.Object.GetOmap(key) is { } value)
+            ReadOnlyMemory<byte>? stored = context.Object.GetOmap(key);
+            if (stored is not null)
             {
-                values.Add(new(key, value));
+                entries.Add(new(key, stored.Value));
             }
         }
 
-        return SetKeyValueResult(values, more: false, context, ref result);
+        return SetKeyValueResult(entries, more: false, context, ref result);
     }
 
     private static OpError? OmapGetRange(OmapGetRangeOp step, OpContext context, ref StepResult result)
     {
         OmapRange range = OmapRange.FromPrefix(step.Prefix, step.IsReverse).After(step.After);
-        bool more = context.ReadOmapPage(range, step.Max, out List<KeyValuePair<string, ReadOnlyMemory<byte>>> values);
-        return !step.KeysOnly
-            ? SetKeyValueResult(values, more, context, ref result)
-            : context.ReserveDiscardedValues(values)
-                ?? SetKeyValueResult(
-                    values.ConvertAll(static e => KeyValuePair.Create(e.Key, ReadOnlyMemory<byte>.Empty)),
-                    more,
-                    context,
-                    ref result
-                );
+        bool more = context.ReadOmapPage(range, step.Max, out List<KeyValuePair<string, ReadOnlyMemory<byte>>> entries);
+        if (step.KeysOnly)
+        {
+            OpError? error = context.ReserveDiscardedValues(entries);
+            if (error is not null)
+            {
+                return error;
+            }
+
+            entries = entries.ConvertAll(static entry => KeyValuePair.Create(entry.Key, ReadOnlyMemory<byte>.Empty));
+        }
+
+        return SetKeyValueResult(entries, more, context, ref result);
     }
 
+    /// <returns>Null if the entries fit in the reply.</returns>
     private static OpError? SetKeyValueResult(
-        IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> values,
+        IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> entries,
         bool more,
         OpContext context,
         ref StepResult result
     )
     {
-        result = new StepResult(OpStatus.Ok) { Values = values, More = more };
-        return context.ReserveReplyBytes(
-            values.Sum(static v => (long)v.Value.Length),
-            values.Sum(static v => StepValidator.GetAttributeBytes(v.Key, 0))
-        );
+        result = new StepResult(OpStatus.Ok) { Values = entries, More = more };
+
+        long valueBytes = entries.Sum(static entry => (long)entry.Value.Length);
+        long keyBytes = entries.Sum(static entry => StepValidator.GetAttributeBytes(entry.Key, 0));
+        return context.ReserveReplyBytes(valueBytes, keyBytes);
     }
 
+    private static OpError? AssertVersion(Eversion expected, OpContext context)
+    {
+        Eversion userVersion = context.Stat.Version;
+        if (userVersion == expected)
+        {
+            return null;
+        }
+
+        // The stored version is accepted too, because the reply to a resent request reports it.
+        bool isUnmodified = context.Object.Mutations.Count == 0;
+        if (isUnmodified && context.Object.Stored?.Version == expected)
+        {
+            return null;
+        }
+
+        string message = $"version mismatch: expected {expected}, but the object is at {userVersion}";
+        return new OpError(OpStatus.VersionMismatch, message);
+    }
+
+    private static OpError? CompareXattr(CompareXattrOp step, OpContext context) =>
+        Compare($"xattr '{step.Name}'", context.Object.GetXattr(step.Name), step.Comparison, step.Value);
+
+    private static OpError? OmapCompare(OmapCompareOp step, OpContext context) =>
+        Compare($"omap key '{step.Key}'", context.Object.GetOmap(step.Key), step.Comparison, step.Value);
+
+    /// <summary>Compares a stored value with the given one. An absent value counts as empty.</summary>
     private static OpError? Compare(
-        string what,
+        string subject,
         ReadOnlyMemory<byte>? stored,
         Comparison comparison,
         ReadOnlyMemory<byte> given
-    ) =>
-        ComparisonEvaluator.Evaluate(stored.GetValueOrDefault().Span, comparison, given.Span)
-            ? null
-            : new(
-                OpStatus.CompareFailed,
-                $"comparison failed: {what} ({(stored is null ? "absent" : $"{stored.Value.Length} bytes")}) is not "
-                    + $"{ComparisonEvaluator.GetSymbol(comparison)} the given value"
-            );
+    )
+    {
+        if (ComparisonEvaluator.Evaluate(stored.GetValueOrDefault().Span, comparison, given.Span))
+        {
+            return null;
+        }
+
+        string size = stored is null ? "absent" : $"{stored.Value.Length} bytes";
+        string symbol = ComparisonEvaluator.GetSymbol(comparison);
+        string message = $"comparison failed: {subject} ({size}) is not {symbol} the given value";
+        return new OpError(OpStatus.CompareFailed, message);
+    }
 
     private static OpError? CompareExtent(CompareExtentOp step, OpContext context)
     {
-        if (!context.TryRead(step.Offset, (ulong)step.Data.Length, out ReadOnlyMemory<byte> bytes))
+        if (!context.TryRead(step.Offset, (ulong)step.Data.Length, out ReadOnlyMemory<byte> stored))
         {
             context.NeedsData = true;
             return null;
         }
 
-        ReadOnlySpan<byte> given = step.Data.Span;
-        int same = bytes.Span.CommonPrefixLength(given);
-        if (same == bytes.Length)
+        int matchingBytes = CountMatchingBytes(stored.Span, step.Data.Span);
+        if (matchingBytes == step.Data.Length)
         {
-            int nonZero = given[same..].IndexOfAnyExcept((byte)0); // Bytes past the end count as zeroes.
-            same = nonZero < 0 ? given.Length : same + nonZero;
+            return null;
         }
 
-        return same == given.Length
-            ? null
-            : new(OpStatus.CompareFailed, $"data mismatch at byte {step.Offset + (ulong)same}");
+        return new OpError(OpStatus.CompareFailed, $"data mismatch at byte {step.Offset + (ulong)matchingBytes}");
+    }
+
+    /// <summary>
+    /// Returns the length of the common prefix. The bytes past the end of the stored data count as zeroes.
+    /// </summary>
+    private static int CountMatchingBytes(ReadOnlySpan<byte> stored, ReadOnlySpan<byte> given)
+    {
+        int prefixLength = stored.CommonPrefixLength(given);
+        if (prefixLength < stored.Length)
+        {
+            return prefixLength;
+        }
+
+        int firstNonZero = given[prefixLength..].IndexOfAnyExcept((byte)0);
+        return firstNonZero < 0 ? given.Length : prefixLength + firstNonZero;
     }
 }

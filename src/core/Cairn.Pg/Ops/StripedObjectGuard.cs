@@ -16,22 +16,31 @@ internal static class StripedObjectGuard
     public static OpError StripedError { get; } =
         new(
             OpStatus.Striped,
-            "the object is striped, and this operation would access only its first stripe unit; use 'cairn get', 'cairn put' or 'cairn rm', "
-                + "or see objects.proto for the striping format"
+            "the object is striped, and this operation would access only its first stripe unit; "
+                + "use 'cairn get', 'cairn put' or 'cairn rm', or see objects.proto for the striping format"
         );
 
     /// <returns>Null if the step is allowed.</returns>
-    public static OpError? Check(ObjectOp step, IReadOnlyList<ObjectOp> steps, WorkingObject target) =>
+    public static OpError? Check(ObjectOp step, IReadOnlyList<ObjectOp> steps, WorkingObject target)
+    {
         // Check the size first: it costs nothing, and saves the xattr lookup for small objects.
-        target.Before
-            is { Size: >= StripedObjectFormat.StripeUnitBytes }
-        && step.Traits.HasFlag(StepTraits.UsesData)
-        && target.GetXattr(StripedObjectFormat.LayoutXattr) is not null
-        && !IsStripingAware(steps)
-            ? StripedError
-            : null;
+        bool fillsStripeUnit = target.Before is { Size: >= StripedObjectFormat.StripeUnitBytes };
+        if (!fillsStripeUnit || !step.Traits.HasFlag(StepTraits.UsesData))
+        {
+            return null;
+        }
 
-    private static bool IsStripingAware(IReadOnlyList<ObjectOp> steps) =>
-        steps.Any(static s => s.Xattr == StripedObjectFormat.LayoutXattr)
-        || (steps.Any(static s => s is GetXattrsOp) && !steps.Any(static s => s.IsWrite));
+        bool isStriped = target.GetXattr(StripedObjectFormat.LayoutXattr) is not null;
+        return isStriped && !IsStripingAware(steps) ? StripedError : null;
+    }
+
+    private static bool IsStripingAware(IReadOnlyList<ObjectOp> steps)
+    {
+        if (steps.Any(static step => step.Xattr == StripedObjectFormat.LayoutXattr))
+        {
+            return true;
+        }
+
+        return steps.Any(static step => step is GetXattrsOp) && !steps.Any(static step => step.IsWrite);
+    }
 }

@@ -23,13 +23,21 @@ internal static class UserVersion
     /// <param name="id">The object's head or one of its clones.</param>
     public static Eversion Get(IObjectCatalog catalog, PgId pg, ObjectId id, in ObjectStat stat)
     {
-        if (catalog.GetXattr(pg, id, Xattr) is not { } value)
+        byte[]? value = catalog.GetXattr(pg, id, Xattr);
+        if (value is null)
         {
             return stat.Version;
         }
 
+        // If the object has been written since the xattr was set, the xattr no longer applies.
         var reader = new ByteReader(value);
-        return Read(ref reader) == stat.Version ? Read(ref reader) : stat.Version;
+        Eversion appliesTo = Read(ref reader);
+        if (appliesTo != stat.Version)
+        {
+            return stat.Version;
+        }
+
+        return Read(ref reader);
     }
 
     /// <summary>
@@ -37,13 +45,21 @@ internal static class UserVersion
     /// </summary>
     public static SetXattr Preserve(IObjectCatalog catalog, PgId pg, ObjectId id, in ObjectStat stat, Eversion next)
     {
+        Eversion userVersion = Get(catalog, pg, id, stat);
+
         var value = new ArrayBufferWriter<byte>();
-        Write(new ByteWriter(value), next);
-        Write(new ByteWriter(value), Get(catalog, pg, id, stat));
+        var writer = new ByteWriter(value);
+        Write(writer, next);
+        Write(writer, userVersion);
         return new SetXattr(id, Xattr, value.WrittenMemory);
     }
 
-    private static Eversion Read(ref ByteReader reader) => new(new Epoch(reader.ReadVarUInt32()), reader.ReadVarUInt());
+    private static Eversion Read(ref ByteReader reader)
+    {
+        var epoch = new Epoch(reader.ReadVarUInt32());
+        ulong version = reader.ReadVarUInt();
+        return new Eversion(epoch, version);
+    }
 
     private static void Write(ByteWriter writer, Eversion version)
     {

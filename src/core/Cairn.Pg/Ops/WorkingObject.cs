@@ -33,7 +33,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     /// <summary>
     /// Whether a snapshot was created since the last change, so that the object must be cloned before it is modified.
     /// </summary>
-    public bool NeedsClone => Before is { } before && _newestSnapshot > before.Since;
+    public bool NeedsClone => Before is ObjectStat before && _newestSnapshot > before.Since;
 
     /// <summary>Whether the object has or is about to get clones, so that removing it leaves a whiteout.</summary>
     public bool HasClones => NeedsClone || Stored is { OlderClone: > 0 };
@@ -64,22 +64,30 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     {
         Id = id;
         _newestSnapshot = newestSnapshot;
-        Stored = catalog.TryStat(pg, id, out ObjectStat stat) ? stat : null;
-        Before = Stored is { IsWhiteout: false }
-            ? stat with
+        Stored = null;
+        Before = null;
+        if (catalog.TryStat(pg, id, out ObjectStat stat))
+        {
+            Stored = stat;
+            if (!stat.IsWhiteout)
             {
-                Version = UserVersion.Get(catalog, pg, id, stat),
+                Before = stat with { Version = UserVersion.Get(catalog, pg, id, stat) };
             }
-            : null;
+        }
+
         Exists = Before is not null;
         Size = Before?.Size ?? 0;
+
         _data.Reset(Size);
         _xattrs.Reset();
         _omap.Reset();
         _mutations.Clear();
-        HasSetXattrs = WasRemoved = KeepsUserVersion = false;
+        HasSetXattrs = false;
+        WasRemoved = false;
+        KeepsUserVersion = false;
     }
 
+    /// <summary>Creates the object if it does not exist.</summary>
     public void Touch()
     {
         if (!Exists)
@@ -113,7 +121,8 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 
     public void Remove()
     {
-        (Exists, WasRemoved) = (false, true);
+        Exists = false;
+        WasRemoved = true;
         Size = 0;
         _data.Truncate(0);
         _xattrs.Clear();
@@ -123,6 +132,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         _mutations.Clear();
         if (HasClones)
         {
+            // The head stays as an empty whiteout, because the clones are found through it.
             _mutations.Add(new TruncateData(Id, 0));
             _mutations.Add(new ClearXattrs(Id));
             _mutations.Add(new ClearOmap(Id));
@@ -146,12 +156,16 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     /// </param>
     public void SetLeases(byte[] leases)
     {
-        (KeepsUserVersion, Exists) = (Exists, true);
-        _mutations.Add(
-            leases.Length > 0
-                ? new SetXattr(Id, ObjectLimits.LeaseXattr, leases)
-                : new RemoveXattr(Id, ObjectLimits.LeaseXattr)
-        );
+        KeepsUserVersion = Exists;
+        Exists = true;
+        if (leases.Length > 0)
+        {
+            _mutations.Add(new SetXattr(Id, ObjectLimits.LeaseXattr, leases));
+        }
+        else
+        {
+            _mutations.Add(new RemoveXattr(Id, ObjectLimits.LeaseXattr));
+        }
     }
 
     /// <summary>Removes the xattrs that clients can see.</summary>
@@ -160,7 +174,10 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         ReadOnlyMemory<byte>? leases = GetXattr(ObjectLimits.LeaseXattr);
         _xattrs.Clear();
         _mutations.Add(new ClearXattrs(Id));
-        _mutations.AddRange(leases is { } kept ? [new SetXattr(Id, ObjectLimits.LeaseXattr, kept)] : []);
+        if (leases is not null)
+        {
+            _mutations.Add(new SetXattr(Id, ObjectLimits.LeaseXattr, leases.Value));
+        }
     }
 
     public void RemoveXattr(string name)
@@ -204,26 +221,14 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
             transaction.Add(mutation);
         }
 
-        if (!Exists && !HasClones)
+        bool isFullyRemoved = !Exists && !HasClones;
+        if (isFullyRemoved)
         {
             return;
         }
 
-        if (KeepsUserVersion)
-        {
-            transaction.Add(UserVersion.Preserve(catalog, pg, Id, Stored!.Value, version));
-        }
-
-        transaction.Add(new SetVersion(Id, version, KeepsUserVersion ? Stored!.Value.ModifiedUnixMs : nowUnixMs));
-        ulong before = Stored?.Since ?? 0;
-        ulong since = NeedsClone || (Before is null && Exists) ? Math.Max(before, _newestSnapshot) : before;
-
-        // Removing and recreating an object resets this value in the store.
-        ulong stored = _mutations is [RemoveObject, ..] ? 0 : before;
-        if (since != stored || Exists == (Stored?.IsWhiteout ?? false))
-        {
-            transaction.Add(new SetSnapshotInfo(Id, since, !Exists));
-        }
+        AppendVersion(transaction, version, nowUnixMs);
+        AppendSnapshotInfo(transaction);
     }
 
     /// <summary>
@@ -233,15 +238,19 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         ObjectCloneQuery.FindAtSnapshot(catalog, pg, Id.HeadId, snapshot);
 
     /// <summary>Lists the ranges that may have changed since a snapshot.</summary>
-    public IReadOnlyList<StoredRange> ListChangedRanges(ulong since) =>
-        Before is { } before ? ObjectCloneQuery.ListChangesSince(catalog, pg, (Id, before), since) : [];
+    public IReadOnlyList<StoredRange> ListChangedRanges(ulong since)
+    {
+        if (Before is null)
+        {
+            return [];
+        }
 
+        return ObjectCloneQuery.ListChangesSince(catalog, pg, (Id, Before.Value), since);
+    }
+
+    /// <summary>Returns the stored xattrs of a head or clone, without those that are hidden from clients.</summary>
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredXattrs(ObjectId clone) =>
-        [
-            .. catalog
-                .GetXattrs(pg, clone)
-                .Where(static x => x.Key is not (UserVersion.Xattr or ObjectLimits.LeaseXattr)),
-        ];
+        [.. catalog.GetXattrs(pg, clone).Where(static xattr => !IsHiddenXattr(xattr.Key))];
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredOmap(ObjectId clone, int max) =>
         catalog.GetOmapRange(pg, clone, null, max);
@@ -255,18 +264,69 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         catalog.ListAllocatedRanges(pg, Id, offset, length);
 
     /// <returns>Null if the xattr does not exist.</returns>
-    public ReadOnlyMemory<byte>? GetXattr(string name) =>
-        _xattrs.TryGet(name, out ReadOnlyMemory<byte>? value) ? value : ToMemory(catalog.GetXattr(pg, Id, name));
+    public ReadOnlyMemory<byte>? GetXattr(string name)
+    {
+        if (_xattrs.TryGet(name, out ReadOnlyMemory<byte>? value))
+        {
+            return value;
+        }
+
+        return ToMemory(catalog.GetXattr(pg, Id, name));
+    }
 
     public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> GetXattrs() =>
         _xattrs.GetRange(new OmapRange("", null), int.MaxValue, _ => GetStoredXattrs(Id));
 
     /// <returns>Null if the key does not exist.</returns>
-    public ReadOnlyMemory<byte>? GetOmap(string key) =>
-        _omap.TryGet(key, out ReadOnlyMemory<byte>? value) ? value : ToMemory(catalog.GetOmap(pg, Id, key));
+    public ReadOnlyMemory<byte>? GetOmap(string key)
+    {
+        if (_omap.TryGet(key, out ReadOnlyMemory<byte>? value))
+        {
+            return value;
+        }
+
+        return ToMemory(catalog.GetOmap(pg, Id, key));
+    }
 
     public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> ListOmap(OmapRange range, int max) =>
         _omap.GetRange(range, max, count => catalog.ListOmap(pg, Id, range, count));
+
+    private void AppendVersion(StoreTransaction transaction, Eversion version, long nowUnixMs)
+    {
+        if (KeepsUserVersion)
+        {
+            ObjectStat stored = Stored!.Value;
+            transaction.Add(UserVersion.Preserve(catalog, pg, Id, stored, version));
+            transaction.Add(new SetVersion(Id, version, stored.ModifiedUnixMs));
+        }
+        else
+        {
+            transaction.Add(new SetVersion(Id, version, nowUnixMs));
+        }
+    }
+
+    /// <summary>
+    /// Stores which snapshots the head no longer serves and whether it is a whiteout, if either changes.
+    /// </summary>
+    private void AppendSnapshotInfo(StoreTransaction transaction)
+    {
+        // A head that has just been cloned or created serves none of the existing snapshots.
+        ulong oldSince = Stored?.Since ?? 0;
+        bool isCreated = Before is null && Exists;
+        ulong newSince = NeedsClone || isCreated ? Math.Max(oldSince, _newestSnapshot) : oldSince;
+
+        // Removing and recreating an object resets this value in the store.
+        ulong sinceInStore = _mutations is [RemoveObject, ..] ? 0 : oldSince;
+
+        bool wasWhiteout = Stored?.IsWhiteout ?? false;
+        bool isWhiteout = !Exists;
+        if (newSince != sinceInStore || isWhiteout != wasWhiteout)
+        {
+            transaction.Add(new SetSnapshotInfo(Id, newSince, isWhiteout));
+        }
+    }
+
+    private static bool IsHiddenXattr(string name) => name is UserVersion.Xattr or ObjectLimits.LeaseXattr;
 
     // The type is spelled out because a plain null would convert, as an array, to an empty memory.
     private static ReadOnlyMemory<byte>? ToMemory(byte[]? bytes) =>

@@ -11,11 +11,17 @@ namespace Cairn.Pg.Storage;
 /// <param name="onWritten">Receives the newest write that is durable.</param>
 internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritten)
 {
+    /// <summary>Stands for the interval of a callback that runs even if the interval has ended.</summary>
+    private const ulong AnyInterval = ulong.MaxValue;
+
     private readonly Queue<Waiting> _waiting = [];
-    private readonly Queue<(Owned<StoreTransaction> Transaction, Waiting Waiting)> _held = [];
+    private readonly Queue<HeldTransaction> _held = [];
     private readonly Dictionary<ulong, Action> _childCallbacks = [];
     private ulong _lastToken;
+
+    /// <summary>The number of intervals that have ended, which identifies the current one.</summary>
     private ulong _interval;
+
     private int _holds;
 
     public int Count => _waiting.Count + _held.Count;
@@ -33,7 +39,7 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
     public void Release()
     {
         _holds--;
-        while (_holds == 0 && _held.TryDequeue(out var held))
+        while (_holds == 0 && _held.TryDequeue(out HeldTransaction held))
         {
             Submit(held.Transaction.Value, held.Waiting);
         }
@@ -41,25 +47,27 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
 
     /// <param name="callback">Runs when the transaction is durable, unless the interval has ended.</param>
     public void Persist(StoreTransaction transaction, Action? callback) =>
-        Add(transaction, new Waiting(0, _interval, default, callback));
+        Add(transaction, new Waiting(_interval, Version: default, callback));
 
     /// <param name="callback">Runs when the transaction is durable, even if the interval has ended.</param>
     public void PersistAcrossIntervals(StoreTransaction transaction, Action callback) =>
-        Add(transaction, new Waiting(0, ulong.MaxValue, default, callback));
+        Add(transaction, new Waiting(AnyInterval, Version: default, callback));
 
     /// <summary>Persists a write. The write path only needs the version, so it takes no callback.</summary>
     public void PersistWrite(StoreTransaction transaction, Eversion version) =>
-        Add(transaction, new Waiting(0, _interval, version, null));
+        Add(transaction, new Waiting(_interval, version, Callback: null));
 
     /// <summary>
     /// Persists to a child's collection, even during a hold. It is not ordered with respect to the other transactions.
     /// </summary>
     public void PersistToChild(StoreTransaction transaction, PgId collection, Action callback)
     {
-        _childCallbacks.Add(++_lastToken, callback);
+        _lastToken++;
+        _childCallbacks.Add(_lastToken, callback);
         pg.Effects.Add(new PersistTransaction(transaction, _lastToken, collection));
     }
 
+    /// <summary>Runs the callbacks of the transactions up to and including the one with this token.</summary>
     public void OnPersisted(ulong token)
     {
         if (_childCallbacks.Remove(token, out Action? childCallback))
@@ -68,45 +76,47 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
             return;
         }
 
-        Eversion written = default;
+        // Consecutive writes are reported together, by the version of the newest one.
+        Eversion unreported = default;
         while (_waiting.TryPeek(out Waiting next) && next.Token <= token)
         {
             _waiting.Dequeue();
-            if (next.Interval != _interval && next.Interval != ulong.MaxValue)
+
+            bool hasIntervalEnded = next.Interval != _interval && next.Interval != AnyInterval;
+            if (hasIntervalEnded)
             {
                 continue;
             }
 
-            if (next.Callback is { } callback)
+            if (next.Callback is not null)
             {
-                NotifyWritten(ref written); // Keep the order: earlier writes are acknowledged first.
-                callback();
+                // The earlier writes are acknowledged before the callback runs, so that the order is kept.
+                ReportWritten(unreported);
+                unreported = default;
+                next.Callback();
             }
             else if (next.Version != default)
             {
-                written = next.Version;
+                unreported = next.Version;
             }
         }
 
-        NotifyWritten(ref written);
+        ReportWritten(unreported);
     }
 
-    private void NotifyWritten(ref Eversion written)
+    private void ReportWritten(Eversion version)
     {
-        if (written == default)
+        if (version != default)
         {
-            return;
+            onWritten(version);
         }
-
-        onWritten(written);
-        written = default;
     }
 
     private void Add(StoreTransaction transaction, Waiting waiting)
     {
         if (_holds > 0)
         {
-            _held.Enqueue((Owned.Copy(transaction), waiting));
+            _held.Enqueue(new HeldTransaction(Owned.Copy(transaction), waiting));
         }
         else
         {
@@ -116,9 +126,17 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
 
     private void Submit(StoreTransaction transaction, Waiting waiting)
     {
-        _waiting.Enqueue(waiting with { Token = ++_lastToken });
+        _lastToken++;
+        _waiting.Enqueue(waiting with { Token = _lastToken });
         pg.Effects.Add(new PersistTransaction(transaction, _lastToken));
     }
 
-    private readonly record struct Waiting(ulong Token, ulong Interval, Eversion Version, Action? Callback);
+    /// <summary>What happens when a transaction is durable.</summary>
+    /// <param name="Interval">The interval in which the transaction was added, or <see cref="AnyInterval"/>.</param>
+    /// <param name="Version">The version to report if the transaction is a write; otherwise zero.</param>
+    /// <param name="Callback">The callback to run, if any.</param>
+    /// <param name="Token">The transaction's token, once it has been submitted.</param>
+    private readonly record struct Waiting(ulong Interval, Eversion Version, Action? Callback, ulong Token = 0);
+
+    private readonly record struct HeldTransaction(Owned<StoreTransaction> Transaction, Waiting Waiting);
 }

@@ -33,11 +33,12 @@ internal static class MetaKeys
 
     private const string MissingPrefix = "missing.";
 
+    /// <summary>The range of the keys of all missing objects. The slash is the character after the period.</summary>
     public static (string From, string To) AllMissing => (MissingPrefix, "missing/");
 
     public static string GetMissingKey(ObjectId id)
     {
-        var key = new StringBuilder(MissingPrefix, 64);
+        var key = new StringBuilder(MissingPrefix, capacity: 64);
         key.Append(CultureInfo.InvariantCulture, $"{id.SortHash:x8}.");
         AppendEscaped(key, id.Namespace);
         key.Append('/');
@@ -50,9 +51,10 @@ internal static class MetaKeys
     {
         foreach (byte b in Encoding.UTF8.GetBytes(text))
         {
-            if (char.IsAsciiLetterOrDigit((char)b) || b is (byte)'-' or (byte)'_' or (byte)'.')
+            char character = (char)b;
+            if (char.IsAsciiLetterOrDigit(character) || character is '-' or '_' or '.')
             {
-                key.Append((char)b);
+                key.Append(character);
             }
             else
             {

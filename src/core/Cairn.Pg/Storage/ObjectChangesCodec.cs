@@ -19,12 +19,15 @@ internal static class ObjectChangesCodec
 
     public static void Write(ByteWriter writer, ObjectChanges changes)
     {
-        writer.WriteByte(changes.IsAll ? All : (byte)((changes.HasXattrs ? Xattrs : 0) | (changes.HasOmap ? Omap : 0)));
         if (changes.IsAll)
         {
+            writer.WriteByte(All);
             return;
         }
 
+        int xattrsFlag = changes.HasXattrs ? Xattrs : 0;
+        int omapFlag = changes.HasOmap ? Omap : 0;
+        writer.WriteByte((byte)(xattrsFlag | omapFlag));
         Write(writer, changes.Data);
     }
 
@@ -37,18 +40,30 @@ internal static class ObjectChangesCodec
         }
     }
 
-    public static LogEntry ReadOmapKeys(LogEntry entry, ref ByteReader reader) =>
-        entry.Changes is { IsAll: false, HasOmap: true }
-            ? entry with
-            {
-                Changes = entry.Changes.WithOmapKeys(ReadKeys(ref reader)),
-            }
-            : entry;
+    /// <summary>Reads what <see cref="WriteOmapKeys"/> has written, and returns the entry with those keys.</summary>
+    public static LogEntry ReadOmapKeys(LogEntry entry, ref ByteReader reader)
+    {
+        if (entry.Changes.IsAll || !entry.Changes.HasOmap)
+        {
+            return entry;
+        }
 
+        string[]? keys = ReadKeys(ref reader);
+        ObjectChanges changes = entry.Changes.WithOmapKeys(keys);
+        return entry with { Changes = changes };
+    }
+
+    /// <summary>Writes the number of keys plus one, and then the keys. A single 0 stands for null.</summary>
     public static void WriteKeys(ByteWriter writer, IReadOnlyList<string>? keys)
     {
-        writer.WriteVarUInt(keys is null ? 0 : (ulong)keys.Count + 1);
-        foreach (string key in keys ?? [])
+        if (keys is null)
+        {
+            writer.WriteVarUInt(0);
+            return;
+        }
+
+        writer.WriteVarUInt((ulong)keys.Count + 1);
+        foreach (string key in keys)
         {
             writer.WriteOmapKey(key);
         }
@@ -71,17 +86,21 @@ internal static class ObjectChangesCodec
         return keys;
     }
 
+    /// <summary>
+    /// Writes each range as its distance from the end of the previous one, and its length. A length of 0 means that the
+    /// range is unbounded.
+    /// </summary>
     /// <param name="ranges">The ranges, sorted and disjoint.</param>
     public static void Write(ByteWriter writer, IReadOnlyList<DataRange> ranges)
     {
         writer.WriteVarUInt((ulong)ranges.Count);
-        ulong end = 0;
+        ulong previousEnd = 0;
         for (int i = 0; i < ranges.Count; i++)
         {
             DataRange range = ranges[i];
-            writer.WriteVarUInt(range.From - end);
+            writer.WriteVarUInt(range.From - previousEnd);
             writer.WriteVarUInt(range.To == DataRange.Unbounded ? 0 : range.Length);
-            end = range.To;
+            previousEnd = range.To;
         }
     }
 
@@ -104,27 +123,30 @@ internal static class ObjectChangesCodec
             throw new MalformedDataException($"unknown change flags {flags} in a log entry");
         }
 
-        return new ObjectChanges(ReadRanges(ref reader), (flags & Xattrs) != 0, (flags & Omap) != 0);
+        DataRange[] ranges = ReadRanges(ref reader);
+        return new ObjectChanges(ranges, hasXattrs: (flags & Xattrs) != 0, hasOmap: (flags & Omap) != 0);
     }
 
     /// <exception cref="MalformedDataException">The bytes are not a valid list of ranges.</exception>
     public static DataRange[] ReadRanges(ref ByteReader reader)
     {
-        var data = new DataRange[reader.ReadCount(MaxRanges)];
-        ulong end = 0;
-        for (int i = 0; i < data.Length; i++)
+        int count = reader.ReadCount(MaxRanges);
+        var ranges = new DataRange[count];
+        ulong previousEnd = 0;
+        for (int i = 0; i < count; i++)
         {
-            ulong from = end + reader.ReadVarUInt();
+            ulong from = previousEnd + reader.ReadVarUInt();
             ulong length = reader.ReadVarUInt();
-            data[i] = length == 0 ? new DataRange(from, DataRange.Unbounded) : new DataRange(from, from + length);
-            if (from < end || data[i].To <= from)
+            ulong to = length == 0 ? DataRange.Unbounded : from + length;
+            if (from < previousEnd || to <= from)
             {
                 throw new MalformedDataException("the encoded data ranges are not in ascending order");
             }
 
-            end = data[i].To;
+            ranges[i] = new DataRange(from, to);
+            previousEnd = to;
         }
 
-        return data;
+        return ranges;
     }
 }

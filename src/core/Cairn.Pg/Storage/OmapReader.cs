@@ -19,24 +19,23 @@ internal static class OmapReader
     /// <param name="after">The key to start after; null to start at the first.</param>
     public static IEnumerable<KeyValuePair<string, byte[]>> Read(PgContext pg, ObjectId id, string? after)
     {
-        for (int max = 1; ; )
+        int batchSize = 1;
+        while (true)
         {
-            var batch = pg.Catalog.GetOmapRange(pg.Id, id, after, max);
+            IReadOnlyList<KeyValuePair<string, byte[]>> batch = pg.Catalog.GetOmapRange(pg.Id, id, after, batchSize);
             foreach (KeyValuePair<string, byte[]> entry in batch)
             {
                 yield return entry;
             }
 
-            if (batch.Count < max)
+            if (batch.Count < batchSize)
             {
                 yield break;
             }
 
             after = batch[^1].Key;
-            max =
-                batch.Sum(static e => (long)e.Value.Length) < BatchBytes
-                    ? Math.Min(2 * max, MaxBatch)
-                    : Math.Max(1, max / 2);
+            long valueBytes = batch.Sum(static entry => (long)entry.Value.Length);
+            batchSize = valueBytes < BatchBytes ? Math.Min(2 * batchSize, MaxBatch) : Math.Max(1, batchSize / 2);
         }
     }
 }

@@ -25,6 +25,10 @@ internal static class PgCodec
 
     private const int MaxIntervals = 1 << 20;
 
+    private const byte CursorAtStart = 0;
+    private const byte CursorAtObject = 1;
+    private const byte CursorComplete = 2;
+
     public static void Write(ByteWriter writer, Eversion version)
     {
         writer.WriteVarUInt(version.Epoch.Value);
@@ -33,8 +37,9 @@ internal static class PgCodec
 
     public static Eversion ReadEversion(ref ByteReader reader)
     {
-        uint epoch = reader.ReadVarUInt32();
-        return new Eversion(new Epoch(epoch), reader.ReadVarUInt());
+        Epoch epoch = ReadEpoch(ref reader);
+        ulong version = reader.ReadVarUInt();
+        return new Eversion(epoch, version);
     }
 
     public static Epoch ReadEpoch(ref ByteReader reader) => new(reader.ReadVarUInt32());
@@ -44,40 +49,40 @@ internal static class PgCodec
         writer.WriteVarInt(id.Pool);
         writer.WriteString(id.Namespace);
         writer.WriteString(id.Name);
-        writer.WriteVarUInt(id.Snapshot + 1); // The head, all ones, becomes 0.
+        writer.WriteVarUInt(id.Snapshot + 1); // The head's ID, which is all ones, wraps around to 0.
         writer.WriteUInt32(id.Hash);
     }
 
     public static ObjectId ReadObjectId(ref ByteReader reader)
     {
         long pool = reader.ReadVarInt();
-        string nspace = reader.ReadString();
+        string ns = reader.ReadString();
         string name = reader.ReadString();
         ulong snapshot = reader.ReadVarUInt() - 1;
-        return new ObjectId(pool, nspace, name, snapshot, reader.ReadUInt32());
+        uint hash = reader.ReadUInt32();
+        return new ObjectId(pool, ns, name, snapshot, hash);
     }
 
     public static void Write(ByteWriter writer, BackfillCursor cursor)
     {
-        writer.WriteByte(
-            cursor.IsAtStart ? (byte)0
-            : cursor.IsComplete ? (byte)2
-            : (byte)1
-        );
-        if (cursor.Last is { } last)
+        writer.WriteByte(GetCursorKind(cursor));
+        if (cursor.Last is not null)
         {
-            Write(writer, last);
+            Write(writer, cursor.Last);
         }
     }
 
-    public static BackfillCursor ReadCursor(ref ByteReader reader) =>
-        reader.ReadByte() switch
+    public static BackfillCursor ReadCursor(ref ByteReader reader)
+    {
+        byte kind = reader.ReadByte();
+        return kind switch
         {
-            0 => BackfillCursor.Start,
-            1 => BackfillCursor.FromObject(ReadObjectId(ref reader)),
-            2 => BackfillCursor.Complete,
-            var kind => throw new MalformedDataException($"unknown backfill cursor type {kind}"),
+            CursorAtStart => BackfillCursor.Start,
+            CursorAtObject => BackfillCursor.FromObject(ReadObjectId(ref reader)),
+            CursorComplete => BackfillCursor.Complete,
+            _ => throw new MalformedDataException($"unknown backfill cursor type {kind}"),
         };
+    }
 
     public static void Write(ByteWriter writer, ImmutableArray<OsdId> osds)
     {
@@ -90,8 +95,9 @@ internal static class PgCodec
 
     public static ImmutableArray<OsdId> ReadOsds(ref ByteReader reader)
     {
-        var osds = ImmutableArray.CreateBuilder<OsdId>(reader.ReadCount(MaxOsds));
-        for (int i = osds.Capacity; i > 0; i--)
+        int count = reader.ReadCount(MaxOsds);
+        var osds = ImmutableArray.CreateBuilder<OsdId>(count);
+        for (int i = 0; i < count; i++)
         {
             osds.Add(ReadOsd(ref reader));
         }
@@ -103,25 +109,16 @@ internal static class PgCodec
 
     public static void Write(ByteWriter writer, PgHistory history)
     {
-        foreach (
-            Epoch epoch in (ReadOnlySpan<Epoch>)
-                [
-                    history.EpochCreated,
-                    history.LastEpochStarted,
-                    history.LastIntervalStarted,
-                    history.LastEpochClean,
-                    history.LastIntervalClean,
-                    history.LastEpochSplit,
-                    history.LastEpochMiscounted,
-                    history.SameIntervalSince,
-                    history.SameUpSince,
-                    history.SamePrimarySince,
-                ]
-        )
-        {
-            writer.WriteVarUInt(epoch.Value);
-        }
-
+        writer.WriteVarUInt(history.EpochCreated.Value);
+        writer.WriteVarUInt(history.LastEpochStarted.Value);
+        writer.WriteVarUInt(history.LastIntervalStarted.Value);
+        writer.WriteVarUInt(history.LastEpochClean.Value);
+        writer.WriteVarUInt(history.LastIntervalClean.Value);
+        writer.WriteVarUInt(history.LastEpochSplit.Value);
+        writer.WriteVarUInt(history.LastEpochMiscounted.Value);
+        writer.WriteVarUInt(history.SameIntervalSince.Value);
+        writer.WriteVarUInt(history.SameUpSince.Value);
+        writer.WriteVarUInt(history.SamePrimarySince.Value);
         writer.WriteVarInt(history.LastScrubUnixMs);
         writer.WriteVarInt(history.LastDeepScrubUnixMs);
     }
@@ -176,7 +173,8 @@ internal static class PgCodec
     public static PgId ReadPgId(ref ByteReader reader)
     {
         long pool = reader.ReadVarInt();
-        return PgId.FromShardedSeed(pool, reader.ReadVarUInt32());
+        uint shardedSeed = reader.ReadVarUInt32();
+        return PgId.FromShardedSeed(pool, shardedSeed);
     }
 
     public static void Write(ByteWriter writer, PastIntervals past)
@@ -204,7 +202,8 @@ internal static class PgCodec
             ImmutableArray<OsdId> up = ReadOsds(ref reader);
             ImmutableArray<OsdId> acting = ReadOsds(ref reader);
             OsdId primary = ReadOsd(ref reader);
-            intervals.Add(new PastInterval(first, last, up, acting, primary, reader.ReadByte() != 0));
+            bool maybeWentRw = reader.ReadByte() != 0;
+            intervals.Add(new PastInterval(first, last, up, acting, primary, maybeWentRw));
         }
 
         return new PastIntervals(intervals.ToImmutable());
@@ -230,15 +229,20 @@ internal static class PgCodec
         var kind = (LogEntryKind)reader.ReadByte();
         Eversion version = ReadEversion(ref reader);
         Eversion prior = ReadEversion(ref reader);
-        var request = new RequestId(reader.ReadUInt64(), reader.ReadVarUInt());
-        long modified = reader.ReadVarInt();
+        ulong client = reader.ReadUInt64();
+        ulong sequence = reader.ReadVarUInt();
+        long modifiedUnixMs = reader.ReadVarInt();
         var status = (OpStatus)reader.ReadByte();
         ObjectId id = ReadObjectId(ref reader);
-        request = request with { Sender = reader.ReadUInt32() };
-        return new LogEntry(kind, id, version, prior, request, modified, status)
+        uint sender = reader.ReadUInt32();
+        ByteString? results = ReadResults(ref reader);
+        ObjectChanges changes = ObjectChangesCodec.ReadChanges(ref reader);
+
+        var request = new RequestId(client, sequence, sender);
+        return new LogEntry(kind, id, version, prior, request, modifiedUnixMs, status)
         {
-            Results = ReadResults(ref reader),
-            Changes = ObjectChangesCodec.ReadChanges(ref reader),
+            Results = results,
+            Changes = changes,
         };
     }
 
@@ -252,16 +256,20 @@ internal static class PgCodec
         WriteResults(writer, dup.Results);
     }
 
-    /// <param name="reader">It must end where the dup ends, because the last fields are optional.</param>
+    /// <param name="reader">
+    /// The reader, whose data must end where the dup ends, because the last fields are optional.
+    /// </param>
     public static DupEntry ReadDup(ref ByteReader reader)
     {
         Eversion version = ReadEversion(ref reader);
-        var request = new RequestId(reader.ReadUInt64(), reader.ReadVarUInt());
+        ulong client = reader.ReadUInt64();
+        ulong sequence = reader.ReadVarUInt();
         var status = (OpStatus)reader.ReadByte();
 
         // Cairn 0.1 did not store a sender of 0 unless results followed it.
         uint sender = reader.Remaining > 0 ? reader.ReadUInt32() : 0;
-        return new DupEntry(version, request with { Sender = sender }, status, ReadResults(ref reader));
+        ByteString? results = ReadResults(ref reader);
+        return new DupEntry(version, new RequestId(client, sequence, sender), status, results);
     }
 
     public static void Write(ByteWriter writer, ScrubFindings findings)
@@ -272,35 +280,38 @@ internal static class PgCodec
         writer.WriteVarInt(findings.DeepErrors);
     }
 
-    public static ScrubFindings ReadScrubFindings(ref ByteReader reader) =>
-        new(reader.ReadVarInt(), (int)reader.ReadVarInt(), reader.ReadVarInt(), (int)reader.ReadVarInt());
+    public static ScrubFindings ReadScrubFindings(ref ByteReader reader)
+    {
+        long scrubUnixMs = reader.ReadVarInt();
+        int errors = (int)reader.ReadVarInt();
+        long deepScrubUnixMs = reader.ReadVarInt();
+        int deepErrors = (int)reader.ReadVarInt();
+        return new ScrubFindings(scrubUnixMs, errors, deepScrubUnixMs, deepErrors);
+    }
 
     public static void Write(ByteWriter writer, ImmutableArray<OsdScrubErrors> copies)
     {
         writer.WriteVarUInt((ulong)copies.Length);
-        foreach (OsdScrubErrors bad in copies)
+        foreach (OsdScrubErrors copy in copies)
         {
-            writer.WriteVarInt(bad.Osd.Value);
-            writer.WriteBytes(bad.Store.ToByteArray());
-            writer.WriteVarInt(bad.Errors);
-            writer.WriteVarInt(bad.DeepErrors);
+            writer.WriteVarInt(copy.Osd.Value);
+            writer.WriteBytes(copy.Store.ToByteArray());
+            writer.WriteVarInt(copy.Errors);
+            writer.WriteVarInt(copy.DeepErrors);
         }
     }
 
     public static ImmutableArray<OsdScrubErrors> ReadOsdScrubErrors(ref ByteReader reader)
     {
+        int count = reader.ReadCount(MaxOsds);
         var copies = ImmutableArray.CreateBuilder<OsdScrubErrors>();
-        for (int left = reader.ReadCount(MaxOsds); left > 0; left--)
+        for (int i = 0; i < count; i++)
         {
-            OsdId osd = new((int)reader.ReadVarInt());
-            copies.Add(
-                new OsdScrubErrors(
-                    osd,
-                    new Guid(reader.ReadBytes()),
-                    (int)reader.ReadVarInt(),
-                    (int)reader.ReadVarInt()
-                )
-            );
+            OsdId osd = ReadOsd(ref reader);
+            var store = new Guid(reader.ReadBytes());
+            int errors = (int)reader.ReadVarInt();
+            int deepErrors = (int)reader.ReadVarInt();
+            copies.Add(new OsdScrubErrors(osd, store, errors, deepErrors));
         }
 
         return copies.ToImmutable();
@@ -317,7 +328,18 @@ internal static class PgCodec
     {
         ObjectId id = ReadObjectId(ref reader);
         Eversion need = ReadEversion(ref reader);
-        return new MissingItem(id, need, ReadEversion(ref reader));
+        Eversion have = ReadEversion(ref reader);
+        return new MissingItem(id, need, have);
+    }
+
+    private static byte GetCursorKind(BackfillCursor cursor)
+    {
+        if (cursor.IsAtStart)
+        {
+            return CursorAtStart;
+        }
+
+        return cursor.IsComplete ? CursorComplete : CursorAtObject;
     }
 
     private static void WriteResults(ByteWriter writer, ByteString? results)
@@ -329,10 +351,18 @@ internal static class PgCodec
         }
     }
 
+    /// <returns>Null if no results follow. The reader then stays where it was.</returns>
     private static ByteString? ReadResults(ref ByteReader reader)
     {
+        if (reader.Remaining == 0)
+        {
+            return null;
+        }
+
+        // The tag is read from a copy of the reader, because the next byte may belong to another field.
         ByteReader ahead = reader;
-        if (ahead.Remaining == 0 || ahead.ReadByte() != ResultsTag)
+        byte tag = ahead.ReadByte();
+        if (tag != ResultsTag)
         {
             return null;
         }

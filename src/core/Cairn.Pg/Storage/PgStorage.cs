@@ -23,13 +23,19 @@ namespace Cairn.Pg.Storage;
 internal static class PgStorage
 {
     private const byte FormatVersion = 1;
+
+    // The first byte of each record in the stored log identifies its type: a log entry, a dup, or a write's log entry
+    // that is preceded by a FastInfo.
     private const byte EntryTag = 1;
     private const byte DupTag = 2;
     private const byte WrittenTag = 3;
 
+    private const int InitialScratchBytes = 512;
+
     [ThreadStatic]
     private static ArrayBufferWriter<byte>? Scratch;
 
+    /// <summary>Stores the PG's complete info and its past intervals.</summary>
     /// <param name="pgNum">
     /// The pool's pg_num in <paramref name="storedEpoch"/>. If that map has been trimmed when the PG is loaded, this
     /// shows which children have been split from it since.
@@ -49,12 +55,23 @@ internal static class PgStorage
         PgCodec.Write(writer, info);
         writer.WriteVarUInt(pgNum);
         transaction.Add(new SetMeta(MetaKeys.Info, buffer.WrittenSpan.ToArray()));
-        buffer = GetScratchBuffer();
-        writer = new ByteWriter(buffer);
+
+        AddFastInfo(transaction, info);
+        AddPastIntervals(transaction, past);
+    }
+
+    private static void AddFastInfo(StoreTransaction transaction, PgInfo info)
+    {
+        ArrayBufferWriter<byte> buffer = GetScratchBuffer();
+        var writer = new ByteWriter(buffer);
         PgCodec.Write(writer, info.LastUpdate);
         Write(writer, new FastInfo(info.LogTail, info.ObjectCount, info.Bytes));
         transaction.Add(new SetMeta(MetaKeys.FastInfo, buffer.WrittenSpan.ToArray()));
-        buffer = GetScratchBuffer();
+    }
+
+    private static void AddPastIntervals(StoreTransaction transaction, PastIntervals past)
+    {
+        ArrayBufferWriter<byte> buffer = GetScratchBuffer();
         PgCodec.Write(new ByteWriter(buffer), past);
         transaction.Add(new SetMeta(MetaKeys.PastIntervals, buffer.WrittenSpan.ToArray()));
     }
@@ -133,6 +150,7 @@ internal static class PgStorage
     {
         transaction.Add(new ClearLog());
         transaction.Add(new RemoveMetaRange(MetaKeys.AllMissing.From, MetaKeys.AllMissing.To));
+
         AddRequestAges(transaction, log);
         foreach (DupEntry dup in log.ListDups())
         {
@@ -150,6 +168,7 @@ internal static class PgStorage
         }
     }
 
+    /// <summary>Stores the changes that a log merge has made to the log, the objects and the missing set.</summary>
     /// <param name="log">The log after the merge.</param>
     public static void AddLogMergeResult(
         StoreTransaction transaction,
@@ -203,14 +222,17 @@ internal static class PgStorage
         transaction.Add(new SetMeta(MetaKeys.SplitOrigin, buffer.WrittenSpan.ToArray()));
     }
 
+    /// <summary>Reads the epoch of the newest map that the PG had acted on.</summary>
+    /// <returns>Null if the collection does not belong to a PG, or is left over from an interrupted split.</returns>
     public static Epoch? ReadStoredEpoch(IObjectCatalog catalog, PgId pg)
     {
-        if (catalog.GetMeta(pg, MetaKeys.Info) is not { } bytes)
+        byte[]? info = catalog.GetMeta(pg, MetaKeys.Info);
+        if (info is null || IsSplitInterrupted(catalog, pg))
         {
             return null;
         }
 
-        return IsSplitInterrupted(catalog, pg) ? null : ReadEpoch(bytes);
+        return ReadEpoch(info);
     }
 
     /// <summary>
@@ -218,15 +240,19 @@ internal static class PgStorage
     /// </summary>
     private static bool IsSplitInterrupted(IObjectCatalog catalog, PgId pg)
     {
-        if (catalog.GetMeta(pg, MetaKeys.SplitOrigin) is not { } origin)
+        byte[]? origin = catalog.GetMeta(pg, MetaKeys.SplitOrigin);
+        if (origin is null)
         {
             return false;
         }
 
         var reader = new ByteReader(origin);
-        var parent = pg with { Seed = reader.ReadVarUInt32() };
+        uint parentSeed = reader.ReadVarUInt32();
         Epoch splitIn = PgCodec.ReadEpoch(ref reader);
-        return catalog.GetMeta(parent, MetaKeys.Info) is { } info && ReadEpoch(info) < splitIn;
+
+        PgId parent = pg with { Seed = parentSeed };
+        byte[]? parentInfo = catalog.GetMeta(parent, MetaKeys.Info);
+        return parentInfo is not null && ReadEpoch(parentInfo) < splitIn;
     }
 
     /// <summary>Reads the pool's pg_num from the value of <see cref="MetaKeys.Info"/>.</summary>
@@ -234,6 +260,8 @@ internal static class PgStorage
     {
         var reader = new ByteReader(info);
         ValidateFormatVersion(reader.ReadByte());
+
+        // The stored epoch and the info precede pg_num, and are read only to skip them.
         PgCodec.ReadEpoch(ref reader);
         PgCodec.ReadInfo(ref reader);
         return reader.ReadVarUInt32();
@@ -246,67 +274,74 @@ internal static class PgStorage
         return PgCodec.ReadEpoch(ref reader);
     }
 
+    /// <summary>Reads all of a PG's metadata, including its log and missing set.</summary>
     /// <param name="now">The current time. It can be omitted when the PG is only inspected.</param>
     public static StoredPg Read(IObjectCatalog catalog, PgId pg, PgTime now = default)
     {
-        byte[]? bytes = catalog.GetMeta(pg, MetaKeys.Info);
-        byte[]? fast = catalog.GetMeta(pg, MetaKeys.FastInfo);
-        byte[]? intervals = catalog.GetMeta(pg, MetaKeys.PastIntervals);
+        byte[]? infoBytes = catalog.GetMeta(pg, MetaKeys.Info);
+        byte[]? fastInfoBytes = catalog.GetMeta(pg, MetaKeys.FastInfo);
+        byte[]? intervalBytes = catalog.GetMeta(pg, MetaKeys.PastIntervals);
         Invariant.Require(
-            bytes is not null && fast is not null && intervals is not null,
+            infoBytes is not null && fastInfoBytes is not null && intervalBytes is not null,
             $"the stored metadata of pg {pg} must be complete"
         );
-        var reader = new ByteReader(bytes);
-        ValidateFormatVersion(reader.ReadByte());
-        Epoch epoch = PgCodec.ReadEpoch(ref reader);
-        PgInfo info = PgCodec.ReadInfo(ref reader);
-        uint pgNum = reader.ReadVarUInt32();
-        var pastReader = new ByteReader(intervals);
-        PastIntervals past = PgCodec.ReadPastIntervals(ref pastReader);
-        var fastReader = new ByteReader(fast);
-        Eversion head = PgCodec.ReadEversion(ref fastReader);
-        var log = new StoredLogBuilder(head, ReadFastInfo(ref fastReader));
-        ReadLog(catalog, pg, log);
+
+        var infoReader = new ByteReader(infoBytes);
+        ValidateFormatVersion(infoReader.ReadByte());
+        Epoch epoch = PgCodec.ReadEpoch(ref infoReader);
+        PgInfo info = PgCodec.ReadInfo(ref infoReader);
+        uint pgNum = infoReader.ReadVarUInt32();
+
+        var intervalReader = new ByteReader(intervalBytes);
+        PastIntervals past = PgCodec.ReadPastIntervals(ref intervalReader);
+
+        // Writes do not update the complete info, so the fields that they change are taken from the log.
+        StoredLogBuilder storedLog = ReadLog(catalog, pg, fastInfoBytes);
         info = info with
         {
-            LastUpdate = log.Head,
-            LogTail = log.Info.Tail,
-            ObjectCount = log.Info.ObjectCount,
-            Bytes = log.Info.Bytes,
+            LastUpdate = storedLog.Head,
+            LogTail = storedLog.Info.Tail,
+            ObjectCount = storedLog.Info.ObjectCount,
+            Bytes = storedLog.Info.Bytes,
         };
 
+        MissingSet missing = ReadMissingSet(catalog, pg);
+        LogSegment segment = ReadRequestAges(catalog, pg, storedLog.ToSegment());
+        PgLog log = PgLog.From(segment, now);
+        ScrubFindings findings = ReadScrubFindings(catalog, pg);
+        return new StoredPg(info, epoch, pgNum, past, log, missing, findings);
+    }
+
+    private static MissingSet ReadMissingSet(IObjectCatalog catalog, PgId pg)
+    {
         var missing = new MissingSet();
         foreach (var (_, value) in catalog.ListMeta(pg, MetaKeys.AllMissing.From, MetaKeys.AllMissing.To))
         {
-            var missingReader = new ByteReader(value);
-            missing.Set(PgCodec.ReadMissing(ref missingReader));
+            var reader = new ByteReader(value);
+            missing.Set(PgCodec.ReadMissing(ref reader));
         }
 
-        return new StoredPg(
-            info,
-            epoch,
-            pgNum,
-            past,
-            PgLog.From(ReadRequestAges(catalog, pg, log.ToSegment()), now),
-            missing,
-            ReadScrubFindings(catalog, pg)
-        );
+        return missing;
     }
 
+    /// <summary>Returns the log with the request ages that <see cref="AddRequestAges"/> has stored, if any.</summary>
     private static LogSegment ReadRequestAges(IObjectCatalog catalog, PgId pg, LogSegment log)
     {
-        if (catalog.GetMeta(pg, MetaKeys.TrimmedAges) is not { } bytes)
+        byte[]? bytes = catalog.GetMeta(pg, MetaKeys.TrimmedAges);
+        if (bytes is null)
         {
             return log;
         }
 
         var reader = new ByteReader(bytes);
         reader.ReadVarInt(); // The first field is unused.
+
         List<RequestAge> ages = [];
         while (reader.Remaining > 0)
         {
             ulong upTo = reader.ReadVarUInt();
-            ages.Add(new RequestAge(upTo, reader.ReadVarInt()));
+            long ageMs = reader.ReadVarInt();
+            ages.Add(new RequestAge(upTo, ageMs));
         }
 
         return log with
@@ -317,7 +352,8 @@ internal static class PgStorage
 
     private static ScrubFindings ReadScrubFindings(IObjectCatalog catalog, PgId pg)
     {
-        if (catalog.GetMeta(pg, MetaKeys.ScrubFindings) is not { } bytes)
+        byte[]? bytes = catalog.GetMeta(pg, MetaKeys.ScrubFindings);
+        if (bytes is null)
         {
             return default;
         }
@@ -327,26 +363,40 @@ internal static class PgStorage
         return findings with { ByOsd = PgCodec.ReadOsdScrubErrors(ref reader) };
     }
 
-    private static void ReadLog(IObjectCatalog catalog, PgId pg, StoredLogBuilder log)
+    private static StoredLogBuilder ReadLog(IObjectCatalog catalog, PgId pg, byte[] fastInfoBytes)
     {
+        var reader = new ByteReader(fastInfoBytes);
+        Eversion head = PgCodec.ReadEversion(ref reader);
+        FastInfo info = ReadFastInfo(ref reader);
+
+        var log = new StoredLogBuilder(head, info);
         foreach ((_, byte[] value) in catalog.ListLog(pg))
         {
-            var reader = new ByteReader(value);
-            switch (reader.ReadByte())
-            {
-                case DupTag:
-                    log.Add(PgCodec.ReadDup(ref reader));
-                    break;
-                case EntryTag:
-                    log.Add(ReadLogEntry(ref reader));
-                    break;
-                case WrittenTag:
-                    FastInfo info = ReadFastInfo(ref reader);
-                    log.AddWriteEntry(ReadLogEntry(ref reader), info);
-                    break;
-                case var tag:
-                    throw new MalformedDataException($"pg {pg} has a log entry of unknown type {tag}");
-            }
+            ReadLogRecord(pg, value, log);
+        }
+
+        return log;
+    }
+
+    private static void ReadLogRecord(PgId pg, byte[] value, StoredLogBuilder log)
+    {
+        var reader = new ByteReader(value);
+        byte tag = reader.ReadByte();
+        switch (tag)
+        {
+            case DupTag:
+                log.Add(PgCodec.ReadDup(ref reader));
+                break;
+            case EntryTag:
+                log.Add(ReadLogEntry(ref reader));
+                break;
+            case WrittenTag:
+                FastInfo info = ReadFastInfo(ref reader);
+                LogEntry entry = ReadLogEntry(ref reader);
+                log.AddWriteEntry(entry, info);
+                break;
+            default:
+                throw new MalformedDataException($"pg {pg} has a log entry of unknown type {tag}");
         }
     }
 
@@ -360,7 +410,9 @@ internal static class PgStorage
     private static FastInfo ReadFastInfo(ref ByteReader reader)
     {
         Eversion tail = PgCodec.ReadEversion(ref reader);
-        return new FastInfo(tail, reader.ReadVarInt(), reader.ReadVarInt());
+        long objectCount = reader.ReadVarInt();
+        long bytes = reader.ReadVarInt();
+        return new FastInfo(tail, objectCount, bytes);
     }
 
     private static void ValidateFormatVersion(byte version)
@@ -373,9 +425,10 @@ internal static class PgStorage
         }
     }
 
+    /// <summary>Returns this thread's buffer, emptied. Its contents are valid until the next call.</summary>
     private static ArrayBufferWriter<byte> GetScratchBuffer()
     {
-        ArrayBufferWriter<byte> scratch = Scratch ??= new ArrayBufferWriter<byte>(512);
+        ArrayBufferWriter<byte> scratch = Scratch ??= new ArrayBufferWriter<byte>(InitialScratchBytes);
         scratch.ResetWrittenCount();
         return scratch;
     }

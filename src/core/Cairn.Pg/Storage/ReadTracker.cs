@@ -8,11 +8,12 @@ namespace Cairn.Pg.Storage;
 internal sealed class ReadTracker(PgContext pg)
 {
     /// <summary>
-    /// An operation can have a thousand reads. Starting them in one step would keep the shard from doing anything else.
+    /// The maximum number of client reads that run at once. An operation can have a thousand reads. Starting them in
+    /// one step would keep the shard from doing anything else.
     /// </summary>
     private const int MaxClientReads = 32;
 
-    private readonly Dictionary<ulong, (Action<DataRead> Callback, bool IsForClient)> _waiting = [];
+    private readonly Dictionary<ulong, PendingRead> _waiting = [];
     private readonly Queue<ReadData> _deferred = new();
     private ulong _lastToken;
 
@@ -30,9 +31,15 @@ internal sealed class ReadTracker(PgContext pg)
     public void Read(ObjectId id, ulong offset, int length, ReadPurpose purpose, Action<DataRead> callback)
     {
         bool isForClient = purpose is ReadPurpose.Client or ReadPurpose.ClientReply;
-        _waiting[++_lastToken] = (callback, isForClient);
-        ReadData read = new(_lastToken, id, offset, length, purpose);
-        if (isForClient && ++_clientReads > MaxClientReads)
+        _lastToken++;
+        _waiting[_lastToken] = new PendingRead(callback, isForClient);
+        if (isForClient)
+        {
+            _clientReads++;
+        }
+
+        var read = new ReadData(_lastToken, id, offset, length, purpose);
+        if (isForClient && _clientReads > MaxClientReads)
         {
             _deferred.Enqueue(read);
         }
@@ -44,16 +51,24 @@ internal sealed class ReadTracker(PgContext pg)
 
     public void OnRead(DataRead read)
     {
-        if (!_waiting.Remove(read.Token, out var waiting))
+        if (!_waiting.Remove(read.Token, out PendingRead pending))
         {
             return;
         }
 
-        if (waiting.IsForClient && --_clientReads >= MaxClientReads)
+        if (pending.IsForClient)
         {
-            pg.Effects.Add(_deferred.Dequeue());
+            bool hasDeferredReads = _clientReads > MaxClientReads;
+            _clientReads--;
+            if (hasDeferredReads)
+            {
+                ReadData next = _deferred.Dequeue();
+                pg.Effects.Add(next);
+            }
         }
 
-        waiting.Callback(read);
+        pending.Callback(read);
     }
+
+    private readonly record struct PendingRead(Action<DataRead> Callback, bool IsForClient);
 }

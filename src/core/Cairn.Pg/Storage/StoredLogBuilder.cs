@@ -17,6 +17,7 @@ internal sealed class StoredLogBuilder(Eversion head, FastInfo info)
 
     public void Add(LogEntry entry) => _entries.Add(entry);
 
+    /// <summary>Adds a write's entry. If it is the newest so far, the info that was stored with it applies.</summary>
     public void AddWriteEntry(LogEntry entry, in FastInfo info)
     {
         Add(entry);
@@ -31,10 +32,16 @@ internal sealed class StoredLogBuilder(Eversion head, FastInfo info)
     public LogSegment ToSegment()
     {
         // A trimmed entry stays in the store unchanged, and serves as a dup until that is trimmed too.
-        int trimmed = _entries.FindIndex(e => e.Version > Info.Tail);
-        trimmed = trimmed < 0 ? _entries.Count : trimmed;
-        _dups.AddRange(_entries.Take(trimmed).Select(static e => e.ToDup()));
+        int firstUntrimmed = _entries.FindIndex(entry => entry.Version > Info.Tail);
+        int trimmedCount = firstUntrimmed < 0 ? _entries.Count : firstUntrimmed;
+        for (int i = 0; i < trimmedCount; i++)
+        {
+            _dups.Add(_entries[i].ToDup());
+        }
+
         _dups.Sort(static (a, b) => a.Version.CompareTo(b.Version));
-        return new LogSegment(Info.Tail, Head, _entries.GetRange(trimmed, _entries.Count - trimmed), _dups);
+
+        List<LogEntry> untrimmed = _entries.GetRange(trimmedCount, _entries.Count - trimmedCount);
+        return new LogSegment(Info.Tail, Head, untrimmed, _dups);
     }
 }

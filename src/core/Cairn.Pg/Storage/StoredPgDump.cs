@@ -24,11 +24,7 @@ public sealed record StoredPgDump(
         }
 
         StoredPg stored = PgStorage.Read(catalog, pg);
-        return new StoredPgDump(
-            stored.Info,
-            stored.Epoch,
-            [.. Enumerable.Range(0, stored.Log.Count).Select(i => stored.Log[i])],
-            [.. stored.Missing.Items]
-        );
+        IReadOnlyList<LogEntry> entries = [.. Enumerable.Range(0, stored.Log.Count).Select(i => stored.Log[i])];
+        return new StoredPgDump(stored.Info, stored.Epoch, entries, [.. stored.Missing.Items]);
     }
 }

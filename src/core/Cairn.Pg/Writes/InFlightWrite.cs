@@ -11,7 +11,7 @@ namespace Cairn.Pg.Writes;
 /// <param name="message">The message that most replicas were sent.</param>
 /// <param name="others">The replicas that were sent a different message, and that message.</param>
 [Borrows(Until.RequestEnds)]
-internal sealed class InFlightWrite(RepOp message, List<(PeerId Copy, RepOp Share)>? others, long submittedAtMs)
+internal sealed class InFlightWrite(RepOp message, List<InFlightWrite.PeerRepOp>? others, long submittedAtMs)
 {
     public LogEntry Entry { get; } = message.Entry;
 
@@ -27,7 +27,7 @@ internal sealed class InFlightWrite(RepOp message, List<(PeerId Copy, RepOp Shar
     /// The replies to send once the write is committed: to the original request, to its resends, and to operations that
     /// observed its effect.
     /// </summary>
-    public List<(long ConnectionToken, OsdOpReply Reply)> Replies { get; } = new(1);
+    public List<PendingReply> Replies { get; } = new(1);
 
     /// <summary>The client operations, kept so that they can be requeued if the interval ends first.</summary>
     public List<WaitingOp> Ops { get; } = new(1);
@@ -35,17 +35,30 @@ internal sealed class InFlightWrite(RepOp message, List<(PeerId Copy, RepOp Shar
     /// <summary>Runs when the write is committed. Only internal writes use it.</summary>
     public Action? OnCommitted { get; set; }
 
+    /// <summary>Holds a client operation and its reply until the write is committed.</summary>
+    public void ReplyOnCommit(WaitingOp op, OsdOpReply reply)
+    {
+        Replies.Add(new PendingReply(op.ConnectionToken, reply));
+        Ops.Add(op);
+    }
+
     /// <summary>Returns the message that a replica was sent, for resending.</summary>
     public RepOp GetRepOpForPeer(PeerId peer)
     {
-        foreach ((PeerId other, RepOp repOp) in others ?? [])
+        foreach (PeerRepOp other in others ?? [])
         {
-            if (other == peer)
+            if (other.Recipient == peer)
             {
-                return repOp;
+                return other.Message;
             }
         }
 
         return message;
     }
+
+    /// <summary>A reply that is sent when the write is committed.</summary>
+    public readonly record struct PendingReply(long ConnectionToken, OsdOpReply Reply);
+
+    /// <summary>The message that one replica was sent in place of the common one.</summary>
+    public readonly record struct PeerRepOp(PeerId Recipient, RepOp Message);
 }

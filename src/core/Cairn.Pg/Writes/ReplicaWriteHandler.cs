@@ -15,6 +15,10 @@ namespace Cairn.Pg.Writes;
 /// Handles writes on a replica: logs and applies them in the primary's order, and acknowledges them when they are
 /// durable.
 /// </summary>
+/// <remarks>
+/// A write's changes, its log entry and its effect on the missing set are stored in one transaction, so they agree
+/// after a crash at any point.
+/// </remarks>
 internal sealed class ReplicaWriteHandler(PgContext pg)
 {
     /// <summary>
@@ -23,7 +27,9 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
     /// </summary>
     private const int FullnessRepeats = 5;
 
+    /// <summary>The newest write of this interval that is durable here.</summary>
     private Eversion _durable;
+
     private int _fullnessRepeats;
     private long _reportedAtMs;
 
@@ -50,35 +56,7 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
             return; // An earlier write was lost. The primary will resend all of them in order.
         }
 
-        LogEntry entry = message.Entry.Changes is { IsAll: false, HasOmap: true } changes
-            ? message.Entry with
-            {
-                Changes = changes.WithOmapKeysOf(message.Transaction),
-            }
-            : message.Entry;
-        bool isDeferred = message.Have is not null || !pg.LastBackfill.Covers(entry.Object);
-        Invariant.Require(
-            !message.LogOnly || isDeferred,
-            $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica"
-        );
-        var transaction = new StoreTransaction();
-        pg.Backend.BeginWrite(transaction);
-        if (entry.Kind != LogEntryKind.LostRevert) // A revert refers to the primary's copy, which may differ from the local one.
-        {
-            pg.Backend.AddWrite(transaction, entry, message.Transaction);
-        }
-
-        if (pg.LastBackfill.IsComplete)
-        {
-            pg.ObjectCount = message.ObjectCount;
-            pg.Bytes = message.Bytes;
-        }
-
-        Eversion? trimmedDup = pg.Log.TrimTo(message.TrimTo, pg.Options.DupsTracked);
-        pg.Log.Append(entry);
-        UpdateMissing(entry, message, transaction);
-        WriteReplicator.AddLogUpdate(pg, transaction, entry, trimmedDup);
-        pg.Durability.PersistWrite(transaction, entry.Version);
+        Apply(message);
     }
 
     public void EndInterval()
@@ -113,6 +91,54 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
         }
     }
 
+    /// <summary>Appends the next write to the log, and submits it to the store.</summary>
+    private void Apply(RepOp message)
+    {
+        LogEntry entry = GetEntryWithOmapKeys(message);
+        bool isDeferred = message.Have is not null || !pg.LastBackfill.Covers(entry.Object);
+        Invariant.Require(
+            !message.LogOnly || isDeferred,
+            $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica"
+        );
+
+        var transaction = new StoreTransaction();
+        pg.Backend.BeginWrite(transaction);
+
+        // A revert refers to the primary's copy, which may differ from the local one.
+        if (entry.Kind != LogEntryKind.LostRevert)
+        {
+            pg.Backend.AddWrite(transaction, entry, message.Transaction);
+        }
+
+        if (pg.LastBackfill.IsComplete)
+        {
+            pg.ObjectCount = message.ObjectCount;
+            pg.Bytes = message.Bytes;
+        }
+
+        Eversion? trimmedDup = pg.Log.TrimTo(message.TrimTo, pg.Options.DupsTracked);
+        pg.Log.Append(entry);
+        UpdateMissing(entry, message, transaction);
+        WriteReplicator.AddLogUpdate(pg, transaction, entry, trimmedDup);
+        pg.Durability.PersistWrite(transaction, entry.Version);
+    }
+
+    /// <summary>
+    /// Returns the write's log entry with the omap keys that it changes. The entry is sent without them, so they are
+    /// taken from the transaction.
+    /// </summary>
+    private static LogEntry GetEntryWithOmapKeys(RepOp message)
+    {
+        LogEntry entry = message.Entry;
+        if (entry.Changes.IsAll || !entry.Changes.HasOmap)
+        {
+            return entry;
+        }
+
+        ObjectChanges changes = entry.Changes.WithOmapKeysOf(message.Transaction);
+        return entry with { Changes = changes };
+    }
+
     /// <summary>
     /// Updates the missing set for a write. A change to a missing object arrives later with its recovery, unless an
     /// administrator marks the object lost.
@@ -124,13 +150,10 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
             return;
         }
 
-        if (message.Have is not null && pg.Missing.TryGet(entry.Object, out MissingItem known))
+        if (message.Have is not null)
         {
-            message = message with { Have = known.Have }; // Recovery may be further along than the primary knows.
-        }
-
-        if (message.Have is { } have)
-        {
+            // Recovery may be further along than the primary knows, so the local record takes precedence.
+            Eversion have = pg.Missing.TryGet(entry.Object, out MissingItem known) ? known.Have : message.Have.Value;
             pg.Missing.Set(new MissingItem(entry.Object, entry.Version, have));
             PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
         }
@@ -148,12 +171,12 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
 
     private void Reply()
     {
-        if (pg.State is ReplicaActive)
+        if (pg.State is not ReplicaActive)
         {
-            pg.Send(
-                pg.Interval.Primary,
-                new RepOpReply(_durable, pg.Fullness == StoreFullness.Full) { Pg = pg.Id, Epoch = pg.Map.Epoch }
-            );
+            return;
         }
+
+        bool isStoreFull = pg.Fullness == StoreFullness.Full;
+        pg.Send(pg.Interval.Primary, new RepOpReply(_durable, isStoreFull) { Pg = pg.Id, Epoch = pg.Map.Epoch });
     }
 }

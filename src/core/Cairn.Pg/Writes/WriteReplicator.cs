@@ -17,7 +17,8 @@ namespace Cairn.Pg.Writes;
 /// once they are durable on every replica.
 /// </summary>
 /// <remarks>
-/// Every replica makes writes durable in order, so its progress is a single version: the newest that it has.
+/// Every replica makes writes durable in order, so its progress is a single version: the newest that it has. A client
+/// gets its reply only when the write is committed, so a crash can roll back only writes that were not acknowledged.
 /// </remarks>
 internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWriteObserver observer)
 {
@@ -32,17 +33,21 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     private const long MaxLogBytesSent = ObjectLimits.MaxMessageHeaderBytes / 2;
 
     private readonly Queue<InFlightWrite> _inFlight = [];
-    private readonly HashSet<PeerId> _full = [];
+    private readonly HashSet<PeerId> _fullReplicas = [];
     private Eversion _durableLocally;
-    private Eversion _awaited;
+    private Eversion _awaitedVersion;
     private long _resendAtMs;
+
+    /// <summary>
+    /// Whether the backend could not commit the durable writes yet, so that the next tick tries again.
+    /// </summary>
     private bool _isCommitPostponed;
 
     /// <summary>The version up to which every write is durable on every replica.</summary>
     public Eversion Committed { get; private set; }
 
     /// <summary>See <see cref="DeferCleanUntilCommitted"/>.</summary>
-    public bool IsAwaitedVersionCommitted => _inFlight.Count == 0 || Committed >= _awaited;
+    public bool IsAwaitedVersionCommitted => _inFlight.Count == 0 || Committed >= _awaitedVersion;
 
     /// <summary>
     /// The input that submitted the newest write. The write is visible in the catalog from the next input on.
@@ -52,13 +57,19 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     public int InFlightCount => _inFlight.Count;
 
     /// <summary>The writes in flight that the catalog does not show yet.</summary>
-    public IEnumerable<InFlightWrite> Unapplied =>
-        pg.Backend.PendingVersions is var pending ? _inFlight.Where(w => pending.Contains(w.Entry.Version)) : [];
+    public IEnumerable<InFlightWrite> Unapplied
+    {
+        get
+        {
+            IReadOnlyCollection<Eversion> pending = pg.Backend.PendingVersions;
+            return _inFlight.Where(write => pending.Contains(write.Entry.Version));
+        }
+    }
 
     /// <summary>Whether any replica has reported that its store is full.</summary>
-    public bool IsReplicaFull => _full.Count > 0;
+    public bool IsReplicaFull => _fullReplicas.Count > 0;
 
-    public bool IsFull(PeerId replica) => _full.Contains(replica);
+    public bool IsFull(PeerId replica) => _fullReplicas.Contains(replica);
 
     public Eversion NextVersion => new(pg.Interval.Since, pg.Log.Head.Version + 1);
 
@@ -70,7 +81,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         }
 
         _inFlight.Clear();
-        _full.Clear();
+        _fullReplicas.Clear();
         _isCommitPostponed = false;
         _durableLocally = default;
         Committed = default;
@@ -90,34 +101,40 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     )
     {
         Invariant.Require(pg.IsActive, $"pg {pg.Id} must be active before it accepts writes");
-        Eversion previous = pg.Log.Head;
+
         LastWriteInput = pg.InputSerial;
         pg.ObjectCount += objectDelta;
         pg.Bytes += byteDelta;
         pg.Recount?.OnWrite(entry.Object, objectDelta, byteDelta);
+
+        Eversion previous = pg.Log.Head;
         Eversion? trimmedDup = TrimPgLog();
         pg.Log.Append(entry);
         observer.OnLogged(entry.Object);
+
         RepOp message = new(entry, previous, changes, LogOnly: false, pg.Log.Tail, pg.ObjectCount, pg.Bytes)
         {
             Pg = pg.Id,
             Epoch = pg.Map.Epoch,
         };
         InFlightWrite write = SendToReplicas(message, shards);
-        (write.ObjectDelta, write.ByteDelta) = (objectDelta, byteDelta);
+        write.ObjectDelta = objectDelta;
+        write.ByteDelta = byteDelta;
 
         var transaction = new StoreTransaction();
-        pg.Backend.AddWrite(transaction, entry, shards?[pg.Id.Shard.Value] ?? changes);
+        StoreTransaction ownChanges = shards?[pg.Id.Shard.Value] ?? changes;
+        pg.Backend.AddWrite(transaction, entry, ownChanges);
         if (localChanges is not null)
         {
             transaction.Append(localChanges);
         }
 
         AddLogUpdate(pg, transaction, entry, trimmedDup);
+
         _inFlight.Enqueue(write);
         if (_inFlight.Count == 1)
         {
-            _resendAtMs = pg.NowMs + pg.Options.ResendMs;
+            RestartResendTimer();
         }
 
         pg.Durability.PersistWrite(transaction, entry.Version);
@@ -141,15 +158,15 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     /// Keeps the PG from becoming clean until the entries up to this version, which discard missing objects, are
     /// committed. Until then they may be rolled back, and the OSDs that have those objects would be needed again.
     /// </summary>
-    public void DeferCleanUntilCommitted(Eversion version) => _awaited = version;
+    public void DeferCleanUntilCommitted(Eversion version) => _awaitedVersion = version;
 
     /// <summary>Adds the PG metadata that goes with every write, on the primary and on replicas.</summary>
     public static void AddLogUpdate(PgContext pg, StoreTransaction transaction, LogEntry entry, Eversion? trimmedDup)
     {
         PgStorage.AddWriteEntry(transaction, entry, new FastInfo(pg.Log.Tail, pg.ObjectCount, pg.Bytes));
-        if (trimmedDup is { } version)
+        if (trimmedDup is not null)
         {
-            transaction.Add(new TrimLog(version));
+            transaction.Add(new TrimLog(trimmedDup.Value));
             PgStorage.AddRequestAges(transaction, pg.Log);
         }
     }
@@ -169,14 +186,15 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
 
         if (message.IsStoreFull)
         {
-            if (_full.Add(from))
+            bool hasBecomeFull = _fullReplicas.Add(from);
+            if (hasBecomeFull)
             {
                 observer.OnReplicaFull();
             }
         }
         else if (IsReplicaFull)
         {
-            _full.Remove(from);
+            _fullReplicas.Remove(from);
         }
 
         if (pg.IsActive && message.Committed > pg.Peers[from].Committed)
@@ -186,6 +204,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         }
     }
 
+    /// <returns>Null if no write with this version is in flight.</returns>
     public InFlightWrite? Find(Eversion version)
     {
         foreach (InFlightWrite write in _inFlight)
@@ -214,7 +233,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
             return;
         }
 
-        _resendAtMs = pg.NowMs + pg.Options.ResendMs;
+        RestartResendTimer();
         foreach (PeerId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
@@ -228,68 +247,103 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         }
     }
 
+    private void RestartResendTimer() => _resendAtMs = pg.NowMs + pg.Options.ResendMs;
+
+    /// <summary>Commits the writes that are now durable on every replica, and sends their replies.</summary>
     private void AdvanceCommitted()
     {
-        Eversion all = _durableLocally;
-        foreach (PeerId osd in pg.Replicas)
-        {
-            Eversion committed = pg.Peers[osd].Committed;
-            all = committed < all ? committed : all;
-        }
+        Eversion durable = GetVersionDurableEverywhere();
+        Invariant.Require(durable <= pg.Log.Head, $"pg {pg.Id} must not commit writes that it has not logged");
 
-        Invariant.Require(all <= pg.Log.Head, $"pg {pg.Id} must not commit writes that it has not logged");
-        _isCommitPostponed = !pg.Backend.TryCommit(all);
+        // If the backend applies writes only when they commit, the catalog does not show them until the next input.
+        _isCommitPostponed = !pg.Backend.TryCommit(durable);
         if (_isCommitPostponed)
         {
             LastWriteInput = pg.InputSerial;
             return;
         }
 
-        Committed = all > Committed ? all : Committed;
+        if (durable > Committed)
+        {
+            Committed = durable;
+        }
+
         while (_inFlight.TryPeek(out InFlightWrite? write) && write.Entry.Version <= Committed)
         {
             _inFlight.Dequeue();
-            _resendAtMs = pg.NowMs + pg.Options.ResendMs;
-            foreach (var (connectionToken, reply) in write.Replies)
-            {
-                pg.Effects.Add(new ReplyToClient(connectionToken, reply));
-            }
-
-            write.OnCommitted?.Invoke();
-            observer.OnCommitted(write.Entry.Object);
+            RestartResendTimer();
+            Complete(write);
         }
 
         observer.OnCommitsProcessed();
     }
 
+    private Eversion GetVersionDurableEverywhere()
+    {
+        Eversion oldest = _durableLocally;
+        foreach (PeerId osd in pg.Replicas)
+        {
+            Eversion durableOnReplica = pg.Peers[osd].Committed;
+            if (durableOnReplica < oldest)
+            {
+                oldest = durableOnReplica;
+            }
+        }
+
+        return oldest;
+    }
+
+    private void Complete(InFlightWrite write)
+    {
+        foreach (InFlightWrite.PendingReply pending in write.Replies)
+        {
+            pg.Effects.Add(new ReplyToClient(pending.ConnectionToken, pending.Reply));
+        }
+
+        write.OnCommitted?.Invoke();
+        observer.OnCommitted(write.Entry.Object);
+    }
+
+    /// <summary>Sends each replica its part of a write, and keeps the messages for resending.</summary>
     private InFlightWrite SendToReplicas(RepOp write, StoreTransaction[]? shards)
     {
-        LogEntry entry = write.Entry;
-        List<(PeerId Copy, RepOp Share)>? others = null;
+        List<InFlightWrite.PeerRepOp>? others = null;
         foreach (PeerId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
-            RepOp repOp = GetRepOpForPeer(
-                peer,
-                shards is null ? write : write with { Transaction = shards[osd.Shard.Value] }
-            );
-            pg.Send(osd, repOp);
-            if (repOp.Have is { } have)
-            {
-                peer.Missing!.Set(new MissingItem(entry.Object, entry.Version, have));
-            }
-            else if (entry.IsDelete && peer.Missing!.Remove(entry.Object))
-            {
-                DeferCleanUntilCommitted(entry.Version);
-            }
+            RepOp fullWrite = shards is null ? write : write with { Transaction = shards[osd.Shard.Value] };
+            RepOp message = GetRepOpForPeer(peer, fullWrite);
+            pg.Send(osd, message);
+            UpdatePeerMissing(peer, message);
 
-            if (!ReferenceEquals(repOp, write))
+            if (!ReferenceEquals(message, write))
             {
-                (others ??= []).Add((osd, repOp));
+                others ??= [];
+                others.Add(new InFlightWrite.PeerRepOp(osd, message));
             }
         }
 
         return new InFlightWrite(write, others, pg.NowMs);
+    }
+
+    /// <summary>
+    /// Updates the primary's record of a replica's missing set for a write that the replica was sent.
+    /// </summary>
+    private void UpdatePeerMissing(Peer peer, RepOp message)
+    {
+        LogEntry entry = message.Entry;
+        if (message.Have is not null)
+        {
+            peer.Missing!.Set(new MissingItem(entry.Object, entry.Version, message.Have.Value));
+        }
+        else if (entry.IsDelete)
+        {
+            bool wasMissing = peer.Missing!.Remove(entry.Object);
+            if (wasMissing)
+            {
+                DeferCleanUntilCommitted(entry.Version);
+            }
+        }
     }
 
     /// <summary>
@@ -299,32 +353,42 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     /// <returns>The newest version whose dup was dropped, or null.</returns>
     private Eversion? TrimPgLog()
     {
-        PgOptions options = pg.Options;
-        int excess = pg.Log.Count - options.MinLogEntries;
-        if (excess < options.LogTrimBatch)
+        int batchSize = pg.Options.LogTrimBatch;
+        int excess = CountExcessLogEntries();
+        if (excess < batchSize)
         {
             return null;
         }
 
-        if (!pg.IsClean)
+        int trimCount = Math.Min(excess, MaxTrimBatches * batchSize);
+        Eversion trimTo = pg.Log.GetVersionAt(trimCount - 1);
+        if (trimTo >= Committed)
         {
-            long maxBytes = Math.Min(MaxLogBytesSent, options.MaxLogBytes / Math.Max(1, pg.Environment.PgCount()));
-            bool isTooLarge = pg.Log.Bytes > maxBytes;
-            excess = isTooLarge ? options.LogTrimBatch : pg.Log.Count - options.MaxLogEntries;
-            if (excess < options.LogTrimBatch)
-            {
-                return null;
-            }
+            trimTo = Committed > pg.Log.Tail ? Committed : pg.Log.Tail;
         }
 
-        excess = Math.Min(excess, MaxTrimBatches * options.LogTrimBatch);
-        Eversion to = pg.Log.GetVersionAt(excess - 1);
-        return pg.Log.TrimTo(
-            to < Committed ? to
-                : Committed > pg.Log.Tail ? Committed
-                : pg.Log.Tail,
-            pg.Options.DupsTracked
-        );
+        return pg.Log.TrimTo(trimTo, pg.Options.DupsTracked);
+    }
+
+    /// <summary>Returns how many entries the log has beyond its target length. The result may be negative.</summary>
+    private int CountExcessLogEntries()
+    {
+        PgOptions options = pg.Options;
+        int beyondMinimum = pg.Log.Count - options.MinLogEntries;
+        if (beyondMinimum < options.LogTrimBatch || pg.IsClean)
+        {
+            return beyondMinimum;
+        }
+
+        // The PG is not clean, so its log may grow until it reaches the limit in bytes or in entries.
+        long bytesPerPg = options.MaxLogBytes / Math.Max(1, pg.Environment.PgCount());
+        long maxBytes = Math.Min(MaxLogBytesSent, bytesPerPg);
+        if (pg.Log.Bytes > maxBytes)
+        {
+            return options.LogTrimBatch;
+        }
+
+        return pg.Log.Count - options.MaxLogEntries;
     }
 
     /// <summary>
@@ -340,13 +404,11 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
             return write with { Transaction = new StoreTransaction(), LogOnly = true };
         }
 
-        return entry.Kind == LogEntryKind.Modify && peer.Missing!.TryGet(entry.Object, out MissingItem item)
-            ? write with
-            {
-                Transaction = new StoreTransaction(),
-                LogOnly = true,
-                Have = item.Have,
-            }
-            : write;
+        if (entry.Kind == LogEntryKind.Modify && peer.Missing!.TryGet(entry.Object, out MissingItem item))
+        {
+            return write with { Transaction = new StoreTransaction(), LogOnly = true, Have = item.Have };
+        }
+
+        return write;
     }
 }

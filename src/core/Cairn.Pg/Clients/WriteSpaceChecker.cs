@@ -1,0 +1,146 @@
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+using Cairn.Pg.Inputs;
+using Cairn.Pg.Locking;
+using Cairn.Pg.Writes;
+
+namespace Cairn.Pg.Clients;
+
+/// <summary>
+/// Decides which writes are rejected while an OSD, the pool or the cluster is full. Writes that free space, or that are
+/// needed in order to free some, are still allowed.
+/// </summary>
+internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeReplicator)
+{
+    /// <summary>A smaller hole frees no block, and splits an extent, which takes space in the store's index.</summary>
+    private const ulong MinReclaimBytes = 4096;
+
+    private static readonly OpError QuotaExceededError = new(
+        OpStatus.QuotaExceeded,
+        "remove objects or snapshots, or raise quota_max_bytes or quota_max_objects with 'cairn pool set'"
+    );
+
+    private static readonly OpError NoSpaceError = new(
+        OpStatus.NoSpace,
+        "the cluster, the pool or an OSD is full; deletes are still allowed"
+    );
+
+    /// <summary>Whether this OSD or the OSD of any replica is full.</summary>
+    public bool IsOsdFull => pg.Fullness == StoreFullness.Full || writeReplicator.IsReplicaFull;
+
+    /// <returns>
+    /// The error to reject the write with, or null if it is not prevented by a full OSD, pool or cluster.
+    /// </returns>
+    public OpError? Check(WaitingOp op, ObjectId id)
+    {
+        // The monitors back up the volume catalog to the pool, and a client must not prevent that by exhausting the
+        // quota.
+        bool isPoolFull = pg.Pool.Flags.HasFlag(PoolFlags.Full) && !op.Client.IsMonitor;
+        bool isAnythingFull = isPoolFull || IsOsdFull || pg.Map.Flags.HasFlag(OsdMapFlags.Full);
+        if (!isAnythingFull || NeedsNoSpace(op.Op.Steps, id))
+        {
+            return null;
+        }
+
+        bool hasQuota = pg.Pool.QuotaMaxBytes > 0 || pg.Pool.QuotaMaxObjects > 0;
+        return isPoolFull && hasQuota ? QuotaExceededError : NoSpaceError;
+    }
+
+    private bool NeedsNoSpace(IReadOnlyList<ObjectOp> steps, ObjectId id) =>
+        steps.All(step => IsAllowedWhenFull(step, steps, id));
+
+    private bool IsAllowedWhenFull(ObjectOp step, IReadOnlyList<ObjectOp> steps, ObjectId id)
+    {
+        bool helpsFreeSpace = (step.Traits & (StepTraits.FreesSpace | StepTraits.EnablesReclaim)) != 0;
+        if (!step.IsWrite || helpsFreeSpace)
+        {
+            return true;
+        }
+
+        return step switch
+        {
+            TruncateOp or ZeroOp => ShrinksData(step, steps, id),
+            WriteFullOp write => write.Data.IsEmpty && ShrinksData(step, steps, id),
+            OmapSetOp or OmapAddOp => ShrinksOmap(steps),
+
+            // An abandoned upload may be what has filled the pool, and its removal begins with the lock on its intent.
+            AcquireLeaseOp => IsExistingIntent(id),
+            _ => false,
+        };
+    }
+
+    private bool IsExistingIntent(ObjectId id) =>
+        StripeNamespace.FindIntentParent(id.Namespace) is not null && pg.Catalog.TryStat(pg.Id, id, out _);
+
+    /// <summary>Whether a step that truncates, zeroes or empties the object can only remove data from it.</summary>
+    private bool ShrinksData(ObjectOp step, IReadOnlyList<ObjectOp> steps, ObjectId id)
+    {
+        // The step might have to wait for a recovery, which needs space on the full OSD.
+        if (IsOsdFull && IsMissingAnywhere(id))
+        {
+            return false;
+        }
+
+        // The size of a missing object is not known yet. The operation waits for the object, and is then checked again.
+        if (pg.Missing.Contains(id))
+        {
+            return true;
+        }
+
+        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || stat.IsWhiteout)
+        {
+            bool createsObject = step is WriteFullOp || steps.Any(static other => other is OmapSetOp);
+            return !createsObject;
+        }
+
+        return step switch
+        {
+            TruncateOp truncate => truncate.Size <= stat.Size,
+            ZeroOp zero => !IsOsdFull || zero.Length >= MinReclaimBytes || zero.Offset + zero.Length >= stat.Size,
+            _ => true,
+        };
+    }
+
+    private bool IsMissingAnywhere(ObjectId id) =>
+        pg.Missing.Contains(id) || pg.Replicas.Any(replica => pg.Peers[replica].Missing?.Contains(id) == true);
+
+    /// <summary>
+    /// Whether the operation's own conditions prove that it replaces entries with smaller ones. That is how an index,
+    /// such as a bucket's, records a deletion and updates its counters.
+    /// </summary>
+    private static bool ShrinksOmap(IReadOnlyList<ObjectOp> steps)
+    {
+        long freedBytes = CountReplacedOmapBytes(steps);
+        var newEntries = steps.OfType<OmapSetOp>().SelectMany(static step => step.Values);
+        long addedBytes = newEntries.Sum(static entry => (long)entry.Key.Length + entry.Value.Length);
+        return addedBytes < freedBytes;
+    }
+
+    /// <summary>
+    /// Returns the size of the entries that the operation overwrites or removes, as far as the comparisons before its
+    /// first write step prove their current values.
+    /// </summary>
+    private static long CountReplacedOmapBytes(IReadOnlyList<ObjectOp> steps)
+    {
+        IEnumerable<ObjectOp> replacingSteps = steps.Where(static step => step is OmapSetOp or OmapRemoveKeysOp);
+        HashSet<string> uncountedKeys = [.. replacingSteps.SelectMany(static step => step.OmapKeys)];
+
+        long bytes = 0;
+        foreach (OmapCompareOp condition in steps.TakeWhile(static step => !step.IsWrite).OfType<OmapCompareOp>())
+        {
+            bool provesValue = condition.Comparison == Comparison.Equal && !condition.Value.IsEmpty;
+            if (!provesValue)
+            {
+                continue;
+            }
+
+            if (uncountedKeys.Remove(condition.Key))
+            {
+                bytes += condition.Key.Length + condition.PayloadBytes;
+            }
+        }
+
+        return bytes;
+    }
+}
