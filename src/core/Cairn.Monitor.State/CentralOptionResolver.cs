@@ -7,6 +7,8 @@ namespace Cairn.Monitor.State;
 /// <summary>Resolves which options in the central configuration apply to an entity.</summary>
 public static class CentralOptionResolver
 {
+    private const string GlobalSection = "global";
+
     /// <summary>
     /// Returns the options of <c>global</c>, of the entity's type and of the entity itself, least specific first, so
     /// that later ones override earlier ones.
@@ -18,15 +20,12 @@ public static class CentralOptionResolver
     )
     {
         string type = entity.Split('.')[0];
+
+        bool Applies(string section) => section == GlobalSection || section == type || section == entity;
+
         return options
-            .Where(o =>
-                entity.Length == 0 || o.Key.Section == "global" || o.Key.Section == type || o.Key.Section == entity
-            )
-            .OrderBy(o =>
-                o.Key.Section == "global" ? 0
-                : o.Key.Section == type ? 1
-                : 2
-            );
+            .Where(option => entity.Length == 0 || Applies(option.Key.Section))
+            .OrderBy(option => GetSpecificity(option.Key.Section, type));
     }
 
     /// <summary>
@@ -35,10 +34,22 @@ public static class CentralOptionResolver
     /// </summary>
     public static ulong ComputeDigest(ImmutableSortedDictionary<ConfigKey, string> options, string entity)
     {
-        string text = string.Join(
-            '\n',
-            GetOptionsForEntity(options, entity).Select(static o => $"{o.Key.Section}/{o.Key.Name}={o.Value}")
-        );
-        return Math.Max(XxHash3.HashToUInt64(Encoding.UTF8.GetBytes(text)), 1); // 0 stands for an unknown digest.
+        IEnumerable<string> lines = GetOptionsForEntity(options, entity)
+            .Select(static o => $"{o.Key.Section}/{o.Key.Name}={o.Value}");
+        string text = string.Join('\n', lines);
+        ulong digest = XxHash3.HashToUInt64(Encoding.UTF8.GetBytes(text));
+
+        // The value 0 is reserved for an unknown digest.
+        return Math.Max(digest, 1);
+    }
+
+    private static int GetSpecificity(string section, string entityType)
+    {
+        if (section == GlobalSection)
+        {
+            return 0;
+        }
+
+        return section == entityType ? 1 : 2;
     }
 }

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Crashes;
@@ -83,30 +84,57 @@ public sealed record MonitorState
     public AppliedEntry Apply(LogEntry entry) => EntryApplier.Apply(this, entry);
 
     /// <summary>The highest <see cref="FeatureLevel"/> that all OSDs, including down ones, support.</summary>
-    public uint MinOsdFeatureLevel =>
-        Map is null
-            ? 0
-            : Enumerable
-                .Range(0, Map.Osds.Length)
-                .Where(i => Map.Osds[i] is { Destroyed: false })
-                .Select(i => Math.Max(GetOsdRecord(new OsdId(i)).FeatureLevel, FeatureLevel.Oldest))
-                .DefaultIfEmpty(ActiveFeatureLevel)
-                .Min();
+    public uint MinOsdFeatureLevel
+    {
+        get
+        {
+            if (Map is null)
+            {
+                return 0;
+            }
+
+            uint? lowest = null;
+            for (int i = 0; i < Map.Osds.Length; i++)
+            {
+                if (Map.Osds[i] is { Destroyed: false })
+                {
+                    uint announced = GetOsdRecord(new OsdId(i)).FeatureLevel;
+                    uint level = Math.Max(announced, FeatureLevel.Oldest);
+                    lowest = Math.Min(lowest ?? level, level);
+                }
+            }
+
+            return lowest ?? ActiveFeatureLevel;
+        }
+    }
 
     /// <summary>The OSDs whose hosts are in maintenance, including those that have joined such a host since.</summary>
     public IEnumerable<OsdId> InMaintenance =>
-        Osds.Where(static o => o.Value.InMaintenance)
-            .SelectMany(o =>
-                Map!
-                    .Crush.Tree.GetLocation(o.Key.Value)
-                    .Take(1)
-                    .Where(static parent => parent.Type == "host")
-                    .SelectMany(host => Map.Crush.Tree.GetDevicesUnder(Map.Crush.Tree.FindBucket(host.Name)!.Id))
-                    .Select(static id => new OsdId(id))
-                    .Where(osd => Map.GetOsd(osd) is not null)
-                    .Prepend(o.Key)
-            )
-            .Distinct();
+        Osds.Where(static o => o.Value.InMaintenance).SelectMany(o => GetOsdsOnSameHost(o.Key)).Distinct();
 
     public OsdRecord GetOsdRecord(OsdId osd) => Osds.GetValueOrDefault(osd, OsdRecord.None);
+
+    /// <summary>Returns the OSD itself, followed by all OSDs of its parent bucket if that bucket is a host.</summary>
+    private List<OsdId> GetOsdsOnSameHost(OsdId osd)
+    {
+        List<OsdId> osds = [osd];
+        CrushTree tree = Map!.Crush.Tree;
+        ImmutableArray<CrushLocation> location = tree.GetLocation(osd.Value);
+        if (location.IsEmpty || location[0].Type != "host")
+        {
+            return osds;
+        }
+
+        int hostId = tree.FindBucket(location[0].Name)!.Id;
+        foreach (int device in tree.GetDevicesUnder(hostId))
+        {
+            OsdId neighbor = new(device);
+            if (Map.GetOsd(neighbor) is not null)
+            {
+                osds.Add(neighbor);
+            }
+        }
+
+        return osds;
+    }
 }

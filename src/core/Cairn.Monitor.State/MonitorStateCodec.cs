@@ -1,10 +1,12 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Codecs;
+using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Conversion;
 using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.History;
+using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
@@ -23,52 +25,45 @@ public static class MonitorStateCodec
             FeatureLevel = state.ActiveFeatureLevel,
             OldestFull = UnsafeByteOperations.UnsafeWrap(state.History.OldestFull),
         };
-        snapshot.Digests.AddRange(
-            state.Digests.Blocks.Select(b => new DigestBlock { Number = b.Key, Digests = { b.Value } })
-        );
+
+        foreach ((uint number, ImmutableArray<ulong> digests) in state.Digests.Blocks)
+        {
+            snapshot.Digests.Add(new DigestBlock { Number = number, Digests = { digests } });
+        }
+
         snapshot.Deltas.AddRange(state.History.AllDeltas.Select(UnsafeByteOperations.UnsafeWrap));
         foreach ((OsdId osd, State.OsdRecord record) in state.Osds)
         {
-            snapshot.Osds.Add(
-                new Wire.OsdRecord
-                {
-                    Osd = osd.Value,
-                    DownSinceUnixMs = record.DownSinceUnixMs,
-                    DownByCommand = record.DownByCommand,
-                    FlapDownsUnixMs = { record.FlapDownsUnixMs },
-                    BootDelayedUntilUnixMs = record.BootDelayedUntilUnixMs,
-                    WeightBeforeOut = record.WeightBeforeOut,
-                    Incarnation = record.Incarnation,
-                    FeatureLevel = record.FeatureLevel,
-                    NoOut = record.NoOut,
-                    InMaintenance = record.InMaintenance,
-                    Disk = record.Disk,
-                    CreatedBy = record.CreatedBy,
-                }
-            );
+            snapshot.Osds.Add(EncodeOsdRecord(osd, record));
         }
 
-        snapshot.Commands.AddRange(
-            state
-                .Commands.GetEntries()
-                .Select(c => new RememberedCommand { Id = WireGuid.Write(c.Key), Result = c.Value })
-        );
-        snapshot.Config.AddRange(
-            state.Config.Select(c => new ConfigEntry
+        foreach ((Guid id, CommandResult result) in state.Commands.GetEntries())
+        {
+            snapshot.Commands.Add(new RememberedCommand { Id = WireGuid.Write(id), Result = result });
+        }
+
+        foreach ((ConfigKey key, string value) in state.Config)
+        {
+            ConfigEntry option = new()
             {
-                Section = c.Key.Section,
-                Name = c.Key.Name,
-                Value = c.Value,
-            })
-        );
-        snapshot.Mutes.AddRange(
-            state.Mutes.Select(m => new Mute
+                Section = key.Section,
+                Name = key.Name,
+                Value = value,
+            };
+            snapshot.Config.Add(option);
+        }
+
+        foreach ((string code, HealthMute mute) in state.Mutes)
+        {
+            Mute encoded = new()
             {
-                Code = m.Key,
-                UntilUnixMs = m.Value.UntilUnixMs,
-                Sticky = m.Value.Sticky,
-            })
-        );
+                Code = code,
+                UntilUnixMs = mute.UntilUnixMs,
+                Sticky = mute.Sticky,
+            };
+            snapshot.Mutes.Add(encoded);
+        }
+
         snapshot.Log.AddRange(state.Log.GetRecords());
         snapshot.Certificates.AddRange(state.Certificates.All);
         snapshot.Secrets.AddRange(state.Secrets.All);
@@ -90,7 +85,7 @@ public static class MonitorStateCodec
         MonitorSnapshot snapshot = MonitorSnapshot.Parser.ParseFrom(bytes);
         if (snapshot.FeatureLevel > FeatureLevel.Latest)
         {
-            // This is checked first, because the maps of a newer release may be undecodable.
+            // The level is checked first, because the maps of a newer release may be undecodable.
             UnsupportedFeatureLevelException.ThrowIfUnknown(snapshot.FeatureLevel);
         }
 
@@ -102,59 +97,90 @@ public static class MonitorStateCodec
         };
         if (!snapshot.OldestFull.IsEmpty)
         {
-            (MapHistory history, OsdMap newest) = MapHistory.Restore(
-                snapshot.OldestFull.Memory,
-                snapshot.Deltas.Select(d => d.Memory)
-            );
-            state = state with { History = history, Map = newest };
-            if (!RecoveredSnapshot.Matches(state) && !ProvisionalLevel.Matches(state.ActiveFeatureLevel, state.ClockMs))
-            {
-                UnsupportedFeatureLevelException.ThrowIfUnknown(state.ActiveFeatureLevel);
-            }
+            state = RestoreMaps(state, snapshot);
         }
+
+        var digestBlocks = snapshot.Digests.Select(b => KeyValuePair.Create(b.Number, b.Digests.ToImmutableArray()));
+        var osds = snapshot.Osds.Select(o => KeyValuePair.Create(new OsdId(o.Osd), DecodeOsdRecord(o)));
+        var options = snapshot.Config.Select(c => KeyValuePair.Create(new ConfigKey(c.Section, c.Name), c.Value));
+        var mutes = snapshot.Mutes.Select(m => KeyValuePair.Create(m.Code, new HealthMute(m.UntilUnixMs, m.Sticky)));
 
         return state with
         {
-            Digests = MapDigestHistory.Restore(
-                snapshot.Digests.Select(b => KeyValuePair.Create(b.Number, b.Digests.ToImmutableArray()))
-            ),
-            Osds = state.Osds.SetItems(
-                snapshot.Osds.Select(o =>
-                    KeyValuePair.Create(
-                        new OsdId(o.Osd),
-                        new State.OsdRecord
-                        {
-                            DownSinceUnixMs = o.DownSinceUnixMs,
-                            DownByCommand = o.DownByCommand,
-                            FlapDownsUnixMs = [.. o.FlapDownsUnixMs],
-                            BootDelayedUntilUnixMs = o.BootDelayedUntilUnixMs,
-                            WeightBeforeOut = o.WeightBeforeOut,
-                            Incarnation = o.Incarnation,
-                            FeatureLevel = o.FeatureLevel,
-                            NoOut = o.NoOut,
-                            InMaintenance = o.InMaintenance,
-                            Disk = o.Disk,
-                            CreatedBy = o.CreatedBy,
-                        }
-                    )
-                )
-            ),
-            Commands = snapshot.Commands.Aggregate(CommandResultCache.Empty, (memory, c) =>
-                memory.Add(WireGuid.Read(c.Id), c.Result)
-            ),
-            Config = state.Config.SetItems(
-                snapshot.Config.Select(c => KeyValuePair.Create(new ConfigKey(c.Section, c.Name), c.Value))
-            ),
-            Mutes = state.Mutes.SetItems(
-                snapshot.Mutes.Select(m => KeyValuePair.Create(m.Code, new HealthMute(m.UntilUnixMs, m.Sticky)))
-            ),
+            Digests = MapDigestHistory.Restore(digestBlocks),
+            Osds = state.Osds.SetItems(osds),
+            Commands = DecodeCommandResults(snapshot.Commands),
+            Config = state.Config.SetItems(options),
+            Mutes = state.Mutes.SetItems(mutes),
             Certificates = Keys.CertificateRegistry.Restore(snapshot.Certificates),
             Secrets = Secrets.SecretStore.Create(snapshot.Secrets),
             Log = ClusterLog.Restore(snapshot.Log, snapshot.LogNewest),
             Volumes = Volumes.VolumeCatalog.FromWire(snapshot),
-            Operations = new(snapshot.Operations.ToImmutableSortedDictionary(static r => r.Id, static r => r)),
+            Operations = new OperationTable(snapshot.Operations.ToImmutableSortedDictionary(r => r.Id, r => r)),
             SafetyRevision = snapshot.SafetyRevision,
             Crashes = CrashReportStore.Create(snapshot.Crashes),
         };
     }
+
+    /// <summary>Restores the map history and the latest map, and checks that the feature level is supported.</summary>
+    private static MonitorState RestoreMaps(MonitorState state, MonitorSnapshot snapshot)
+    {
+        IEnumerable<ReadOnlyMemory<byte>> deltas = snapshot.Deltas.Select(static delta => delta.Memory);
+        (MapHistory history, OsdMap newest) = MapHistory.Restore(snapshot.OldestFull.Memory, deltas);
+        state = state with { History = history, Map = newest };
+
+        // Release 0.1 wrote these two kinds of snapshots below its own feature level.
+        bool isExemptFromCheck =
+            RecoveredSnapshot.Matches(state) || ProvisionalLevel.Matches(state.ActiveFeatureLevel, state.ClockMs);
+        if (!isExemptFromCheck)
+        {
+            UnsupportedFeatureLevelException.ThrowIfUnknown(state.ActiveFeatureLevel);
+        }
+
+        return state;
+    }
+
+    private static CommandResultCache DecodeCommandResults(IEnumerable<RememberedCommand> commands)
+    {
+        CommandResultCache cache = CommandResultCache.Empty;
+        foreach (RememberedCommand command in commands)
+        {
+            cache = cache.Add(WireGuid.Read(command.Id), command.Result);
+        }
+
+        return cache;
+    }
+
+    private static Wire.OsdRecord EncodeOsdRecord(OsdId osd, State.OsdRecord record) =>
+        new()
+        {
+            Osd = osd.Value,
+            DownSinceUnixMs = record.DownSinceUnixMs,
+            DownByCommand = record.DownByCommand,
+            FlapDownsUnixMs = { record.FlapDownsUnixMs },
+            BootDelayedUntilUnixMs = record.BootDelayedUntilUnixMs,
+            WeightBeforeOut = record.WeightBeforeOut,
+            Incarnation = record.Incarnation,
+            FeatureLevel = record.FeatureLevel,
+            NoOut = record.NoOut,
+            InMaintenance = record.InMaintenance,
+            Disk = record.Disk,
+            CreatedBy = record.CreatedBy,
+        };
+
+    private static State.OsdRecord DecodeOsdRecord(Wire.OsdRecord record) =>
+        new()
+        {
+            DownSinceUnixMs = record.DownSinceUnixMs,
+            DownByCommand = record.DownByCommand,
+            FlapDownsUnixMs = [.. record.FlapDownsUnixMs],
+            BootDelayedUntilUnixMs = record.BootDelayedUntilUnixMs,
+            WeightBeforeOut = record.WeightBeforeOut,
+            Incarnation = record.Incarnation,
+            FeatureLevel = record.FeatureLevel,
+            NoOut = record.NoOut,
+            InMaintenance = record.InMaintenance,
+            Disk = record.Disk,
+            CreatedBy = record.CreatedBy,
+        };
 }

@@ -52,12 +52,17 @@ internal sealed class Draft
         {
             if (_newOsds is not null)
             {
-                Map = _map with { Osds = ImmutableCollectionsMarshal.AsImmutableArray(_newOsds) };
+                _map = _map with { Osds = ImmutableCollectionsMarshal.AsImmutableArray(_newOsds) };
+                _newOsds = null;
             }
 
             return _map;
         }
-        set => (_map, _newOsds) = (value, null);
+        set
+        {
+            _map = value;
+            _newOsds = null;
+        }
     }
 
     /// <summary>The epoch that changes will be part of.</summary>
@@ -107,11 +112,18 @@ internal sealed class Draft
     /// Returns the state of an OSD in <see cref="Map"/>. Between calls to <see cref="SetOsd"/>, this is cheaper than
     /// reading the map.
     /// </summary>
-    public OsdState? GetOsd(OsdId osd) =>
-        _newOsds is null ? _map.GetOsd(osd)
-        : (uint)osd.Value < _newOsds.Length ? _newOsds[osd.Value]
-        : null;
+    public OsdState? GetOsd(OsdId osd)
+    {
+        if (_newOsds is null)
+        {
+            return _map.GetOsd(osd);
+        }
 
+        bool isInRange = (uint)osd.Value < _newOsds.Length;
+        return isInRange ? _newOsds[osd.Value] : null;
+    }
+
+    /// <summary>Sets the state of an OSD in <see cref="Map"/>. A null state removes the OSD.</summary>
     public void SetOsd(OsdId osd, OsdState? state)
     {
         _newOsds ??= _map.Osds.AsSpan().ToArray();
@@ -135,6 +147,10 @@ internal sealed class Draft
 
     public string? GetChangeReason(OsdId osd) => _reasons.GetValueOrDefault(osd);
 
-    public string FormatChangeReason(OsdId osd) =>
-        _reasons.TryGetValue(osd, out string? reason) && reason.Length > 0 ? $": {reason}" : "";
+    /// <summary>Returns the reason as the suffix of a message, or an empty string if there is no reason.</summary>
+    public string FormatChangeReason(OsdId osd)
+    {
+        string? reason = GetChangeReason(osd);
+        return string.IsNullOrEmpty(reason) ? "" : $": {reason}";
+    }
 }

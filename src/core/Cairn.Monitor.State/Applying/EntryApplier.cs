@@ -3,6 +3,7 @@ using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
+using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Conversion;
 using Cairn.Monitor.State.Crashes;
@@ -24,8 +25,32 @@ namespace Cairn.Monitor.State.Applying;
 /// <summary>
 /// Applies one log entry to the state. Each change edits the draft, and the draft becomes at most one new epoch.
 /// </summary>
-internal static class EntryApplier
+/// <remarks>
+/// The previous state is never modified, and the new one depends only on it and on the entry. A monitor that crashes
+/// therefore reaches the same state when it replays its log.
+/// </remarks>
+internal sealed class EntryApplier
 {
+    private const int CommandIdBytes = 16;
+
+    private readonly LogEntry _entry;
+    private readonly Draft _draft;
+    private readonly bool _isProvisional;
+
+    /// <summary>The result of each change, filled in as the changes are applied.</summary>
+    private readonly ChangeResult[] _results;
+
+    /// <summary>The commands of this entry that are not duplicates, and whose results will be cached.</summary>
+    private readonly List<NewCommand> _newCommands = [];
+
+    private EntryApplier(MonitorState state, OsdMap map, LogEntry entry, uint featureLevel)
+    {
+        _entry = entry;
+        _draft = new Draft(state, map, entry.Limits ?? new Limits(), featureLevel);
+        _isProvisional = featureLevel == ProvisionalLevel.Level;
+        _results = new ChangeResult[entry.Changes.Count];
+    }
+
     public static AppliedEntry Apply(MonitorState state, LogEntry entry)
     {
         // A new leader that has not applied the entire log may underestimate the current level, and write an entry at a
@@ -44,158 +69,216 @@ internal static class EntryApplier
             StampUnixMs = isProvisional ? clock : entry.StampUnixMs,
             ActiveFeatureLevel = featureLevel,
         };
-        return state.Map is null
-            ? ApplyToUninitializedState(state, entry, featureLevel)
-            : ApplyChanges(state, state.Map, entry, featureLevel);
+
+        if (state.Map is null)
+        {
+            return ApplyToUninitializedState(state, entry, featureLevel);
+        }
+
+        EntryApplier applier = new(state, state.Map, entry, featureLevel);
+        return applier.ApplyChanges();
     }
 
+    /// <summary>Creates the cluster if the entry has a genesis change, and refuses all other changes.</summary>
     private static AppliedEntry ApplyToUninitializedState(MonitorState state, LogEntry entry, uint featureLevel)
     {
-        var results = entry
-            .Changes.Select(_ =>
-                ChangeResult.Refused(ErrorCode.Unavailable, "the cluster has not been initialized yet")
-            )
-            .ToArray();
+        ChangeResult[] results = new ChangeResult[entry.Changes.Count];
+        for (int i = 0; i < results.Length; i++)
+        {
+            results[i] = ChangeResult.Refused(ErrorCode.Unavailable, "the cluster has not been initialized yet");
+        }
+
         // Commands may arrive before the first leader has created the cluster.
-        int genesis = Enumerable
-            .Range(0, entry.Changes.Count)
-            .FirstOrDefault(i => entry.Changes[i].Genesis is not null, -1);
-        if (genesis < 0)
+        int genesisIndex = FindGenesis(entry);
+        if (genesisIndex < 0)
         {
             return new AppliedEntry(state, results, []);
         }
 
+        Genesis genesis = entry.Changes[genesisIndex].Genesis;
         OsdMap map = new()
         {
-            Fsid = WireGuid.Read(entry.Changes[genesis].Genesis.Fsid),
+            Fsid = WireGuid.Read(genesis.Fsid),
             Epoch = new Epoch(1),
             ModifiedUnixMs = state.StampUnixMs,
             Crush = CrushMap.CreateDefault(),
-            Monitors =
-                featureLevel == ProvisionalLevel.Level
-                    ? MonitorMap.None
-                    : MonitorMap.FromWire(entry.Changes[genesis].Genesis.Monitors),
+            Monitors = featureLevel == ProvisionalLevel.Level ? MonitorMap.None : MonitorMap.FromWire(genesis.Monitors),
         };
-        results[genesis] = ChangeResult.Ok("created the cluster") with { Epoch = 1 };
-        StateEvent created = new(
-            StateEventKind.Map,
-            Maps.Stats.HealthSeverity.HealthOk,
-            $"cluster {map.Fsid} created",
-            map.Epoch,
-            OsdId.NoPrimary
-        )
+        results[genesisIndex] = ChangeResult.Ok("created the cluster") with { Epoch = 1 };
+
+        string message = $"cluster {map.Fsid} created";
+        StateEvent created = new(StateEventKind.Map, HealthSeverity.HealthOk, message, map.Epoch, OsdId.NoPrimary)
         {
             UnixMs = state.StampUnixMs,
         };
-        return new AppliedEntry(state with { Map = map, History = MapHistory.Create(map) }, results, [created]);
+
+        MonitorState initialized = state with { Map = map, History = MapHistory.Create(map) };
+        return new AppliedEntry(initialized, results, [created]);
     }
 
-    private static AppliedEntry ApplyChanges(MonitorState state, OsdMap map, LogEntry entry, uint featureLevel)
+    /// <summary>Returns the index of the entry's first genesis change, or -1 if it has none.</summary>
+    private static int FindGenesis(LogEntry entry)
     {
-        Draft draft = new(state, map, entry.Limits ?? new Limits(), featureLevel);
-        bool isProvisional = featureLevel == ProvisionalLevel.Level;
-        CommandResultCache resultCache = state.Commands;
-        List<(Guid Id, int Index)> newCommands = [];
-        ChangeResult[] results = new ChangeResult[entry.Changes.Count];
-        for (int i = 0; i < results.Length; i++)
+        for (int i = 0; i < entry.Changes.Count; i++)
         {
-            Change change = entry.Changes[i];
-            bool isDestructive =
-                !isProvisional
-                && (
-                    change.HasCheckedRevision
-                    || (change.Command is { } command && SafetyPolicy.IsForced(command) is not null)
-                );
-            results[i] =
-                isDestructive && change.HasCheckedRevision && change.CheckedRevision != draft.SafetyRevision
-                    ? ChangeResult.RetryLater(
-                        ErrorCode.ConcurrentChange,
-                        "another destructive change was applied after the safety check"
-                    )
-                    : ApplyChange(draft, change, resultCache, newCommands, results, i);
-            draft.SafetyRevision += isDestructive && results[i].Status == CommandStatus.Ok ? 1u : 0;
-        }
-
-        RemoveExpired(draft);
-        OsdMap next = draft.Map;
-        MapHistory history = state.History;
-        RedundantPgTempFinder pgTempCache = state.PgTempCache;
-        if (!ReferenceEquals(next, map) && !next.Equals(map))
-        {
-            next = MapCleaner.RemoveStaleEntries(map, next, ref pgTempCache);
-            next = next with { Epoch = draft.NextEpoch, ModifiedUnixMs = draft.StampUnixMs };
-            if (!isProvisional)
+            if (entry.Changes[i].Genesis is not null)
             {
-                next = next.AsSuccessorOf(map);
+                return i;
             }
-
-            history = history.Append(map, next);
-            MapEventWriter.Write(draft, map, next);
         }
-        else
+
+        return -1;
+    }
+
+    private AppliedEntry ApplyChanges()
+    {
+        for (int i = 0; i < _results.Length; i++)
         {
-            next = map;
+            _results[i] = ApplyWithSafetyRevision(_entry.Changes[i], i);
         }
 
-        for (int i = 0; i < results.Length; i++)
+        RemoveExpired(_draft);
+
+        MonitorState state = CreateEpochIfMapChanged();
+        OsdMap map = state.Map!;
+        SetResultEpochs(map.Epoch);
+        CommandResultCache resultCache = CacheAndLogNewCommands();
+        ClusterLogRecorder.RecordOsdChanges(_draft, _draft.PreviousMap, map);
+
+        state = state with
         {
-            results[i] = results[i].Epoch == 0 ? results[i] with { Epoch = next.Epoch.Value } : results[i];
-        }
-
-        foreach ((Guid id, int index) in newCommands)
+            History = TrimHistory(_draft, state.History),
+            Osds = _draft.Osds,
+            Commands = resultCache,
+            Config = _draft.Config,
+            Mutes = _draft.Mutes,
+            Certificates = _draft.Certificates,
+            Secrets = _draft.Secrets,
+            Log = TrimLog(_draft),
+            Crashes = _draft.Crashes,
+            Volumes = _draft.Volumes,
+            Operations = _draft.Operations,
+            SafetyRevision = _draft.SafetyRevision,
+        };
+        if (_isProvisional)
         {
-            resultCache = resultCache.Add(id, results[index].ToWire());
-            ClusterLogRecorder.RecordCommand(draft, entry.Changes[index], results[index]);
+            state = ProvisionalLevel.RemoveNewerRecords(state);
         }
 
-        ClusterLogRecorder.RecordOsdChanges(draft, map, next);
-        MonitorState after = state with
+        return new AppliedEntry(state, _results, _draft.Events);
+    }
+
+    /// <summary>
+    /// Applies a change, unless its safety check is outdated. A destructive change that succeeds makes all earlier
+    /// checks outdated. See <see cref="SafetyPolicy"/>.
+    /// </summary>
+    private ChangeResult ApplyWithSafetyRevision(Change change, int index)
+    {
+        if (_isProvisional || !IsDestructive(change))
+        {
+            return ApplyChange(change, index);
+        }
+
+        if (change.HasCheckedRevision && change.CheckedRevision != _draft.SafetyRevision)
+        {
+            return ChangeResult.RetryLater(
+                ErrorCode.ConcurrentChange,
+                "another destructive change was applied after the safety check"
+            );
+        }
+
+        ChangeResult result = ApplyChange(change, index);
+        if (result.Status == CommandStatus.Ok)
+        {
+            _draft.SafetyRevision++;
+        }
+
+        return result;
+    }
+
+    private static bool IsDestructive(Change change)
+    {
+        if (change.HasCheckedRevision)
+        {
+            return true;
+        }
+
+        // IsForced returns null only for a command that is not destructive.
+        return change.Command is not null && SafetyPolicy.IsForced(change.Command) is not null;
+    }
+
+    /// <summary>
+    /// Returns the previous state with the draft's map as its next epoch, and emits the events of that epoch. Returns
+    /// the previous state itself if the map has not changed.
+    /// </summary>
+    private MonitorState CreateEpochIfMapChanged()
+    {
+        MonitorState state = _draft.PreviousState;
+        OsdMap previous = _draft.PreviousMap;
+        OsdMap next = _draft.Map;
+        if (ReferenceEquals(next, previous) || next.Equals(previous))
+        {
+            return state;
+        }
+
+        RedundantPgTempFinder pgTempCache = state.PgTempCache;
+        next = MapCleaner.RemoveStaleEntries(previous, next, ref pgTempCache);
+        next = next with { Epoch = _draft.NextEpoch, ModifiedUnixMs = _draft.StampUnixMs };
+        if (!_isProvisional)
+        {
+            next = next.AsSuccessorOf(previous);
+        }
+
+        MapHistory history = state.History.Append(previous, next);
+        MapEventWriter.Write(_draft, previous, next);
+
+        return state with
         {
             Map = next,
-            History = draft.TrimBefore > Epoch.None ? history.TrimTo(draft.TrimBefore) : history.TrimToLimit(),
-            Digests =
-                ReferenceEquals(next, map) || next.Parent == 0
-                    ? state.Digests
-                    : state.Digests.WithMap(map).WithMap(next),
+            History = history,
+            Digests = next.Parent == 0 ? state.Digests : state.Digests.WithMap(previous).WithMap(next),
             PgTempCache = pgTempCache,
-            Osds = draft.Osds,
-            Commands = resultCache,
-            Config = draft.Config,
-            Mutes = draft.Mutes,
-            Certificates = draft.Certificates,
-            Secrets = draft.Secrets,
-            Log = TrimLog(draft),
-            Crashes = draft.Crashes,
-            Volumes = draft.Volumes,
-            Operations = draft.Operations,
-            SafetyRevision = draft.SafetyRevision,
         };
-        if (isProvisional)
-        {
-            after = ProvisionalLevel.RemoveNewerRecords(after);
-        }
-
-        return new AppliedEntry(after, results, draft.Events);
     }
 
-    private static ChangeResult ApplyChange(
-        Draft draft,
-        Change change,
-        CommandResultCache resultCache,
-        List<(Guid Id, int Index)> newCommands,
-        ChangeResult[] results,
-        int index
-    ) =>
+    /// <summary>Sets the epoch of each result that has none. A cached result keeps its original epoch.</summary>
+    private void SetResultEpochs(Epoch epoch)
+    {
+        for (int i = 0; i < _results.Length; i++)
+        {
+            if (_results[i].Epoch == 0)
+            {
+                _results[i] = _results[i] with { Epoch = epoch.Value };
+            }
+        }
+    }
+
+    /// <summary>Records the new commands in the cluster log, and returns a cache that includes their results.</summary>
+    private CommandResultCache CacheAndLogNewCommands()
+    {
+        CommandResultCache resultCache = _draft.PreviousState.Commands;
+        foreach (NewCommand command in _newCommands)
+        {
+            ChangeResult result = _results[command.Index];
+            resultCache = resultCache.Add(command.Id, result.ToWire());
+            ClusterLogRecorder.RecordCommand(_draft, _entry.Changes[command.Index], result);
+        }
+
+        return resultCache;
+    }
+
+    private ChangeResult ApplyChange(Change change, int index) =>
         change.KindCase switch
         {
-            Change.KindOneofCase.Command => ApplyCommand(draft, change, resultCache, newCommands, results, index),
-            Change.KindOneofCase.Refused => CheckDuplicateCommand(
-                change.Refused.Id,
-                resultCache,
-                newCommands,
-                results,
-                index
-            ) ?? ChangeResult.FromWire(change.Refused.Result),
+            Change.KindOneofCase.Command => ApplyCommand(change, index),
+            Change.KindOneofCase.Refused => ApplyRefusedCommand(change.Refused, index),
+            _ => ApplyInternalChange(_draft, change),
+        };
+
+    /// <summary>Applies a change that is not a command, and that therefore has no ID to detect duplicates by.</summary>
+    private static ChangeResult ApplyInternalChange(Draft draft, Change change) =>
+        change.KindCase switch
+        {
             Change.KindOneofCase.OsdBooted => OsdBootHandler.Apply(draft, change.OsdBooted),
             Change.KindOneofCase.OsdMarkDown => OsdDownHandler.Apply(draft, change.OsdMarkDown),
             Change.KindOneofCase.OsdMarkOut => OsdOutHandler.Apply(draft, change.OsdMarkOut),
@@ -231,75 +314,70 @@ internal static class EntryApplier
             ),
         };
 
-    /// <returns>
-    /// The earlier result if the command is a duplicate, or an error if it has no ID. Null if the command is new, in
-    /// which case its result will be cached.
-    /// </returns>
-    private static ChangeResult? CheckDuplicateCommand(
-        ByteString commandId,
-        CommandResultCache resultCache,
-        List<(Guid Id, int Index)> newCommands,
-        ChangeResult[] results,
-        int index
-    )
+    private ChangeResult ApplyCommand(Change change, int index)
     {
-        if (commandId.Length != 16)
+        Command command = change.Command;
+        ChangeResult? earlierResult = RegisterCommand(command.Id, index);
+        if (earlierResult is not null)
+        {
+            return earlierResult;
+        }
+
+        if (ProvisionalLevel.IsInEffect(_draft))
+        {
+            return ProvisionalLevel.ApplyCommand(_draft, command, reduced => Dispatch(_draft, reduced, change.Sender));
+        }
+
+        return Dispatch(_draft, command, change.Sender);
+    }
+
+    /// <summary>
+    /// Returns the result that the leader logged instead of a command. See <see cref="ExpensiveCommandFilter"/>.
+    /// </summary>
+    private ChangeResult ApplyRefusedCommand(RememberedCommand refused, int index)
+    {
+        ChangeResult? earlierResult = RegisterCommand(refused.Id, index);
+        return earlierResult ?? ChangeResult.FromWire(refused.Result);
+    }
+
+    /// <summary>Registers a command as new, so that its result will be cached, unless it is a duplicate.</summary>
+    /// <returns>
+    /// Null if the command is new. Otherwise the earlier result of the duplicate, or an error if it has no valid ID.
+    /// </returns>
+    private ChangeResult? RegisterCommand(ByteString commandId, int index)
+    {
+        if (commandId.Length != CommandIdBytes)
         {
             return ChangeResult.Invalid("the command ID is missing or is not 16 bytes long");
         }
 
         Guid id = WireGuid.Read(commandId);
-        if (resultCache.Find(id) is { } before)
+        CommandResult? cached = _draft.PreviousState.Commands.Find(id);
+        if (cached is not null)
         {
-            return ChangeResult.FromWire(before);
+            return ChangeResult.FromWire(cached);
         }
 
-        foreach ((Guid seen, int at) in newCommands)
+        foreach (NewCommand earlier in _newCommands)
         {
-            if (seen == id)
+            if (earlier.Id == id)
             {
-                return results[at];
+                return _results[earlier.Index];
             }
         }
 
-        newCommands.Add((id, index));
+        _newCommands.Add(new NewCommand(id, index));
         return null;
     }
 
-    private static ChangeResult ApplyCommand(
-        Draft draft,
-        Change change,
-        CommandResultCache resultCache,
-        List<(Guid Id, int Index)> newCommands,
-        ChangeResult[] results,
-        int index
-    )
-    {
-        Command command = change.Command;
-        if (CheckDuplicateCommand(command.Id, resultCache, newCommands, results, index) is { } earlierResult)
-        {
-            return earlierResult;
-        }
-
-        if (ProvisionalLevel.IsInEffect(draft))
-        {
-            return ProvisionalLevel.ApplyCommand(draft, command, reduced => Dispatch(draft, reduced, change.Sender));
-        }
-
-        return Dispatch(draft, command, change.Sender);
-    }
-
+    /// <summary>Runs a command's handler, and converts an invalid CRUSH edit into a refusal.</summary>
     private static ChangeResult Dispatch(Draft draft, Command command, Sender? sender)
     {
         OsdMap map = draft.Map;
         try
         {
             string entity = sender?.Entity ?? "";
-            ChangeResult result = command.Volume is not null
-                ? VolumeCommandHandler.Apply(draft, command, entity, sender?.Salt ?? 0)
-                : PoolIdentityHandler.Validate(draft, command)
-                    ?? CatalogLoader.RefuseCatalogBypass(draft, command)
-                    ?? CommandDispatcher.Apply(draft, command, entity);
+            ChangeResult result = RunHandler(draft, command, entity, sender);
             OperationHandler.TrackCaRotation(draft, map.Revocations.TrustedCas, entity);
             return result;
         }
@@ -311,16 +389,42 @@ internal static class EntryApplier
         }
     }
 
+    private static ChangeResult RunHandler(Draft draft, Command command, string entity, Sender? sender)
+    {
+        if (command.Volume is not null)
+        {
+            return VolumeCommandHandler.Apply(draft, command, entity, sender?.Salt ?? 0);
+        }
+
+        ChangeResult? refusal = PoolIdentityHandler.Validate(draft, command);
+        refusal ??= CatalogLoader.RefuseCatalogBypass(draft, command);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        return CommandDispatcher.Apply(draft, command, entity);
+    }
+
     private static ChangeResult RequestMapTrim(Draft draft, TrimMaps trim)
     {
         draft.TrimBefore = new Epoch(trim.OldestEpoch);
         return ChangeResult.Ok();
     }
 
-    private static ClusterLog TrimLog(Draft draft) =>
-        ReferenceEquals(draft.Log, draft.PreviousState.Log) || draft.Limits.LogBytesMax == 0
-            ? draft.Log
-            : draft.Log.Trim((long)draft.Limits.LogBytesMax, (long)draft.Limits.LogAgeMaxMs, draft.ClockMs);
+    private static MapHistory TrimHistory(Draft draft, MapHistory history) =>
+        draft.TrimBefore > Epoch.None ? history.TrimTo(draft.TrimBefore) : history.TrimToLimit();
+
+    private static ClusterLog TrimLog(Draft draft)
+    {
+        bool isUnchanged = ReferenceEquals(draft.Log, draft.PreviousState.Log);
+        if (isUnchanged || draft.Limits.LogBytesMax == 0)
+        {
+            return draft.Log;
+        }
+
+        return draft.Log.Trim((long)draft.Limits.LogBytesMax, (long)draft.Limits.LogAgeMaxMs, draft.ClockMs);
+    }
 
     private static void RemoveExpired(Draft draft)
     {
@@ -345,4 +449,7 @@ internal static class EntryApplier
         VolumeTrashHandler.StartPurgingExpired(draft);
         JoinTokenHandler.RemoveExpired(draft);
     }
+
+    /// <summary>The ID of a command, and its index among the changes of the entry.</summary>
+    private readonly record struct NewCommand(Guid Id, int Index);
 }

@@ -16,23 +16,24 @@ public static class ExpensiveCommandFilter
     /// <returns>Whether any command was replaced.</returns>
     public static bool ReplaceRefusedCommands(LogEntry entry, IReadOnlyList<ChangeResult> trialResults)
     {
-        bool hasAny = false;
+        bool hasReplaced = false;
         for (int i = 0; i < trialResults.Count; i++)
         {
-            if (
-                entry.Changes[i].Command is { } command
-                && trialResults[i].Status != CommandStatus.Ok
-                && (trialResults[i].WasExpensive || command.CrushSetMap is not null)
-            )
+            Command? command = entry.Changes[i].Command;
+            ChangeResult result = trialResults[i];
+            if (command is null || result.Status == CommandStatus.Ok)
             {
-                entry.Changes[i] = new Change
-                {
-                    Refused = new RememberedCommand { Id = command.Id, Result = trialResults[i].ToWire() },
-                };
-                hasAny = true;
+                continue;
+            }
+
+            if (result.WasExpensive || command.CrushSetMap is not null)
+            {
+                RememberedCommand refused = new() { Id = command.Id, Result = result.ToWire() };
+                entry.Changes[i] = new Change { Refused = refused };
+                hasReplaced = true;
             }
         }
 
-        return hasAny;
+        return hasReplaced;
     }
 }

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Namespaces;
 using Cairn.Monitor.State.Balancing;
 
 namespace Cairn.Monitor.State.Applying;
@@ -11,44 +12,69 @@ namespace Cairn.Monitor.State.Applying;
 /// </remarks>
 internal static class MapCleaner
 {
-    /// <param name="temps">The pg_temp cache of an earlier map, which is replaced with that of this map.</param>
-    public static OsdMap RemoveStaleEntries(OsdMap before, OsdMap map, ref RedundantPgTempFinder temps)
+    /// <param name="before">The map of the previous epoch.</param>
+    /// <param name="map">The map to clean.</param>
+    /// <param name="pgTempCache">The pg_temp cache of an earlier map, which is replaced with that of this map.</param>
+    public static OsdMap RemoveStaleEntries(OsdMap before, OsdMap map, ref RedundantPgTempFinder pgTempCache)
     {
-        map = map with
+        map = RemoveOverridesOfMissingPgs(map);
+        if (!ReferenceEquals(before.RemovedPools, map.RemovedPools))
         {
-            PgTemp = Filter(map.PgTemp, pg => PgExists(map, pg)),
-            PrimaryTemp = Filter(map.PrimaryTemp, pg => PgExists(map, pg)),
-            PgUpmap = Filter(map.PgUpmap, pg => PgExists(map, pg)),
-            PgUpmapItems = Filter(map.PgUpmapItems, pg => PgExists(map, pg)),
-            Namespaces = ReferenceEquals(before.RemovedPools, map.RemovedPools)
-                ? map.Namespaces
-                : map.Namespaces.RemoveRange(map.Namespaces.Keys.Where(n => map.RemovedPools.Contains(n.Pool))),
-            Snapshots = ReferenceEquals(before.RemovedPools, map.RemovedPools)
-                ? map.Snapshots
-                : map.Snapshots.RemoveRange(map.Snapshots.Keys.Where(n => map.RemovedPools.Contains(n.Pool))),
-            SnapshotSchedules = ReferenceEquals(before.RemovedPools, map.RemovedPools)
-                ? map.SnapshotSchedules
-                : map.SnapshotSchedules.RemoveRange(
-                    map.SnapshotSchedules.Keys.Where(n => map.RemovedPools.Contains(n.Pool))
-                ),
-            SnapshotTrims = ReferenceEquals(before.RemovedPools, map.RemovedPools)
-                ? map.SnapshotTrims
-                : map.SnapshotTrims.RemoveRange(map.SnapshotTrims.Keys.Where(map.RemovedPools.Contains)),
+            map = RemoveStateOfRemovedPools(map);
+        }
+
+        map = RemovePgTempsWithAllOsdsDown(map);
+        pgTempCache = pgTempCache.Update(map);
+        map = map with { PgTemp = map.PgTemp.RemoveRange(pgTempCache.Redundant) };
+
+        map = RemoveDownPrimaryTemps(map);
+        map = RemoveUnusableUpmaps(map);
+        map = RemoveUnusableUpmapItems(map);
+
+        IEnumerable<PgId> invalid = UpmapValidator.FindInvalid(before, map);
+        return map with { PgUpmapItems = map.PgUpmapItems.RemoveRange(invalid) };
+    }
+
+    private static OsdMap RemoveOverridesOfMissingPgs(OsdMap map) =>
+        map with
+        {
+            PgTemp = KeepExistingPgs(map, map.PgTemp),
+            PrimaryTemp = KeepExistingPgs(map, map.PrimaryTemp),
+            PgUpmap = KeepExistingPgs(map, map.PgUpmap),
+            PgUpmapItems = KeepExistingPgs(map, map.PgUpmapItems),
         };
+
+    private static OsdMap RemoveStateOfRemovedPools(OsdMap map)
+    {
+        bool IsInRemovedPool(NamespaceId id) => map.RemovedPools.Contains(id.Pool);
+
+        return map with
+        {
+            Namespaces = map.Namespaces.RemoveRange(map.Namespaces.Keys.Where(IsInRemovedPool)),
+            Snapshots = map.Snapshots.RemoveRange(map.Snapshots.Keys.Where(IsInRemovedPool)),
+            SnapshotSchedules = map.SnapshotSchedules.RemoveRange(map.SnapshotSchedules.Keys.Where(IsInRemovedPool)),
+            SnapshotTrims = map.SnapshotTrims.RemoveRange(map.SnapshotTrims.Keys.Where(map.RemovedPools.Contains)),
+        };
+    }
+
+    private static OsdMap RemovePgTempsWithAllOsdsDown(OsdMap map)
+    {
         Func<OsdId, bool> isUp = map.IsUp;
         foreach ((PgId pg, ImmutableArray<OsdId> acting) in map.PgTemp)
         {
-            // A pg_temp below min_size serves no clients, but its OSDs may be the only source for backfilling the up
-            // set.
+            // One OSD that is up is enough to keep the entry. A pg_temp below min_size serves no clients, but its OSDs
+            // may be the only source for backfilling the up set.
             if (!acting.Any(isUp))
             {
                 map = map with { PgTemp = map.PgTemp.Remove(pg) };
             }
         }
 
-        temps = temps.Update(map);
-        map = map with { PgTemp = map.PgTemp.RemoveRange(temps.Redundant) };
+        return map;
+    }
 
+    private static OsdMap RemoveDownPrimaryTemps(OsdMap map)
+    {
         foreach ((PgId pg, OsdId primary) in map.PrimaryTemp)
         {
             if (!map.IsUp(primary))
@@ -57,38 +83,51 @@ internal static class MapCleaner
             }
         }
 
+        return map;
+    }
+
+    /// <summary>
+    /// Removes each pg_upmap that does not match its pool's size, or that lists an OSD that is not in.
+    /// </summary>
+    private static OsdMap RemoveUnusableUpmaps(OsdMap map)
+    {
         foreach ((PgId pg, ImmutableArray<OsdId> osds) in map.PgUpmap)
         {
-            bool fits = osds.Length == map.Pools[pg.Pool].Size;
-            if (!fits || osds.Any(o => map.GetOsd(o) is not { In: true }))
+            bool hasPoolSize = osds.Length == map.Pools[pg.Pool].Size;
+            if (!hasPoolSize || osds.Any(osd => !IsOsdIn(map, osd)))
             {
                 map = map with { PgUpmap = map.PgUpmap.Remove(pg) };
             }
         }
 
+        return map;
+    }
+
+    /// <summary>Removes each upmap item whose source OSD does not exist, or whose target OSD is not in.</summary>
+    private static OsdMap RemoveUnusableUpmapItems(OsdMap map)
+    {
         foreach ((PgId pg, ImmutableArray<(OsdId From, OsdId To)> items) in map.PgUpmapItems)
         {
-            var kept = items.RemoveAll(i => map.GetOsd(i.From) is null || map.GetOsd(i.To) is not { In: true });
-            if (kept.Length != items.Length)
+            var kept = items.RemoveAll(item => map.GetOsd(item.From) is null || !IsOsdIn(map, item.To));
+            if (kept.Length == items.Length)
             {
-                map = map with
-                {
-                    PgUpmapItems = kept.IsEmpty ? map.PgUpmapItems.Remove(pg) : map.PgUpmapItems.SetItem(pg, kept),
-                };
+                continue;
             }
+
+            var upmapItems = kept.IsEmpty ? map.PgUpmapItems.Remove(pg) : map.PgUpmapItems.SetItem(pg, kept);
+            map = map with { PgUpmapItems = upmapItems };
         }
 
-        return map with
-        {
-            PgUpmapItems = map.PgUpmapItems.RemoveRange(UpmapValidator.FindInvalid(before, map)),
-        };
+        return map;
     }
+
+    private static ImmutableSortedDictionary<PgId, T> KeepExistingPgs<T>(
+        OsdMap map,
+        ImmutableSortedDictionary<PgId, T> overrides
+    ) => overrides.RemoveRange(overrides.Keys.Where(pg => !PgExists(map, pg)));
 
     private static bool PgExists(OsdMap map, PgId pg) =>
         map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum;
 
-    private static ImmutableSortedDictionary<PgId, T> Filter<T>(
-        ImmutableSortedDictionary<PgId, T> all,
-        Func<PgId, bool> predicate
-    ) => all.RemoveRange(all.Keys.Where(pg => !predicate(pg)));
+    private static bool IsOsdIn(OsdMap map, OsdId osd) => map.GetOsd(osd) is { In: true };
 }

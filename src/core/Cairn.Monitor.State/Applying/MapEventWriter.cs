@@ -14,7 +14,8 @@ internal static class MapEventWriter
 {
     public static void Write(Draft draft, OsdMap before, OsdMap after)
     {
-        for (int i = 0; i < Math.Max(before.Osds.Length, after.Osds.Length); i++)
+        int osdCount = Math.Max(before.Osds.Length, after.Osds.Length);
+        for (int i = 0; i < osdCount; i++)
         {
             OsdId osd = new(i);
             WriteOsdEvents(draft, osd, before.GetOsd(osd), after.GetOsd(osd));
@@ -23,26 +24,18 @@ internal static class MapEventWriter
         WritePoolEvents(draft, before, after);
         if (before.Flags != after.Flags)
         {
-            string set = OsdMapFlagNames.Format(after.Flags & ~before.Flags);
-            string unset = OsdMapFlagNames.Format(before.Flags & ~after.Flags);
-            AddEvent(
-                draft,
-                StateEventKind.Flags,
-                HealthSeverity.HealthOk,
-                $"flags{(set.Length > 0 ? $" set: {set}" : "")}{(unset.Length > 0 ? $" unset: {unset}" : "")}",
-                OsdId.NoPrimary
-            );
+            AddEvent(draft, StateEventKind.Flags, FormatFlagChange(before.Flags, after.Flags));
         }
 
         if (!before.Crush.Equals(after.Crush))
         {
-            AddEvent(draft, StateEventKind.Crush, HealthSeverity.HealthOk, "CRUSH map changed", OsdId.NoPrimary);
+            AddEvent(draft, StateEventKind.Crush, "CRUSH map changed");
         }
 
         WriteAuthEvents(draft, before, after);
         WriteMonitorEvents(draft, before.Monitors, after.Monitors);
         WriteNamespaceEvents(draft, before, after);
-        AddEvent(draft, StateEventKind.Map, HealthSeverity.HealthOk, FormatMapSummary(after), OsdId.NoPrimary);
+        AddEvent(draft, StateEventKind.Map, FormatMapSummary(after));
     }
 
     private static void WriteOsdEvents(Draft draft, OsdId osd, OsdState? before, OsdState? after)
@@ -63,34 +56,27 @@ internal static class MapEventWriter
             return;
         }
 
-        if (after.Up && (before is not { Up: true } || before.UpFrom != after.UpFrom))
+        bool wasUp = before is { Up: true };
+        bool hasRestarted = wasUp && before?.UpFrom != after.UpFrom;
+        if (after.Up && (!wasUp || hasRestarted))
         {
             AddEvent(draft, StateEventKind.OsdUp, HealthSeverity.HealthOk, $"{osd} up at {after.DataAddress}", osd);
         }
-        else if (before is { Up: true } && !after.Up)
+        else if (wasUp && !after.Up)
         {
-            AddEvent(
-                draft,
-                StateEventKind.OsdDown,
-                HealthSeverity.HealthWarn,
-                $"{osd} marked down{draft.FormatChangeReason(osd)}",
-                osd
-            );
+            string message = $"{osd} marked down{draft.FormatChangeReason(osd)}";
+            AddEvent(draft, StateEventKind.OsdDown, HealthSeverity.HealthWarn, message, osd);
         }
 
-        if (before is not { In: true } && after.In)
+        bool wasIn = before is { In: true };
+        if (!wasIn && after.In)
         {
             AddEvent(draft, StateEventKind.OsdIn, HealthSeverity.HealthOk, $"{osd} marked in", osd);
         }
-        else if (before is { In: true } && !after.In)
+        else if (wasIn && !after.In)
         {
-            AddEvent(
-                draft,
-                StateEventKind.OsdOut,
-                HealthSeverity.HealthWarn,
-                $"{osd} marked out{draft.FormatChangeReason(osd)}",
-                osd
-            );
+            string message = $"{osd} marked out{draft.FormatChangeReason(osd)}";
+            AddEvent(draft, StateEventKind.OsdOut, HealthSeverity.HealthWarn, message, osd);
         }
     }
 
@@ -98,37 +84,19 @@ internal static class MapEventWriter
     {
         foreach (Pool pool in after.Pools.Values)
         {
-            if (!before.Pools.TryGetValue(pool.Id, out Pool? old))
+            if (!before.Pools.TryGetValue(pool.Id, out Pool? oldPool))
             {
-                AddEvent(
-                    draft,
-                    StateEventKind.PoolCreated,
-                    HealthSeverity.HealthOk,
-                    $"pool '{pool.Name}' created",
-                    OsdId.NoPrimary
-                );
+                AddEvent(draft, StateEventKind.PoolCreated, $"pool '{pool.Name}' created");
             }
-            else if (!old.Equals(pool))
+            else if (!oldPool.Equals(pool))
             {
-                AddEvent(
-                    draft,
-                    StateEventKind.PoolChanged,
-                    HealthSeverity.HealthOk,
-                    $"pool '{pool.Name}' changed",
-                    OsdId.NoPrimary
-                );
+                AddEvent(draft, StateEventKind.PoolChanged, $"pool '{pool.Name}' changed");
             }
         }
 
         foreach (Pool pool in before.Pools.Values.Where(p => !after.Pools.ContainsKey(p.Id)))
         {
-            AddEvent(
-                draft,
-                StateEventKind.PoolRemoved,
-                HealthSeverity.HealthOk,
-                $"pool '{pool.Name}' removed",
-                OsdId.NoPrimary
-            );
+            AddEvent(draft, StateEventKind.PoolRemoved, $"pool '{pool.Name}' removed");
         }
     }
 
@@ -143,25 +111,14 @@ internal static class MapEventWriter
         {
             if (!before.Auth.TryGetValue(entity, out ClientCaps? oldCaps) || oldCaps != caps)
             {
-                AddEvent(
-                    draft,
-                    StateEventKind.Config,
-                    HealthSeverity.HealthOk,
-                    $"capabilities of {entity} set to mon '{caps.Mon}' osd '{caps.Osd}'",
-                    OsdId.NoPrimary
-                );
+                string message = $"capabilities of {entity} set to mon '{caps.Mon}' osd '{caps.Osd}'";
+                AddEvent(draft, StateEventKind.Config, message);
             }
         }
 
         foreach (string entity in before.Auth.Keys.Where(e => !after.Auth.ContainsKey(e)))
         {
-            AddEvent(
-                draft,
-                StateEventKind.Config,
-                HealthSeverity.HealthOk,
-                $"capabilities of {entity} removed",
-                OsdId.NoPrimary
-            );
+            AddEvent(draft, StateEventKind.Config, $"capabilities of {entity} removed");
         }
     }
 
@@ -174,35 +131,20 @@ internal static class MapEventWriter
 
         foreach (MonitorEntry member in after.Members.Except(before.Members))
         {
-            AddEvent(
-                draft,
-                StateEventKind.Monitors,
-                HealthSeverity.HealthOk,
-                $"mon.{member.Name} at {member.Address} added to the monitor map",
-                OsdId.NoPrimary
-            );
+            string message = $"mon.{member.Name} at {member.Address} added to the monitor map";
+            AddEvent(draft, StateEventKind.Monitors, message);
         }
 
         foreach (MonitorEntry member in before.Members.Except(after.Members))
         {
-            AddEvent(
-                draft,
-                StateEventKind.Monitors,
-                HealthSeverity.HealthOk,
-                $"mon.{member.Name} at {member.Address} removed from the monitor map",
-                OsdId.NoPrimary
-            );
+            string message = $"mon.{member.Name} at {member.Address} removed from the monitor map";
+            AddEvent(draft, StateEventKind.Monitors, message);
         }
 
         foreach (MonitorEntry joiner in after.Joining.Except(before.Joining))
         {
-            AddEvent(
-                draft,
-                StateEventKind.Monitors,
-                HealthSeverity.HealthOk,
-                $"mon.{joiner.Name} is waiting to join the monitor map at {joiner.Address}",
-                OsdId.NoPrimary
-            );
+            string message = $"mon.{joiner.Name} is waiting to join the monitor map at {joiner.Address}";
+            AddEvent(draft, StateEventKind.Monitors, message);
         }
     }
 
@@ -213,46 +155,84 @@ internal static class MapEventWriter
             return;
         }
 
-        foreach (NamespaceState state in after.Namespaces.Values.Where(n => n.Generation == draft.NextEpoch))
+        foreach (NamespaceState changed in after.Namespaces.Values.Where(n => n.Generation == draft.NextEpoch))
         {
-            string name = NamespaceValidator.FormatName(after, state.Id);
-            string text = state.Removal switch
-            {
-                { IsBeingDeleted: true } => $"{name} is being purged",
-                { } removal => $"{name} ('{removal.Label}') moved to the trash",
-                null when state is { Writers.IsEmpty: true, Publications.IsEmpty: false } =>
-                    $"{name} published, and not locked",
-                null => $"{name} locked for writing by {string.Join(", ", state.Writers)}",
-            };
-            AddEvent(draft, StateEventKind.Namespace, HealthSeverity.HealthOk, text, OsdId.NoPrimary);
+            string name = NamespaceValidator.FormatName(after, changed.Id);
+            AddEvent(draft, StateEventKind.Namespace, DescribeChangedNamespace(name, changed));
         }
 
         foreach (NamespaceState removed in before.Namespaces.Values.Where(n => !after.Namespaces.ContainsKey(n.Id)))
         {
             string name = NamespaceValidator.FormatName(after, removed.Id);
-            string text = removed.Removal switch
-            {
-                { IsBeingDeleted: true } => $"{name} purged",
-                { } => $"{name} restored from the trash",
-                null => $"{name} unlocked",
-            };
-            AddEvent(draft, StateEventKind.Namespace, HealthSeverity.HealthOk, text, OsdId.NoPrimary);
+            AddEvent(draft, StateEventKind.Namespace, DescribeRemovedNamespace(name, removed));
         }
+    }
+
+    private static string DescribeChangedNamespace(string name, NamespaceState state)
+    {
+        if (state.Removal is { IsBeingDeleted: true })
+        {
+            return $"{name} is being purged";
+        }
+
+        if (state.Removal is not null)
+        {
+            return $"{name} ('{state.Removal.Label}') moved to the trash";
+        }
+
+        if (state.Writers.IsEmpty && !state.Publications.IsEmpty)
+        {
+            return $"{name} published, and not locked";
+        }
+
+        return $"{name} locked for writing by {string.Join(", ", state.Writers)}";
+    }
+
+    /// <summary>Infers from a namespace's last state why the map no longer has a state for it.</summary>
+    private static string DescribeRemovedNamespace(string name, NamespaceState lastState)
+    {
+        if (lastState.Removal is null)
+        {
+            return $"{name} unlocked";
+        }
+
+        return lastState.Removal.IsBeingDeleted ? $"{name} purged" : $"{name} restored from the trash";
+    }
+
+    private static string FormatFlagChange(OsdMapFlags before, OsdMapFlags after)
+    {
+        string set = OsdMapFlagNames.Format(after & ~before);
+        string unset = OsdMapFlagNames.Format(before & ~after);
+
+        string message = "flags";
+        if (set.Length > 0)
+        {
+            message += $" set: {set}";
+        }
+
+        if (unset.Length > 0)
+        {
+            message += $" unset: {unset}";
+        }
+
+        return message;
     }
 
     private static string FormatMapSummary(OsdMap map)
     {
-        int total = map.Osds.Count(o => o is not null);
-        int up = map.Osds.Count(static o => o is { Up: true }),
-            inCount = map.Osds.Count(static o => o is { In: true });
-        return $"osdmap {map.Epoch}: {total} total, {up} up, {inCount} in";
+        int total = map.Osds.Count(static o => o is not null);
+        int upCount = map.Osds.Count(static o => o is { Up: true });
+        int inCount = map.Osds.Count(static o => o is { In: true });
+        return $"osdmap {map.Epoch}: {total} total, {upCount} up, {inCount} in";
     }
 
-    private static void AddEvent(
-        Draft draft,
-        StateEventKind kind,
-        HealthSeverity severity,
-        string message,
-        OsdId osd
-    ) => draft.Events.Add(new StateEvent(kind, severity, message, draft.NextEpoch, osd) { UnixMs = draft.StampUnixMs });
+    /// <summary>Adds an informational event that is not about a particular OSD.</summary>
+    private static void AddEvent(Draft draft, StateEventKind kind, string message) =>
+        AddEvent(draft, kind, HealthSeverity.HealthOk, message, OsdId.NoPrimary);
+
+    private static void AddEvent(Draft draft, StateEventKind kind, HealthSeverity severity, string message, OsdId osd)
+    {
+        StateEvent stateEvent = new(kind, severity, message, draft.NextEpoch, osd) { UnixMs = draft.StampUnixMs };
+        draft.Events.Add(stateEvent);
+    }
 }

@@ -16,7 +16,8 @@ public sealed class UnsupportedFeatureLevelException(ErrorCode code, string mess
         {
             throw new UnsupportedFeatureLevelException(
                 ErrorCode.UpgradeRequired,
-                $"cannot apply the Raft log: it requires feature level {required}, but this release supports only {supported}; "
+                $"cannot apply the Raft log: it requires feature level {required}, "
+                    + $"but this release supports only {supported}; "
                     + "upgrade this monitor to the release that the other monitors run"
             );
         }
@@ -43,7 +44,8 @@ public sealed class UnsupportedFeatureLevelException(ErrorCode code, string mess
     internal static UnsupportedFeatureLevelException CreateNotReplayable(uint level, string reason) =>
         new(
             ErrorCode.NotSupported,
-            $"cannot read the monitor's data at feature level {level}: {reason}. Nothing was changed; start all monitors with release 0.1, "
-                + "run 'cairn mon backup FILE', and use 'cairn-mon restore' of this release with that file and an empty data directory"
+            $"cannot read the monitor's data at feature level {level}: {reason}. Nothing was changed; "
+                + "start all monitors with release 0.1, run 'cairn mon backup FILE', "
+                + "and use 'cairn-mon restore' of this release with that file and an empty data directory"
         );
 }

@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -16,76 +17,98 @@ internal static partial class AuthHandler
 {
     // The number of clients is limited because every full map carries the list.
     private const int MaxClients = 10_000;
+
     public const int MaxCapsLength = 1024;
 
     public static ChangeResult Add(Draft draft, AuthAdd command)
     {
         ClientCaps requested = ReadCaps(command.Caps);
-        if (
-            (Validate(draft, command.Entity, requested) ?? VolumeGrantResolver.Resolve(draft, ref requested)) is
-            { } refusal
-        )
+        ChangeResult? refusal = ValidateAndResolve(draft, command.Entity, ref requested);
+        if (refusal is not null)
         {
             return refusal;
         }
 
-        if (draft.Map.Auth.ContainsKey(command.Entity) || command.Entity == ClientCaps.Administrator)
+        if (ClientExists(draft, command.Entity))
         {
-            return ClientCaps.Get(draft.Map, command.Entity) == requested
-                ? ChangeResult.Ok($"{command.Entity} already exists")
-                : ChangeResult.Exists(
-                    $"{command.Entity} already exists with different capabilities; use 'cairn auth caps' to change them"
-                );
+            if (ClientCaps.Get(draft.Map, command.Entity) == requested)
+            {
+                return ChangeResult.Ok($"{command.Entity} already exists");
+            }
+
+            return ChangeResult.Exists(
+                $"{command.Entity} already exists with different capabilities; use 'cairn auth caps' to change them"
+            );
         }
 
-        return CheckCount(draft.Map.Auth.Count + 1)
-            ?? CheckHashes(draft, [command.Entity])
-            ?? StoreCaps(draft, command.Entity, requested, "added");
+        refusal = CheckCount(draft.Map.Auth.Count + 1) ?? CheckHashes(draft, [command.Entity]);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        StoreCaps(draft, command.Entity, requested);
+        return ChangeResult.Ok($"added {command.Entity}");
     }
 
     public static ChangeResult SetCaps(Draft draft, AuthCaps command)
     {
-        if (
-            command.Expected is not null
-            && ReadCaps(command.Expected) != draft.Map.Auth.GetValueOrDefault(command.Entity)
-        )
+        ClientCaps? current = draft.Map.Auth.GetValueOrDefault(command.Entity);
+        if (command.Expected is not null && ReadCaps(command.Expected) != current)
         {
             return ChangeResult.Invalid(ErrorCode.ConcurrentChange, "the client's capabilities have just changed");
         }
 
         ClientCaps requested = ReadCaps(command.Caps);
-        return Validate(draft, command.Entity, requested)
-            ?? VolumeGrantResolver.Resolve(draft, ref requested)
-            ?? (command.Confirm ? null : CheckOpenVolumes(draft, command.Entity, requested))
-            ?? (
-                draft.Map.Auth.ContainsKey(command.Entity) || command.Entity == ClientCaps.Administrator
-                    ? StoreCaps(draft, command.Entity, requested, "updated the capabilities of")
-                    : ChangeResult.NotFound(
-                        ErrorCode.ClientNotFound,
-                        $"{command.Entity} does not exist; create it with 'cairn auth add'"
-                    )
-            );
-    }
-
-    public static ChangeResult GrantHosts(Draft draft, HostGrant command)
-    {
-        if (command.Pools.FirstOrDefault(pool => !PoolCreateHandler.IsValidName(pool)) is { } invalid)
+        ChangeResult? refusal = ValidateAndResolve(draft, command.Entity, ref requested);
+        if (refusal is not null)
         {
-            return ChangeResult.Invalid(
-                ErrorCode.InvalidName,
-                $"invalid pool name '{invalid}'; specify each pool separately"
+            return refusal;
+        }
+
+        if (!command.Confirm)
+        {
+            refusal = CheckOpenVolumes(draft, command.Entity, requested);
+            if (refusal is not null)
+            {
+                return refusal;
+            }
+        }
+
+        if (!ClientExists(draft, command.Entity))
+        {
+            return ChangeResult.NotFound(
+                ErrorCode.ClientNotFound,
+                $"{command.Entity} does not exist; create it with 'cairn auth add'"
             );
         }
 
-        static string[] Split(string caps) =>
-            caps.Split([',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
-        static string Append(string caps, string[] grants) => string.Join(", ", Split(caps).Union(grants));
-        string[] volumes = [.. command.Pools.Select(static pool => $"profile volumes pool={pool}")];
+        StoreCaps(draft, command.Entity, requested);
+        return ChangeResult.Ok($"updated the capabilities of {command.Entity}");
+    }
+
+    /// <summary>
+    /// Allows the clients of some hosts to use the volumes of some pools. If the command adds the hosts, it also allows
+    /// them to run OSDs, and creates the clients that are missing. Either all clients are changed, or none.
+    /// </summary>
+    public static ChangeResult GrantHosts(Draft draft, HostGrant command)
+    {
+        string? invalidPool = command.Pools.FirstOrDefault(pool => !PoolCreateHandler.IsValidName(pool));
+        if (invalidPool is not null)
+        {
+            return ChangeResult.Invalid(
+                ErrorCode.InvalidName,
+                $"invalid pool name '{invalidPool}'; specify each pool separately"
+            );
+        }
+
+        string[] volumeGrants = [.. command.Pools.Select(static pool => $"profile volumes pool={pool}")];
+        string[] monGrants = command.Add ? ["profile osd-host", .. volumeGrants] : volumeGrants;
         string[] entities = [.. command.Hosts.Select(static host => $"client.{host}")];
+
         var auth = draft.Map.Auth;
         foreach (string entity in entities)
         {
-            ClientCaps old = ClientCaps.Get(draft.Map, entity);
             if (!command.Add && !auth.ContainsKey(entity))
             {
                 return ChangeResult.NotFound(
@@ -94,13 +117,10 @@ internal static partial class AuthHandler
                 );
             }
 
-            // The host's token would give it this client's capabilities, and revoke its keys.
-            if (
-                command.Add
-                && !MonCaps.Parse(old.Mon).Has(Role.OsdHost)
-                && Split($"{old.Mon},{old.Osd}")
-                    .Any(static grant => !grant.StartsWith("profile volumes ", StringComparison.Ordinal))
-            )
+            // If the name belongs to an unrelated client, the host's token would give the host that client's
+            // capabilities, and revoke that client's keys.
+            ClientCaps oldCaps = ClientCaps.Get(draft.Map, entity);
+            if (command.Add && !CouldBelongToHost(oldCaps))
             {
                 return ChangeResult.Exists(
                     $"{entity} already exists, and is not a host's client (see 'cairn auth get {entity}'); "
@@ -108,24 +128,21 @@ internal static partial class AuthHandler
                 );
             }
 
-            ClientCaps caps = new(
-                Append(old.Mon, command.Add ? ["profile osd-host", .. volumes] : volumes),
-                Append(old.Osd, volumes)
-            );
-            if (Validate(draft, entity, caps) is { } refusal)
+            ClientCaps caps = new(AppendGrants(oldCaps.Mon, monGrants), AppendGrants(oldCaps.Osd, volumeGrants));
+            ChangeResult? invalid = Validate(entity, caps);
+            if (invalid is not null)
             {
-                return refusal;
+                return invalid;
             }
 
             auth = auth.SetItem(entity, caps);
         }
 
-        if (
-            (CheckCount(auth.Count) ?? CheckHashes(draft, [.. entities.Where(e => !draft.Map.Auth.ContainsKey(e))])) is
-            { } full
-        )
+        string[] newEntities = [.. entities.Where(entity => !draft.Map.Auth.ContainsKey(entity))];
+        ChangeResult? refusal = CheckCount(auth.Count) ?? CheckHashes(draft, newEntities);
+        if (refusal is not null)
         {
-            return full;
+            return refusal;
         }
 
         draft.Map = draft.Map with { Auth = auth };
@@ -151,26 +168,18 @@ internal static partial class AuthHandler
             );
         }
 
-        if (!command.Confirm && OpenVolumeGuard.List(draft, (client, _) => client == command.Entity) is { } open)
+        if (!command.Confirm)
         {
-            return ChangeResult.Refused(
-                ErrorCode.ConfirmationRequired,
-                $"cannot remove {command.Entity}: it has volumes open ({open}), and I/O to them would block; close them, "
-                    + "or pass --yes-i-really-mean-it"
-            );
+            ChangeResult? refusal = CheckUnconfirmedRemoval(draft, command.Entity);
+            if (refusal is not null)
+            {
+                return refusal;
+            }
         }
 
-        if (!command.Confirm && draft.Secrets.Of(command.Entity).Count is > 0 and var secrets)
-        {
-            return ChangeResult.Refused(
-                ErrorCode.ConfirmationRequired,
-                $"removing {command.Entity} would destroy its {secrets} secret(s); pass --yes-i-really-mean-it to confirm"
-            );
-        }
-
-        bool found = draft.Map.Auth.ContainsKey(command.Entity);
-        ChangeResult unpublished = CatalogEditor.Run(draft, ClientCaps.Administrator, e =>
-            VolumePublishHandler.UnpublishAll(e, command.Entity)
+        bool existed = draft.Map.Auth.ContainsKey(command.Entity);
+        ChangeResult unpublished = CatalogEditor.Run(draft, ClientCaps.Administrator, editor =>
+            VolumePublishHandler.UnpublishAll(editor, command.Entity)
         );
         if (unpublished.Status != CommandStatus.Ok)
         {
@@ -181,17 +190,79 @@ internal static partial class AuthHandler
 
         // Certificates and tokens can exist without capabilities, and would get those of a later client with this name.
         KeyRevocationHandler.RevokeOnRemoval(draft, command.Entity);
-        string note = unpublished.Message;
-        return ChangeResult.Ok(found ? $"removed {command.Entity}{note}" : $"{command.Entity} does not exist{note}");
+
+        string outcome = existed ? $"removed {command.Entity}" : $"{command.Entity} does not exist";
+        return ChangeResult.Ok(outcome + unpublished.Message);
     }
 
-    private static ChangeResult? Validate(Draft draft, string entity, ClientCaps caps)
+    /// <summary>Refuses to remove a client that has open volumes or secrets.</summary>
+    private static ChangeResult? CheckUnconfirmedRemoval(Draft draft, string entity)
+    {
+        string? openVolumes = OpenVolumeGuard.List(draft, (client, _) => client == entity);
+        if (openVolumes is not null)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"cannot remove {entity}: it has volumes open ({openVolumes}), and I/O to them would block; "
+                    + "close them, or pass --yes-i-really-mean-it"
+            );
+        }
+
+        int secretCount = draft.Secrets.Of(entity).Count;
+        if (secretCount > 0)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"removing {entity} would destroy its {secretCount} secret(s); pass --yes-i-really-mean-it to confirm"
+            );
+        }
+
+        return null;
+    }
+
+    /// <summary>Whether the client exists. The administrator exists even without an entry in the map.</summary>
+    private static bool ClientExists(Draft draft, string entity) =>
+        draft.Map.Auth.ContainsKey(entity) || entity == ClientCaps.Administrator;
+
+    /// <summary>Whether the capabilities are those of an OSD host, or consist of nothing but volume grants.</summary>
+    private static bool CouldBelongToHost(ClientCaps caps)
+    {
+        if (MonCaps.Parse(caps.Mon).Has(Role.OsdHost))
+        {
+            return true;
+        }
+
+        string[] grants = SplitGrants($"{caps.Mon},{caps.Osd}");
+        return grants.All(static grant => grant.StartsWith("profile volumes ", StringComparison.Ordinal));
+    }
+
+    private static string[] SplitGrants(string caps) =>
+        caps.Split([',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+
+    private static string AppendGrants(string caps, string[] grants) =>
+        string.Join(", ", SplitGrants(caps).Union(grants));
+
+    /// <summary>Validates the capabilities, and then binds their per-volume grants to volume IDs.</summary>
+    /// <returns>The refusal, or null if <paramref name="caps"/> has been resolved.</returns>
+    private static ChangeResult? ValidateAndResolve(Draft draft, string entity, ref ClientCaps caps)
+    {
+        ChangeResult? refusal = Validate(entity, caps);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        return VolumeGrantResolver.Resolve(draft, ref caps);
+    }
+
+    private static ChangeResult? Validate(string entity, ClientCaps caps)
     {
         if (!ClientNamePattern().IsMatch(entity))
         {
             return ChangeResult.Invalid(
                 ErrorCode.InvalidName,
-                $"invalid client name '{entity}': expected client.NAME, where NAME consists of letters, digits, '-' and '_'"
+                $"invalid client name '{entity}': "
+                    + "expected client.NAME, where NAME consists of letters, digits, '-' and '_'"
             );
         }
 
@@ -213,58 +284,64 @@ internal static partial class AuthHandler
             return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"invalid osd capabilities '{caps.Osd}': {error}");
         }
 
-        return entity == ClientCaps.Administrator && !mon.Allows(Access.All)
-            ? ChangeResult.Refused(
+        if (entity == ClientCaps.Administrator && !mon.Allows(Access.All))
+        {
+            return ChangeResult.Refused(
                 ErrorCode.Refused,
                 $"{entity} must keep mon 'allow *', which it needs to manage other clients' capabilities"
-            )
-            : null;
+            );
+        }
+
+        return null;
     }
 
-    private static ChangeResult? CheckOpenVolumes(Draft draft, string entity, ClientCaps requested) =>
-        OpenVolumeGuard.CheckAccess(
-            draft,
-            draft.Map with
-            {
-                Auth = draft.Map.Auth.SetItem(entity, requested),
-            },
-            $"these capabilities replace all current ones (see 'cairn auth get {entity}')"
-        );
+    private static ChangeResult? CheckOpenVolumes(Draft draft, string entity, ClientCaps requested)
+    {
+        OsdMap next = draft.Map with { Auth = draft.Map.Auth.SetItem(entity, requested) };
+        string cause = $"these capabilities replace all current ones (see 'cairn auth get {entity}')";
+        return OpenVolumeGuard.CheckAccess(draft, next, cause);
+    }
 
-    private static ChangeResult? CheckCount(int clients) =>
-        clients > MaxClients
-            ? ChangeResult.Refused(
-                ErrorCode.LimitExceeded,
-                $"cannot add another client: the limit of {MaxClients} clients has been reached"
-            )
-            : null;
+    private static ChangeResult? CheckCount(int clients)
+    {
+        if (clients <= MaxClients)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.LimitExceeded,
+            $"cannot add another client: the limit of {MaxClients} clients has been reached"
+        );
+    }
 
     /// <summary>
-    /// OSDs detect resent requests by a hash of the entity and by its client ID, which its locks reveal. A client with
-    /// the same hash could make them take another's writes for duplicates.
+    /// Refuses a new client whose name has the same hash as another client's. OSDs detect resent requests by a hash of
+    /// the entity and by its client ID, which its locks reveal. A client with the same hash could therefore make the
+    /// OSDs treat the other client's writes as duplicates.
     /// </summary>
     private static ChangeResult? CheckHashes(Draft draft, string[] added)
     {
-        ILookup<uint, string> hashes = added.ToLookup(ClientPermissions.GetEntityHash);
-        return
-            draft
-                .Map.Auth.Keys.Concat(added)
-                .Append(ClientCaps.Administrator)
-                .SelectMany(other => hashes[ClientPermissions.GetEntityHash(other)].Where(name => name != other))
-                .FirstOrDefault()
-                is { } found
-            ? ChangeResult.Refused(
-                ErrorCode.InvalidName,
-                $"cannot add {found}: another client's name has the same hash; choose another name"
-            )
-            : null;
+        ILookup<uint, string> addedByHash = added.ToLookup(ClientPermissions.GetEntityHash);
+        IEnumerable<string> allClients = draft.Map.Auth.Keys.Concat(added).Append(ClientCaps.Administrator);
+        foreach (string client in allClients)
+        {
+            uint hash = ClientPermissions.GetEntityHash(client);
+            string? colliding = addedByHash[hash].FirstOrDefault(name => name != client);
+            if (colliding is not null)
+            {
+                return ChangeResult.Refused(
+                    ErrorCode.InvalidName,
+                    $"cannot add {colliding}: another client's name has the same hash; choose another name"
+                );
+            }
+        }
+
+        return null;
     }
 
-    private static ChangeResult StoreCaps(Draft draft, string entity, ClientCaps caps, string verb)
-    {
+    private static void StoreCaps(Draft draft, string entity, ClientCaps caps) =>
         draft.Map = draft.Map with { Auth = draft.Map.Auth.SetItem(entity, caps) };
-        return ChangeResult.Ok($"{verb} {entity}");
-    }
 
     private static ClientCaps ReadCaps(Capabilities? caps) => new(caps?.Mon.Trim() ?? "", caps?.Osd.Trim() ?? "");
 

@@ -9,11 +9,13 @@ namespace Cairn.Monitor.State.Commands;
 internal static partial class ClusterSettingsHandler
 {
     private const long DefaultBlocklistMs = 3_600_000;
+    private const int MaxHealthCodeLength = 64;
+
+    /// <summary>The longest time to live of a blocklist entry or a mute: 100 years.</summary>
     private const ulong MaxDurationMs = 36_525 * 86_400_000UL;
 
     public static ChangeResult ChangeFlags(Draft draft, ChangeFlags command)
     {
-        OsdMapFlags flags = draft.Map.Flags;
         foreach (string name in command.Set.Concat(command.Unset))
         {
             if (OsdMapFlagNames.Find(name) is null)
@@ -22,12 +24,21 @@ internal static partial class ClusterSettingsHandler
             }
         }
 
-        flags = command.Set.Aggregate(flags, (f, name) => f | OsdMapFlagNames.Find(name)!.Value);
-        flags = command.Unset.Aggregate(flags, (f, name) => f & ~OsdMapFlagNames.Find(name)!.Value);
+        OsdMapFlags flags = draft.Map.Flags;
+        foreach (string name in command.Set)
+        {
+            flags |= OsdMapFlagNames.Find(name)!.Value;
+        }
+
+        foreach (string name in command.Unset)
+        {
+            flags &= ~OsdMapFlagNames.Find(name)!.Value;
+        }
+
         draft.Map = draft.Map with { Flags = flags };
-        return ChangeResult.Ok(
-            flags == OsdMapFlags.None ? "no flags are set" : $"flags set: {OsdMapFlagNames.Format(flags)}"
-        );
+
+        string message = flags == OsdMapFlags.None ? "no flags are set" : $"flags set: {OsdMapFlagNames.Format(flags)}";
+        return ChangeResult.Ok(message);
     }
 
     public static ChangeResult SetFullRatios(Draft draft, SetFullRatios command)
@@ -35,7 +46,9 @@ internal static partial class ClusterSettingsHandler
         double nearfull = command.HasNearfull ? command.Nearfull : draft.Map.NearfullRatio;
         double backfillfull = command.HasBackfillfull ? command.Backfillfull : draft.Map.BackfillfullRatio;
         double full = command.HasFull ? command.Full : draft.Map.FullRatio;
-        if (!(nearfull > 0 && nearfull <= backfillfull && backfillfull <= full && full <= 1))
+
+        bool areValid = 0 < nearfull && nearfull <= backfillfull && backfillfull <= full && full <= 1;
+        if (!areValid)
         {
             return ChangeResult.Invalid("invalid ratios: they must satisfy 0 < nearfull <= backfillfull <= full <= 1");
         }
@@ -52,19 +65,20 @@ internal static partial class ClusterSettingsHandler
         {
             return ChangeResult.Invalid(
                 ErrorCode.InvalidName,
-                $"invalid client name '{command.Entity}': expected client.NAME, or client.NAME:NUMBER for a single instance"
+                $"invalid client name '{command.Entity}': "
+                    + "expected client.NAME, or client.NAME:NUMBER for a single instance"
             );
         }
 
-        if (CheckDuration(command.DurationMs) is { } tooLong)
+        ChangeResult? refusal = CheckDuration(command.DurationMs);
+        if (refusal is not null)
         {
-            return tooLong;
+            return refusal;
         }
 
-        long until =
-            draft.ClockMs
-            + (command.DurationMs == 0 ? DefaultBlocklistMs : (long)Math.Min(command.DurationMs, long.MaxValue / 4));
-        draft.Map = draft.Map with { Blocklist = draft.Map.Blocklist.SetItem(command.Entity, until) };
+        long durationMs = command.DurationMs == 0 ? DefaultBlocklistMs : (long)command.DurationMs;
+        long untilMs = draft.ClockMs + durationMs;
+        draft.Map = draft.Map with { Blocklist = draft.Map.Blocklist.SetItem(command.Entity, untilMs) };
         return ChangeResult.Ok($"added {command.Entity} to the blocklist");
     }
 
@@ -81,19 +95,19 @@ internal static partial class ClusterSettingsHandler
 
     public static ChangeResult MuteHealthCheck(Draft draft, Maps.Commands.HealthMute command)
     {
-        if (command.Code.Length is 0 or > 64)
+        if (command.Code.Length is 0 or > MaxHealthCodeLength)
         {
             return ChangeResult.Invalid("specify the health check to mute, such as OSD_DOWN");
         }
 
-        if (CheckDuration(command.DurationMs) is { } tooLong)
+        ChangeResult? refusal = CheckDuration(command.DurationMs);
+        if (refusal is not null)
         {
-            return tooLong;
+            return refusal;
         }
 
-        long until =
-            command.DurationMs == 0 ? 0 : draft.ClockMs + (long)Math.Min(command.DurationMs, long.MaxValue / 4);
-        draft.Mutes = draft.Mutes.SetItem(command.Code, new State.HealthMute(until, command.Sticky));
+        long untilMs = command.DurationMs == 0 ? 0 : draft.ClockMs + (long)command.DurationMs;
+        draft.Mutes = draft.Mutes.SetItem(command.Code, new State.HealthMute(untilMs, command.Sticky));
         return ChangeResult.Ok($"muted {command.Code}");
     }
 

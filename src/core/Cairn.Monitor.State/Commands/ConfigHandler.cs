@@ -37,11 +37,12 @@ internal static class ConfigHandler
         return ChangeResult.Ok($"removed {command.Name} for {command.Section}");
     }
 
-    private static void AddEvent(Draft draft, string message) =>
-        draft.Events.Add(
-            new StateEvent(StateEventKind.Config, HealthSeverity.HealthOk, message, Epoch.None, OsdId.NoPrimary)
-            {
-                UnixMs = draft.StampUnixMs,
-            }
-        );
+    private static void AddEvent(Draft draft, string message)
+    {
+        StateEvent change = new(StateEventKind.Config, HealthSeverity.HealthOk, message, Epoch.None, OsdId.NoPrimary)
+        {
+            UnixMs = draft.StampUnixMs,
+        };
+        draft.Events.Add(change);
+    }
 }

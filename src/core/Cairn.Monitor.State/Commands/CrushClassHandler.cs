@@ -1,3 +1,4 @@
+using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -7,43 +8,51 @@ namespace Cairn.Monitor.State.Commands;
 /// <summary>Handles the commands for device classes, such as <c>ssd</c> and <c>hdd</c>.</summary>
 internal static class CrushClassHandler
 {
-    public static ChangeResult Set(Draft draft, CrushSetDeviceClass command) =>
-        Validate(draft, command.Osds)
-        ?? CrushEditApplier.Apply(
-            draft,
-            command.Force,
-            $"set the device class of {FormatOsds(command.Osds)} to '{command.DeviceClass}'",
-            editor =>
-            {
-                foreach (int osd in command.Osds)
-                {
-                    editor.Classes.Set(osd, command.DeviceClass);
-                }
-            }
-        );
+    public static ChangeResult Set(Draft draft, CrushSetDeviceClass command)
+    {
+        ChangeResult? refusal = Validate(draft, command.Osds);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
 
-    public static ChangeResult Remove(Draft draft, CrushRemoveDeviceClass command) =>
-        Validate(draft, command.Osds)
-        ?? CrushEditApplier.Apply(
-            draft,
-            command.Force,
-            $"removed the device class of {FormatOsds(command.Osds)}",
-            editor =>
-            {
-                foreach (int osd in command.Osds)
-                {
-                    editor.Classes.Remove(osd);
-                }
-            }
-        );
+        CrushEditor editor = new(draft.Map.Crush);
+        foreach (int osd in command.Osds)
+        {
+            editor.Classes.Set(osd, command.DeviceClass);
+        }
 
-    public static ChangeResult Rename(Draft draft, CrushRenameClass command) =>
-        CrushEditApplier.Apply(
-            draft,
-            force: false,
-            $"renamed device class '{command.DeviceClass}' to '{command.NewName}'",
-            editor => editor.Classes.Rename(command.DeviceClass, command.NewName)
-        );
+        string message =
+            $"set the device class of {OsdStateHandler.FormatOsds(command.Osds)} to '{command.DeviceClass}'";
+        return CrushEditApplier.Apply(draft, editor, command.Force, message);
+    }
+
+    public static ChangeResult Remove(Draft draft, CrushRemoveDeviceClass command)
+    {
+        ChangeResult? refusal = Validate(draft, command.Osds);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        CrushEditor editor = new(draft.Map.Crush);
+        foreach (int osd in command.Osds)
+        {
+            editor.Classes.Remove(osd);
+        }
+
+        string message = $"removed the device class of {OsdStateHandler.FormatOsds(command.Osds)}";
+        return CrushEditApplier.Apply(draft, editor, command.Force, message);
+    }
+
+    public static ChangeResult Rename(Draft draft, CrushRenameClass command)
+    {
+        CrushEditor editor = new(draft.Map.Crush);
+        editor.Classes.Rename(command.DeviceClass, command.NewName);
+
+        string message = $"renamed device class '{command.DeviceClass}' to '{command.NewName}'";
+        return CrushEditApplier.Apply(draft, editor, force: false, message);
+    }
 
     private static ChangeResult? Validate(Draft draft, IReadOnlyList<int> osds)
     {
@@ -55,6 +64,4 @@ internal static class CrushClassHandler
         int missing = osds.FirstOrDefault(osd => draft.Map.GetOsd(new OsdId(osd)) is null, -1);
         return missing < 0 ? null : ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{missing} does not exist");
     }
-
-    private static string FormatOsds(IEnumerable<int> osds) => string.Join(", ", osds.Select(osd => $"osd.{osd}"));
 }

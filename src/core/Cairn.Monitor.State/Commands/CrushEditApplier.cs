@@ -17,15 +17,17 @@ internal static class CrushEditApplier
     /// </summary>
     private const long MaxWork = 3L * CrushMapper.MaxWork;
 
-    /// <summary>Long enough for any host name. The monitors keep every name in each of the recent maps.</summary>
+    /// <summary>
+    /// The limit fits any host name. It is needed because each of the recent maps contains every name.
+    /// </summary>
     private const int MaxNameLength = 255;
 
-    public static ChangeResult Apply(Draft draft, bool force, string message, Action<CrushEditor> edit)
-    {
-        CrushEditor editor = new(draft.Map.Crush);
-        edit(editor);
-        return ValidateAndStore(draft, editor.ToMap(), force, message);
-    }
+    /// <summary>The number of characters of an invalid name that the error message quotes.</summary>
+    private const int MaxQuotedLength = 40;
+
+    /// <summary>Stores the map that an editor has produced. See <see cref="ValidateAndStore"/>.</summary>
+    public static ChangeResult Apply(Draft draft, CrushEditor editor, bool force, string message) =>
+        ValidateAndStore(draft, editor.ToMap(), force, message);
 
     /// <summary>
     /// Stores a CRUSH map. It is refused if a pool could then place fewer replicas than its size, and fewer than it can
@@ -34,32 +36,29 @@ internal static class CrushEditApplier
     public static ChangeResult ValidateAndStore(Draft draft, CrushMap crush, bool force, string message)
     {
         crush.Validate();
-
         ValidateNames(draft, crush);
+
         OsdMap next = draft.Map with { Crush = crush };
         long spent = 0;
         foreach (Pool pool in draft.Map.Pools.Values)
         {
-            // Too few replicas can be forced. Too much work cannot, because it would stall the monitors.
-            if (CheckPlacement(draft, next, pool, ref spent) is { } reason && !force)
+            // A map that places too few replicas can be forced. A map that takes too much work cannot, because it would
+            // stall the monitors.
+            string? shortage = CheckPlacement(draft, next, pool, ref spent);
+            if (shortage is not null && !force)
             {
-                return ChangeResult.Refused(ErrorCode.PlacementImpossible, reason) with
-                {
-                    WasExpensive = spent > CrushMapper.MaxWork,
-                };
+                ChangeResult refusal = ChangeResult.Refused(ErrorCode.PlacementImpossible, shortage);
+                return refusal with { WasExpensive = spent > CrushMapper.MaxWork };
             }
 
             if (spent > MaxWork)
             {
-                string slow =
-                    $"the CRUSH rules take too long to evaluate (the limit was reached at pool '{pool.Name}')";
-                return ChangeResult.Refused(
+                ChangeResult refusal = ChangeResult.Refused(
                     ErrorCode.CrushMapTooComplex,
-                    $"{slow}; reduce the number of tries or steps in the rules"
-                ) with
-                {
-                    WasExpensive = true,
-                };
+                    $"the CRUSH rules take too long to evaluate (the limit was reached at pool '{pool.Name}'); "
+                        + "reduce the number of tries or steps in the rules"
+                );
+                return refusal with { WasExpensive = true };
             }
         }
 
@@ -70,32 +69,55 @@ internal static class CrushEditApplier
     /// <exception cref="CrushException">The map has a new name that is too long or contains a line break.</exception>
     public static void ValidateNames(Draft draft, CrushMap crush)
     {
-        static IEnumerable<string> FindInvalidNames(CrushMap map) =>
-            map
-                .Tree.RegularBuckets.Select(static b => b.Name)
-                .Concat(map.Devices.Values.Select(static d => d.Name))
-                .Concat(map.Rules.Values.Select(static r => r.Name))
-                .Concat(map.Classes.Values)
-                .Concat(map.Types.Values)
-                .Where(static name => name.Length > MaxNameLength || name.EndsWith('\n'));
-
-        if (FindInvalidNames(crush).Except(FindInvalidNames(draft.Map.Crush)).FirstOrDefault() is { } invalid)
+        IEnumerable<string> alreadyInvalid = FindInvalidNames(draft.Map.Crush);
+        string? invalid = FindInvalidNames(crush).Except(alreadyInvalid).FirstOrDefault();
+        if (invalid is null)
         {
-            string start = invalid[..Math.Min(invalid.Length, 40)].TrimEnd();
-            throw new CrushException(
-                ErrorCode.InvalidName,
-                $"invalid name '{start}...': use one line of up to {MaxNameLength} characters"
-            );
+            return;
         }
+
+        int quotedLength = Math.Min(invalid.Length, MaxQuotedLength);
+        string start = invalid[..quotedLength].TrimEnd();
+        throw new CrushException(
+            ErrorCode.InvalidName,
+            $"invalid name '{start}...': use one line of up to {MaxNameLength} characters"
+        );
     }
 
+    private static IEnumerable<string> FindInvalidNames(CrushMap map)
+    {
+        IEnumerable<string> names =
+        [
+            .. map.Tree.RegularBuckets.Select(static bucket => bucket.Name),
+            .. map.Devices.Values.Select(static device => device.Name),
+            .. map.Rules.Values.Select(static rule => rule.Name),
+            .. map.Classes.Values,
+            .. map.Types.Values,
+        ];
+        return names.Where(static name => name.Length > MaxNameLength || name.EndsWith('\n'));
+    }
+
+    /// <summary>
+    /// Returns an error if the new map places fewer replicas than the pool needs and than the current map places;
+    /// otherwise null. The work that CRUSH does is added to <paramref name="spent"/>.
+    /// </summary>
     private static string? CheckPlacement(Draft draft, OsdMap after, Pool pool, ref long spent)
     {
         int placeable = CountPlaceableReplicas(after, pool, ref spent);
-        return placeable < pool.Size && placeable < CountPlaceableReplicas(draft.Map, pool, ref spent)
-            ? $"pool '{pool.Name}' has size {pool.Size}, but after this change its CRUSH rule would map only {placeable} replica(s); "
-                + "use --force to apply the change anyway"
-            : null;
+        if (placeable >= pool.Size)
+        {
+            return null;
+        }
+
+        int placeableBefore = CountPlaceableReplicas(draft.Map, pool, ref spent);
+        if (placeable >= placeableBefore)
+        {
+            return null;
+        }
+
+        return $"pool '{pool.Name}' has size {pool.Size}, "
+            + $"but after this change its CRUSH rule would map only {placeable} replica(s); "
+            + "use --force to apply the change anyway";
     }
 
     private static int CountPlaceableReplicas(OsdMap map, Pool pool, ref long spent)

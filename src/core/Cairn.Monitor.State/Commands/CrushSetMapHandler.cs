@@ -40,7 +40,8 @@ internal static class CrushSetMapHandler
             return ChangeResult.Invalid(exception.Code, $"cannot parse the CRUSH map: {exception.Message}");
         }
 
-        if (GetMaxTries(crush) is > MaxTries and int tries)
+        int tries = GetMaxTries(crush);
+        if (tries > MaxTries)
         {
             return ChangeResult.Invalid(
                 ErrorCode.CrushMapTooComplex,
@@ -48,11 +49,29 @@ internal static class CrushSetMapHandler
             );
         }
 
-        if (ValidateRuleCost(crush) is { } slow)
+        string? costError = ValidateRuleCost(crush);
+        if (costError is not null)
         {
-            return ChangeResult.Invalid(ErrorCode.CrushMapTooComplex, slow);
+            return ChangeResult.Invalid(ErrorCode.CrushMapTooComplex, costError);
         }
 
+        ChangeResult? refusal = CheckKeepsRules(draft, crush);
+        if (!command.Force)
+        {
+            refusal ??= CheckKeepsOsds(draft, crush);
+        }
+
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        return CrushEditApplier.ValidateAndStore(draft, crush, command.Force, "set the CRUSH map");
+    }
+
+    /// <summary>Refuses a map that lacks the rule of a pool.</summary>
+    private static ChangeResult? CheckKeepsRules(Draft draft, CrushMap crush)
+    {
         foreach (Pool pool in draft.Map.Pools.Values)
         {
             if (!crush.Rules.ContainsKey(pool.CrushRule))
@@ -64,10 +83,17 @@ internal static class CrushSetMapHandler
             }
         }
 
-        for (int i = 0; !command.Force && i < draft.Map.Osds.Length; i++)
+        return null;
+    }
+
+    /// <summary>Refuses a map that lacks an OSD that exists and is in the current CRUSH map.</summary>
+    private static ChangeResult? CheckKeepsOsds(Draft draft, CrushMap crush)
+    {
+        for (int i = 0; i < draft.Map.Osds.Length; i++)
         {
-            bool placed = draft.Map.Crush.Devices.ContainsKey(i);
-            if (draft.Map.Osds[i] is not null && placed && !crush.Devices.ContainsKey(i))
+            bool exists = draft.Map.Osds[i] is not null;
+            bool isInCurrentMap = draft.Map.Crush.Devices.ContainsKey(i);
+            if (exists && isInCurrentMap && !crush.Devices.ContainsKey(i))
             {
                 return ChangeResult.Refused(
                     ErrorCode.InUse,
@@ -76,7 +102,7 @@ internal static class CrushSetMapHandler
             }
         }
 
-        return CrushEditApplier.ValidateAndStore(draft, crush, command.Force, "set the CRUSH map");
+        return null;
     }
 
     /// <summary>
@@ -85,12 +111,13 @@ internal static class CrushSetMapHandler
     /// </summary>
     private static string? ValidateRuleCost(CrushMap crush)
     {
-        if (crush.Rules.Values.FirstOrDefault(static r => r.Steps.Length > MaxSteps) is { } longest)
+        CrushRule? tooLong = crush.Rules.Values.FirstOrDefault(static rule => rule.Steps.Length > MaxSteps);
+        if (tooLong is not null)
         {
-            return $"CRUSH rule '{longest.Name}' has {longest.Steps.Length} steps, but the limit is {MaxSteps}";
+            return $"CRUSH rule '{tooLong.Name}' has {tooLong.Steps.Length} steps, but the limit is {MaxSteps}";
         }
 
-        // The worst case: with all devices out, CRUSH exhausts its tries and finds nothing.
+        // Each rule is tried in its worst case: with all devices out, CRUSH exhausts its tries and finds nothing.
         int[] results = new int[TrialReplicas];
         long spent = 0;
         foreach (CrushRule rule in crush.Rules.Values)
@@ -107,28 +134,31 @@ internal static class CrushSetMapHandler
             spent += work;
             if (spent > CrushMapper.MaxWork)
             {
-                return $"CRUSH rule '{rule.Name}' takes too long to evaluate when no OSD is available; reduce its number of tries or steps";
+                return $"CRUSH rule '{rule.Name}' takes too long to evaluate when no OSD is available; "
+                    + "reduce its number of tries or steps";
             }
         }
 
         return null;
     }
 
-    private static int GetMaxTries(CrushMap crush) =>
-        crush
-            .Rules.Values.SelectMany(r => r.Steps)
-            .Where(s =>
-                s.Op
-                    is CrushOp.SetChooseTries
-                        or CrushOp.SetChooseLeafTries
-                        or CrushOp.SetChooseLocalTries
-                        or CrushOp.SetChooseLocalFallbackTries
-            )
-            .Select(s => s.Arg1)
-            .Concat([
-                crush.Tunables.ChooseTotalTries,
-                crush.Tunables.ChooseLocalTries,
-                crush.Tunables.ChooseLocalFallbackTries,
-            ])
-            .Max();
+    /// <summary>Returns the highest number of tries that a tunable or a step of a rule specifies.</summary>
+    private static int GetMaxTries(CrushMap crush)
+    {
+        CrushTunables tunables = crush.Tunables;
+        List<int> tries = [tunables.ChooseTotalTries, tunables.ChooseLocalTries, tunables.ChooseLocalFallbackTries];
+        foreach (CrushRule rule in crush.Rules.Values)
+        {
+            tries.AddRange(rule.Steps.Where(static step => SetsTries(step.Op)).Select(static step => step.Arg1));
+        }
+
+        return tries.Max();
+    }
+
+    private static bool SetsTries(CrushOp op) =>
+        op
+            is CrushOp.SetChooseTries
+                or CrushOp.SetChooseLeafTries
+                or CrushOp.SetChooseLocalTries
+                or CrushOp.SetChooseLocalFallbackTries;
 }

@@ -1,4 +1,5 @@
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Crush.Text;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -16,12 +17,13 @@ internal static class CrushTunableHandler
         CrushTunables tunables = draft.Map.Crush.Tunables;
         if (command.Profile.Length > 0)
         {
-            if (CrushTunables.FindProfile(command.Profile) is not { } profile)
+            CrushTunables? profile = CrushTunables.FindProfile(command.Profile);
+            if (profile is null)
             {
                 return ChangeResult.NotFound(
                     ErrorCode.NotFound,
-                    $"unknown tunables profile '{command.Profile}'; valid profiles: legacy, argonaut, bobtail, firefly, hammer, jewel, "
-                        + "optimal, default"
+                    $"unknown tunables profile '{command.Profile}'; "
+                        + "valid profiles: legacy, argonaut, bobtail, firefly, hammer, jewel, optimal, default"
                 );
             }
 
@@ -35,20 +37,20 @@ internal static class CrushTunableHandler
                 return ChangeResult.Invalid($"{tunable.Name} must be between 0 and {MaxValue}, not {tunable.Value}");
             }
 
-            if (CrushTunableNames.WithValue(tunables, tunable.Name, tunable.Value) is not { } changed)
+            CrushTunables? changed = CrushTunableNames.WithValue(tunables, tunable.Name, tunable.Value);
+            if (changed is null)
             {
+                string validNames = string.Join(", ", CrushTunableNames.List(tunables).Select(t => t.Name));
                 return ChangeResult.NotFound(
                     ErrorCode.OptionUnknown,
-                    $"unknown tunable '{tunable.Name}'; valid tunables: "
-                        + $"{string.Join(", ", CrushTunableNames.List(tunables).Select(t => t.Name))}"
+                    $"unknown tunable '{tunable.Name}'; valid tunables: {validNames}"
                 );
             }
 
             tunables = changed;
         }
 
-        return CrushEditApplier.Apply(draft, command.Force, "adjusted the CRUSH tunables", editor =>
-            editor.Tunables = tunables
-        );
+        CrushEditor editor = new(draft.Map.Crush) { Tunables = tunables };
+        return CrushEditApplier.Apply(draft, editor, command.Force, "adjusted the CRUSH tunables");
     }
 }

@@ -1,4 +1,5 @@
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -11,38 +12,82 @@ namespace Cairn.Monitor.State.Commands;
 /// </summary>
 internal static class CrushWeightSetHandler
 {
-    public static ChangeResult Create(Draft draft, CrushWeightSetCreate command) =>
-        FindWeightSet(draft, command.Pool) is not { } set ? CreatePoolNotFoundError(command.Pool)
-        : command.Positional && set.Pool is null
-            ? ChangeResult.Invalid(
+    public static ChangeResult Create(Draft draft, CrushWeightSetCreate command)
+    {
+        WeightSet? set = FindWeightSet(draft, command.Pool);
+        if (set is null)
+        {
+            return CreatePoolNotFoundError(command.Pool);
+        }
+
+        if (command.Positional && set.Pool is null)
+        {
+            return ChangeResult.Invalid(
                 "the compat weight set cannot be positional, because it is shared by pools of different sizes"
-            )
-        : set.Exists ? ChangeResult.Ok($"{set.Name} already exists")
-        : CrushEditApplier.Apply(draft, force: false, $"created {set.Name}", editor =>
-            editor.WeightSets.Create(set.Id, command.Positional ? set.Pool!.Size : 1)
-        );
+            );
+        }
 
-    public static ChangeResult Remove(Draft draft, CrushWeightSetRemove command) =>
-        FindWeightSet(draft, command.Pool) is not { } set ? CreatePoolNotFoundError(command.Pool)
-        : !set.Exists ? ChangeResult.Ok($"{set.Name} does not exist")
-        : CrushEditApplier.Apply(draft, command.Force, $"removed {set.Name}", editor =>
-            editor.WeightSets.Remove(set.Id)
-        );
+        if (set.Exists)
+        {
+            return ChangeResult.Ok($"{set.Name} already exists");
+        }
 
-    public static ChangeResult Reweight(Draft draft, CrushWeightSetReweight command) =>
-        FindWeightSet(draft, command.Pool) is not { } set ? CreatePoolNotFoundError(command.Pool)
-        : !set.Exists
-            ? ChangeResult.NotFound(ErrorCode.WeightSetNotFound, $"{set.Name} does not exist; create it first")
-        : draft.Map.Crush.Tree.FindItem(command.Item) is null
-            ? ChangeResult.NotFound(ErrorCode.CrushItemNotFound, $"'{command.Item}' is not in the CRUSH map")
-        : !command.Weights.All(CrushHandler.IsValidWeight) ? CrushHandler.CreateWeightError()
-        : CrushEditApplier.Apply(
-            draft,
-            command.Force,
-            $"reweighted {command.Item} to {string.Join(' ', command.Weights.Select(CrushHandler.FormatWeight))} in {set.Name}",
-            editor => editor.WeightSets.Reweight(set.Id, command.Item, [.. command.Weights.Select(FixedPoint.From)])
-        );
+        int positions = command.Positional ? set.Pool!.Size : 1;
+        CrushEditor editor = new(draft.Map.Crush);
+        editor.WeightSets.Create(set.Id, positions);
+        return CrushEditApplier.Apply(draft, editor, force: false, $"created {set.Name}");
+    }
 
+    public static ChangeResult Remove(Draft draft, CrushWeightSetRemove command)
+    {
+        WeightSet? set = FindWeightSet(draft, command.Pool);
+        if (set is null)
+        {
+            return CreatePoolNotFoundError(command.Pool);
+        }
+
+        if (!set.Exists)
+        {
+            return ChangeResult.Ok($"{set.Name} does not exist");
+        }
+
+        CrushEditor editor = new(draft.Map.Crush);
+        editor.WeightSets.Remove(set.Id);
+        return CrushEditApplier.Apply(draft, editor, command.Force, $"removed {set.Name}");
+    }
+
+    public static ChangeResult Reweight(Draft draft, CrushWeightSetReweight command)
+    {
+        WeightSet? set = FindWeightSet(draft, command.Pool);
+        if (set is null)
+        {
+            return CreatePoolNotFoundError(command.Pool);
+        }
+
+        if (!set.Exists)
+        {
+            return ChangeResult.NotFound(ErrorCode.WeightSetNotFound, $"{set.Name} does not exist; create it first");
+        }
+
+        if (draft.Map.Crush.Tree.FindItem(command.Item) is null)
+        {
+            return ChangeResult.NotFound(ErrorCode.CrushItemNotFound, $"'{command.Item}' is not in the CRUSH map");
+        }
+
+        if (!command.Weights.All(CrushHandler.IsValidWeight))
+        {
+            return CrushHandler.CreateWeightError();
+        }
+
+        CrushEditor editor = new(draft.Map.Crush);
+        editor.WeightSets.Reweight(set.Id, command.Item, [.. command.Weights.Select(FixedPoint.From)]);
+
+        string weights = string.Join(' ', command.Weights.Select(CrushHandler.FormatWeight));
+        string message = $"reweighted {command.Item} to {weights} in {set.Name}";
+        return CrushEditApplier.Apply(draft, editor, command.Force, message);
+    }
+
+    /// <summary>Describes the weight set of a pool, or the compat weight set if the name is empty.</summary>
     /// <returns>The weight set, or null if the pool does not exist.</returns>
     private static WeightSet? FindWeightSet(Draft draft, string poolName)
     {
@@ -53,12 +98,9 @@ internal static class CrushWeightSetHandler
         }
 
         long id = pool?.Id ?? ChooseArgs.DefaultSet;
-        return new WeightSet(
-            id,
-            pool,
-            pool is null ? "the compat weight set" : $"the weight set of pool '{pool.Name}'",
-            draft.Map.Crush.ChooseArgs.ContainsKey(id)
-        );
+        string name = pool is null ? "the compat weight set" : $"the weight set of pool '{pool.Name}'";
+        bool exists = draft.Map.Crush.ChooseArgs.ContainsKey(id);
+        return new WeightSet(id, pool, name, exists);
     }
 
     private static ChangeResult CreatePoolNotFoundError(string name) =>

@@ -17,9 +17,12 @@ internal static class ErasurePools
     private const int MaxParityShards = 8;
     private const int DefaultUnitBytes = 16 << 10;
 
-    /// <summary>A smaller unit is less than a checksum block of the store. Only tests force one.</summary>
+    /// <summary>The size of a checksum block of the store. Only tests force a smaller stripe unit.</summary>
     private const int MinUnitBytes = 4 << 10;
+
     private const int MaxUnitBytes = 1 << 20;
+
+    private const int MaxSuggestedParityShards = 3;
 
     public static int GetUnitBytes(PoolCreate command) =>
         command.StripeUnitBytes == 0 ? DefaultUnitBytes : (int)command.StripeUnitBytes;
@@ -30,16 +33,19 @@ internal static class ErasurePools
     public static ChangeResult? CheckProfile(PoolCreate command)
     {
         long parityShards = command.Size - command.DataShards;
-        if (command.DataShards is < MinDataShards or > MaxDataShards || parityShards is < 1 or > MaxParityShards)
+        bool hasValidDataShards = command.DataShards is >= MinDataShards and <= MaxDataShards;
+        bool hasValidParityShards = parityShards is >= 1 and <= MaxParityShards;
+        if (!hasValidDataShards || !hasValidParityShards)
         {
             return ChangeResult.Invalid(
-                $"invalid profile {command.DataShards}+{parityShards}: use {MinDataShards} to {MaxDataShards} data shards "
-                    + $"and 1 to {MaxParityShards} parity shards"
+                $"invalid profile {command.DataShards}+{parityShards}: "
+                    + $"use {MinDataShards} to {MaxDataShards} data shards and 1 to {MaxParityShards} parity shards"
             );
         }
 
         int unit = GetUnitBytes(command);
-        if (!BitOperations.IsPow2(unit) || unit > MaxUnitBytes || (unit < MinUnitBytes && !command.Force))
+        bool isTooSmall = unit < MinUnitBytes && !command.Force;
+        if (!BitOperations.IsPow2(unit) || unit > MaxUnitBytes || isTooSmall)
         {
             return ChangeResult.Invalid("the stripe unit must be a power of two from 4 KiB to 1 MiB");
         }
@@ -53,44 +59,57 @@ internal static class ErasurePools
     }
 
     /// <summary>
-    /// A replicated rule shifts the later OSDs when one fails, so all of their shards would have to move.
+    /// Refuses a rule that is not for erasure-coded pools. A replicated rule shifts the later OSDs when one fails, so
+    /// all of their shards would have to move.
     /// </summary>
-    public static ChangeResult? CheckRule(CrushRule rule) =>
-        rule.Type == CrushRuleType.Erasure
-            ? null
-            : ChangeResult.Invalid(
-                $"CRUSH rule '{rule.Name}' is for replicated pools; use 'cairn osd crush rule create-erasure'"
-            );
+    public static ChangeResult? CheckRule(CrushRule rule)
+    {
+        if (rule.Type == CrushRuleType.Erasure)
+        {
+            return null;
+        }
 
+        return ChangeResult.Invalid(
+            $"CRUSH rule '{rule.Name}' is for replicated pools; use 'cairn osd crush rule create-erasure'"
+        );
+    }
+
+    /// <summary>Returns the CRUSH map with the pool's rule added if it is missing. The draft is not changed.</summary>
     public static CrushMap EnsureRule(Draft draft, PoolCreate command)
     {
-        if (draft.Map.Crush.FindRule(GetRuleName(command)) is not null)
+        string ruleName = GetRuleName(command);
+        if (draft.Map.Crush.FindRule(ruleName) is not null)
         {
             return draft.Map.Crush;
         }
 
         CrushEditor editor = new(draft.Map.Crush);
-        editor.Rules.CreateErasure(GetRuleName(command), "default", GetDomain(command));
+        editor.Rules.CreateErasure(ruleName, "default", GetDomain(command));
         return editor.ToMap();
     }
 
-    /// <summary>Suggests the most efficient profile for each of 1 to 3 parity shards.</summary>
+    /// <summary>
+    /// Explains that a rule has too few failure domains, and suggests the most efficient profile for each of 1 to 3
+    /// parity shards.
+    /// </summary>
     public static string DescribeShortage(string pool, int dataShards, int size, CrushRule rule, int domains)
     {
-        string[] fitting =
-        [
-            .. Enumerable
-                .Range(1, 3)
-                .Where(m => domains - m >= Math.Max(MinDataShards, m))
-                .Select(m => $"{domains - m}+{m}"),
-        ];
+        List<string> profiles = [];
+        for (int m = 1; m <= MaxSuggestedParityShards; m++)
+        {
+            int k = domains - m;
+            if (k >= MinDataShards && k >= m)
+            {
+                profiles.Add($"{k}+{m}");
+            }
+        }
+
+        string advice =
+            profiles.Count > 0
+                ? $"profiles that fit: {string.Join(", ", profiles)}"
+                : "no profile fits, so use a replicated pool";
         return $"pool '{pool}' needs {size} failure domains for {dataShards}+{size - dataShards}, "
-            + $"but CRUSH rule '{rule.Name}' has only {domains}; "
-            + (
-                fitting.Length > 0
-                    ? $"profiles that fit: {string.Join(", ", fitting)}"
-                    : "no profile fits, so use a replicated pool"
-            );
+            + $"but CRUSH rule '{rule.Name}' has only {domains}; {advice}";
     }
 
     private static string GetDomain(PoolCreate command) =>

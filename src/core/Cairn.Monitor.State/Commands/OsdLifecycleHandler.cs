@@ -13,6 +13,10 @@ internal static class OsdLifecycleHandler
     // The map has a slot for every ID up to the highest, so an arbitrarily large ID would bloat it.
     private const int MaxOsds = 10_000;
 
+    /// <summary>
+    /// Allocates an ID for a UUID, or reuses the ID of a destroyed OSD. If the UUID already has an ID, that is
+    /// returned.
+    /// </summary>
     public static ChangeResult Create(Draft draft, OsdCreate command)
     {
         OsdMap map = draft.Map;
@@ -22,17 +26,18 @@ internal static class OsdLifecycleHandler
             return ChangeResult.Invalid("the OSD UUID must be 16 bytes long and not all zeros");
         }
 
-        for (int i = 0; i < map.Osds.Length; i++)
+        int? idOfUuid = FindOsdByUuid(map, uuid);
+        if (idOfUuid is not null)
         {
-            if (map.Osds[i] is { } other && other.Uuid == uuid)
+            if (command.HasId && command.Id != idOfUuid)
             {
-                return command.HasId && command.Id != i
-                    ? ChangeResult.Exists($"UUID {uuid} is already in use by osd.{i}")
-                    : ChangeResult.Ok($"osd.{i} already exists") with
-                    {
-                        Osd = i,
-                    };
+                return ChangeResult.Exists($"UUID {uuid} is already in use by osd.{idOfUuid}");
             }
+
+            return ChangeResult.Ok($"osd.{idOfUuid} already exists") with
+            {
+                Osd = idOfUuid.Value,
+            };
         }
 
         int id = command.HasId ? command.Id : FindLowestFreeId(map);
@@ -41,44 +46,33 @@ internal static class OsdLifecycleHandler
             return ChangeResult.Invalid($"OSD ID must be between 0 and {MaxOsds - 1}");
         }
 
-        if (map.GetOsd(new OsdId(id)) is null or { Destroyed: true })
+        OsdId osd = new(id);
+        OsdState? existing = map.GetOsd(osd);
+        if (existing is { Destroyed: false })
         {
-            draft.SetOsdRecord(new OsdId(id), draft.GetOsdRecord(new OsdId(id)) with { CreatedBy = command.CreatedBy });
+            return ChangeResult.Exists($"osd.{id} already exists with UUID {existing.Uuid}");
         }
 
-        if (map.GetOsd(new OsdId(id)) is { } existing)
+        draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { CreatedBy = command.CreatedBy });
+        if (existing is null)
         {
-            if (!existing.Destroyed)
-            {
-                return ChangeResult.Exists($"osd.{id} already exists with UUID {existing.Uuid}");
-            }
-
-            draft.SetOsd(
-                new OsdId(id),
-                existing with
-                {
-                    Uuid = uuid,
-                    Destroyed = false,
-                    New = true,
-                    CreatedIn = draft.NextEpoch,
-                }
-            );
-            return ChangeResult.Ok($"recreated osd.{id}") with { Osd = id };
+            draft.SetOsd(osd, new OsdState { Uuid = uuid, CreatedIn = draft.NextEpoch });
+            return ChangeResult.Ok($"created osd.{id}") with { Osd = id };
         }
 
-        draft.SetOsd(new OsdId(id), new OsdState { Uuid = uuid, CreatedIn = draft.NextEpoch });
-        return ChangeResult.Ok($"created osd.{id}") with { Osd = id };
+        OsdState recreated = existing with { Uuid = uuid, Destroyed = false, New = true, CreatedIn = draft.NextEpoch };
+        draft.SetOsd(osd, recreated);
+        return ChangeResult.Ok($"recreated osd.{id}") with { Osd = id };
     }
 
     public static ChangeResult Destroy(Draft draft, OsdDestroy command)
     {
         OsdId osd = new(command.Osd);
-        if (
-            CheckPreconditions(draft, osd, command.Confirm, $"destroying {osd} permanently discards its data") is
-            { } problem
-        )
+        string consequence = $"destroying {osd} permanently discards its data";
+        ChangeResult? refusal = CheckPreconditions(draft, osd, command.Confirm, consequence);
+        if (refusal is not null)
         {
-            return problem;
+            return refusal;
         }
 
         OsdState state = draft.Map.GetOsd(osd)!;
@@ -90,27 +84,23 @@ internal static class OsdLifecycleHandler
     public static ChangeResult MarkLost(Draft draft, OsdLost command)
     {
         OsdId osd = new(command.Osd);
-        if (
-            CheckPreconditions(
-                draft,
-                osd,
-                command.Confirm,
-                $"marking {osd} lost permanently discards any data stored only on this OSD"
-            ) is
-            { } problem
-        )
+        string consequence = $"marking {osd} lost permanently discards any data stored only on this OSD";
+        ChangeResult? refusal = CheckPreconditions(draft, osd, command.Confirm, consequence);
+        if (refusal is not null)
         {
-            return problem;
+            return refusal;
         }
 
-        draft.SetOsd(osd, draft.Map.GetOsd(osd)! with { LostAt = draft.NextEpoch });
+        OsdState state = draft.Map.GetOsd(osd)!;
+        draft.SetOsd(osd, state with { LostAt = draft.NextEpoch });
         return ChangeResult.Ok($"marked {osd} lost");
     }
 
     public static ChangeResult Remove(Draft draft, OsdRemove command)
     {
         OsdId osd = new(command.Osd);
-        if (draft.Map.GetOsd(osd) is not { } state)
+        OsdState? state = draft.Map.GetOsd(osd);
+        if (state is null)
         {
             return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{command.Osd} does not exist");
         }
@@ -124,15 +114,16 @@ internal static class OsdLifecycleHandler
         {
             return ChangeResult.Refused(
                 ErrorCode.UnsafeToDestroy,
-                $"cannot remove {osd}: it is still marked in and may hold the only copy of some data; mark it out and wait for recovery, "
-                    + "or pass --yes-i-really-mean-it"
+                $"cannot remove {osd}: it is still marked in and may hold the only copy of some data; "
+                    + "mark it out and wait for recovery, or pass --yes-i-really-mean-it"
             );
         }
 
-        if (draft.Map.Crush.Tree.FindItem($"osd.{osd.Value}") is not null)
+        string name = osd.ToString();
+        if (draft.Map.Crush.Tree.FindItem(name) is not null)
         {
             CrushEditor editor = new(draft.Map.Crush);
-            editor.Remove($"osd.{osd.Value}");
+            editor.Remove(name);
             draft.Map = draft.Map with { Crush = editor.ToMap() };
         }
 
@@ -140,23 +131,49 @@ internal static class OsdLifecycleHandler
         draft.Osds = draft.Osds.Remove(osd);
 
         // The next OSD with this ID may be on another host and must not inherit this one's CRUSH location.
-        draft.Config = draft.Config.RemoveRange(draft.Config.Keys.Where(key => key.Section == osd.ToString()));
+        draft.Config = draft.Config.RemoveRange(draft.Config.Keys.Where(key => key.Section == name));
 
-        KeyRevocationHandler.RevokeOnRemoval(draft, osd.ToString());
+        KeyRevocationHandler.RevokeOnRemoval(draft, name);
         return ChangeResult.Ok($"removed {osd}");
     }
 
-    private static ChangeResult? CheckPreconditions(Draft draft, OsdId osd, bool confirmed, string consequence) =>
-        draft.Map.GetOsd(osd) switch
+    /// <summary>Refuses a command that discards data, unless the OSD is down and the command is confirmed.</summary>
+    private static ChangeResult? CheckPreconditions(Draft draft, OsdId osd, bool isConfirmed, string consequence)
+    {
+        OsdState? state = draft.Map.GetOsd(osd);
+        if (state is null)
         {
-            null => ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{osd.Value} does not exist"),
-            { Up: true } => ChangeResult.Refused(ErrorCode.OsdUp, $"{osd} is still up; stop it first"),
-            _ when !confirmed => ChangeResult.Refused(
+            return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{osd.Value} does not exist");
+        }
+
+        if (state.Up)
+        {
+            return ChangeResult.Refused(ErrorCode.OsdUp, $"{osd} is still up; stop it first");
+        }
+
+        if (!isConfirmed)
+        {
+            return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
                 $"{consequence}; pass --yes-i-really-mean-it to confirm"
-            ),
-            _ => null,
-        };
+            );
+        }
+
+        return null;
+    }
+
+    private static int? FindOsdByUuid(OsdMap map, Guid uuid)
+    {
+        for (int id = 0; id < map.Osds.Length; id++)
+        {
+            if (map.Osds[id]?.Uuid == uuid)
+            {
+                return id;
+            }
+        }
+
+        return null;
+    }
 
     private static int FindLowestFreeId(OsdMap map)
     {

@@ -12,76 +12,77 @@ internal static class OsdMaintenanceHandler
 {
     public static ChangeResult Apply(Draft draft, OsdMaintenance command)
     {
-        if (Validate(draft, command) is { } refusal)
+        ChangeResult? refusal = OsdStateHandler.CheckOsdsExist(draft, command.Osds);
+        if (refusal is not null)
         {
             return refusal;
         }
 
-        string osds = string.Join(", ", command.Osds.Select(static id => $"osd.{id}"));
-
-        // This is not an error, so that an interrupted script can be run again.
-        if (
-            command is { Maintenance: true, Release: true }
-            && !command.Osds.Any(id => draft.GetOsdRecord(new OsdId(id)).InMaintenance)
-        )
+        if (!command.Maintenance)
         {
-            return ChangeResult.Ok(
-                $"{(command.DisplayName.Length > 0 ? command.DisplayName : osds)} is not in maintenance mode; nothing was changed"
-            );
+            return ChangeNoOut(draft, command);
         }
 
-        foreach (OsdId osd in command.Osds.Select(static id => new OsdId(id)))
-        {
-            OsdRecord record = draft.GetOsdRecord(osd);
-            draft.SetOsdRecord(
-                osd,
-                command.Maintenance
-                    ? record with
-                    {
-                        InMaintenance = !command.Release,
-                    }
-                    : record with
-                    {
-                        NoOut = !command.Release,
-                    }
-            );
-        }
-
-        return ChangeResult.Ok(
-            (command.Maintenance, command.Release) switch
-            {
-                (true, false) => $"{osds} entered maintenance mode",
-                (true, true) => $"{osds} exited maintenance mode",
-                (false, false) => $"set noout for {osds}",
-                (false, true) => $"unset noout for {osds}",
-            }
-        );
+        return command.Release ? ExitMaintenance(draft, command) : EnterMaintenance(draft, command);
     }
 
-    private static ChangeResult? Validate(Draft draft, OsdMaintenance command)
+    private static ChangeResult ChangeNoOut(Draft draft, OsdMaintenance command)
     {
-        if (command.Osds.Count == 0)
+        foreach (int id in command.Osds)
         {
-            return ChangeResult.Invalid("specify at least one OSD");
+            OsdId osd = new(id);
+            draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { NoOut = !command.Release });
         }
 
-        if (command.Osds.Where(id => draft.Map.GetOsd(new OsdId(id)) is null).ToArray() is [int unknown, ..])
-        {
-            return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{unknown} does not exist");
-        }
+        string verb = command.Release ? "unset" : "set";
+        return ChangeResult.Ok($"{verb} noout for {OsdStateHandler.FormatOsds(command.Osds)}");
+    }
 
+    private static ChangeResult EnterMaintenance(Draft draft, OsdMaintenance command)
+    {
         // Two concurrent requests could both pass the safety check, each for a host that the other one depends on.
-        return
-            command is { Maintenance: true, Release: false, Force: false }
-            && draft.Osds.Any(o =>
-                o.Value.InMaintenance
-                && !command.AlreadyInMaintenance.Contains(o.Key.Value)
-                && !command.Osds.Contains(o.Key.Value)
-            )
-            ? ChangeResult.Refused(
+        if (!command.Force && HaveOthersEnteredSinceCheck(draft, command))
+        {
+            return ChangeResult.Refused(
                 ErrorCode.ConcurrentChange,
                 "another host entered maintenance mode during the safety check; run the command again"
-            )
-            : null;
+            );
+        }
+
+        SetInMaintenance(draft, command.Osds, isInMaintenance: true);
+        return ChangeResult.Ok($"{OsdStateHandler.FormatOsds(command.Osds)} entered maintenance mode");
+    }
+
+    private static ChangeResult ExitMaintenance(Draft draft, OsdMaintenance command)
+    {
+        string osds = OsdStateHandler.FormatOsds(command.Osds);
+
+        // It is not an error if no OSD is in maintenance, so that an interrupted script can be run again.
+        bool isAnyInMaintenance = command.Osds.Any(id => draft.GetOsdRecord(new OsdId(id)).InMaintenance);
+        if (!isAnyInMaintenance)
+        {
+            string target = command.DisplayName.Length > 0 ? command.DisplayName : osds;
+            return ChangeResult.Ok($"{target} is not in maintenance mode; nothing was changed");
+        }
+
+        SetInMaintenance(draft, command.Osds, isInMaintenance: false);
+        return ChangeResult.Ok($"{osds} exited maintenance mode");
+    }
+
+    /// <summary>Whether an OSD is in maintenance that the leader's safety check did not take into account.</summary>
+    private static bool HaveOthersEnteredSinceCheck(Draft draft, OsdMaintenance command)
+    {
+        bool WasChecked(int id) => command.AlreadyInMaintenance.Contains(id) || command.Osds.Contains(id);
+
+        return draft.Osds.Any(osd => osd.Value.InMaintenance && !WasChecked(osd.Key.Value));
+    }
+
+    private static void SetInMaintenance(Draft draft, IEnumerable<int> ids, bool isInMaintenance)
+    {
+        foreach (int id in ids)
+        {
+            OsdId osd = new(id);
+            draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { InMaintenance = isInMaintenance });
+        }
     }
 }

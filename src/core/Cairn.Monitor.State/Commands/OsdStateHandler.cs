@@ -1,4 +1,3 @@
-using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -8,38 +7,42 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Commands;
 
 /// <summary>Handles the commands that mark an OSD in, out or down, or set its weight or primary affinity.</summary>
+/// <remarks>A command changes all of its OSDs or none: one unknown ID fails the entire command.</remarks>
 internal static class OsdStateHandler
 {
-    public static ChangeResult MarkIn(Draft draft, OsdIn command) =>
-        ApplyToEach(
-            draft,
-            command.Osds,
-            "in",
-            (osd, state) =>
-            {
-                if (!state.In)
-                {
-                    uint previousWeight = draft.GetOsdRecord(osd).WeightBeforeOut;
-                    draft.SetOsd(
-                        osd,
-                        state with
-                        {
-                            Weight = previousWeight > 0 ? previousWeight : OsdState.FullWeight,
-                            AutoOut = false,
-                        }
-                    );
-                    if (previousWeight > 0)
-                    {
-                        draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { WeightBeforeOut = 0 });
-                    }
-                }
-            },
-            state => state.Destroyed ? "has been destroyed and cannot be marked in" : null
-        );
-
-    public static ChangeResult MarkOut(Draft draft, OsdOut command) =>
-        ApplyToEach(draft, command.Osds, "out", (osd, state) =>
+    public static ChangeResult MarkIn(Draft draft, OsdIn command)
+    {
+        ChangeResult? refusal = CheckCanMarkIn(draft, command.Osds);
+        if (refusal is not null)
         {
+            return refusal;
+        }
+
+        foreach (int id in command.Osds)
+        {
+            OsdId osd = new(id);
+            OsdState state = draft.Map.GetOsd(osd)!;
+            if (!state.In)
+            {
+                RestoreWeight(draft, osd, state);
+            }
+        }
+
+        return ChangeResult.Ok($"marked {FormatOsds(command.Osds)} in");
+    }
+
+    public static ChangeResult MarkOut(Draft draft, OsdOut command)
+    {
+        ChangeResult? refusal = CheckOsdsExist(draft, command.Osds);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        foreach (int id in command.Osds)
+        {
+            OsdId osd = new(id);
+            OsdState state = draft.Map.GetOsd(osd)!;
             if (state.In)
             {
                 draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { WeightBeforeOut = state.Weight });
@@ -47,88 +50,134 @@ internal static class OsdStateHandler
 
             draft.SetOsd(osd, state with { Weight = 0, AutoOut = false });
             draft.SetChangeReason(osd, "by an administrator");
-        });
+        }
 
-    public static ChangeResult MarkDown(Draft draft, OsdDown command) =>
-        ApplyToEach(draft, command.Osds, "down", (osd, state) =>
+        return ChangeResult.Ok($"marked {FormatOsds(command.Osds)} out");
+    }
+
+    public static ChangeResult MarkDown(Draft draft, OsdDown command)
+    {
+        ChangeResult? refusal = CheckOsdsExist(draft, command.Osds);
+        if (refusal is not null)
         {
+            return refusal;
+        }
+
+        foreach (int id in command.Osds)
+        {
+            OsdId osd = new(id);
+            OsdState state = draft.Map.GetOsd(osd)!;
             if (state.Up)
             {
                 OsdDownHandler.MarkDown(draft, osd, state, DownCause.Stopped, "by an administrator");
                 draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { DownByCommand = true });
             }
-        });
+        }
+
+        return ChangeResult.Ok($"marked {FormatOsds(command.Osds)} down");
+    }
 
     public static ChangeResult Reweight(Draft draft, OsdReweight command)
     {
-        if (!(command.Weight is >= 0 and <= 1))
+        if (!IsFromZeroToOne(command.Weight))
         {
             return ChangeResult.Invalid("the reweight value must be between 0 (out) and 1");
         }
 
-        return ApplyToEach(
-            draft,
-            [command.Osd],
-            $"reweight to {CrushHandler.FormatWeight(command.Weight)}",
-            (osd, state) =>
-            {
-                draft.SetOsd(osd, state with { Weight = FixedPoint.From(command.Weight), AutoOut = false });
-            }
-        );
+        ChangeResult? refusal = CheckOsdsExist(draft, [command.Osd]);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        OsdId osd = new(command.Osd);
+        OsdState state = draft.Map.GetOsd(osd)!;
+        draft.SetOsd(osd, state with { Weight = FixedPoint.From(command.Weight), AutoOut = false });
+        return ChangeResult.Ok($"set {osd} reweight to {CrushHandler.FormatWeight(command.Weight)}");
     }
 
     public static ChangeResult SetPrimaryAffinity(Draft draft, OsdPrimaryAffinity command)
     {
-        if (!(command.Affinity is >= 0 and <= 1))
+        if (!IsFromZeroToOne(command.Affinity))
         {
             return ChangeResult.Invalid("primary affinity must be between 0 (never primary) and 1");
         }
 
-        return ApplyToEach(
-            draft,
-            [command.Osd],
-            $"primary affinity to {CrushHandler.FormatWeight(command.Affinity)}",
-            (osd, state) =>
-            {
-                draft.SetOsd(osd, state with { PrimaryAffinity = FixedPoint.From(command.Affinity) });
-            }
-        );
+        ChangeResult? refusal = CheckOsdsExist(draft, [command.Osd]);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        OsdId osd = new(command.Osd);
+        OsdState state = draft.Map.GetOsd(osd)!;
+        draft.SetOsd(osd, state with { PrimaryAffinity = FixedPoint.From(command.Affinity) });
+        return ChangeResult.Ok($"set {osd} primary affinity to {CrushHandler.FormatWeight(command.Affinity)}");
     }
 
-    // Changes all of the OSDs or none: one unknown ID fails the entire command.
-    private static ChangeResult ApplyToEach(
-        Draft draft,
-        IReadOnlyList<int> ids,
-        string outcome,
-        Action<OsdId, OsdState> change,
-        Func<OsdState, string?>? validate = null
-    )
+    /// <summary>Refuses a list of OSDs that is empty or that has an unknown ID.</summary>
+    public static ChangeResult? CheckOsdsExist(Draft draft, IReadOnlyList<int> ids)
     {
         if (ids.Count == 0)
         {
-            return ChangeResult.Invalid("specify at least one OSD");
+            return CreateNoOsdsError();
         }
 
         foreach (int id in ids)
         {
-            if (draft.Map.GetOsd(new OsdId(id)) is not { } state)
+            if (draft.Map.GetOsd(new OsdId(id)) is null)
             {
-                return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{id} does not exist");
-            }
-
-            if (validate?.Invoke(state) is { } reason)
-            {
-                return ChangeResult.Refused(ErrorCode.Refused, $"osd.{id} {reason}");
+                return CreateNotFoundError(id);
             }
         }
 
-        foreach (int id in ids)
-        {
-            change(new OsdId(id), draft.Map.GetOsd(new OsdId(id))!);
-        }
-
-        return ChangeResult.Ok(
-            $"{(outcome is "in" or "out" or "down" ? "marked" : "set")} {string.Join(", ", ids.Select(i => $"osd.{i}"))} {outcome}"
-        );
+        return null;
     }
+
+    public static string FormatOsds(IEnumerable<int> ids) => string.Join(", ", ids.Select(static id => $"osd.{id}"));
+
+    private static ChangeResult? CheckCanMarkIn(Draft draft, IReadOnlyList<int> ids)
+    {
+        if (ids.Count == 0)
+        {
+            return CreateNoOsdsError();
+        }
+
+        foreach (int id in ids)
+        {
+            OsdState? state = draft.Map.GetOsd(new OsdId(id));
+            if (state is null)
+            {
+                return CreateNotFoundError(id);
+            }
+
+            if (state.Destroyed)
+            {
+                return ChangeResult.Refused(ErrorCode.Refused, $"osd.{id} has been destroyed and cannot be marked in");
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Marks an OSD in with the weight that it had before, or with full weight if none was recorded.</summary>
+    private static void RestoreWeight(Draft draft, OsdId osd, OsdState state)
+    {
+        OsdRecord record = draft.GetOsdRecord(osd);
+        uint weight = OsdState.FullWeight;
+        if (record.WeightBeforeOut > 0)
+        {
+            weight = record.WeightBeforeOut;
+            draft.SetOsdRecord(osd, record with { WeightBeforeOut = 0 });
+        }
+
+        draft.SetOsd(osd, state with { Weight = weight, AutoOut = false });
+    }
+
+    private static bool IsFromZeroToOne(double value) => value is >= 0 and <= 1;
+
+    private static ChangeResult CreateNoOsdsError() => ChangeResult.Invalid("specify at least one OSD");
+
+    private static ChangeResult CreateNotFoundError(int id) =>
+        ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{id} does not exist");
 }

@@ -10,10 +10,10 @@ namespace Cairn.Monitor.State.Commands;
 internal static class PoolCreateHandler
 {
     private const int MaxNameLength = 128;
+    private const int NoRule = -1;
 
     public static ChangeResult Create(Draft draft, PoolCreate command, ByteString commandId)
     {
-        OsdMap map = draft.Map;
         if (!IsValidName(command.Name))
         {
             return ChangeResult.Invalid(
@@ -23,106 +23,135 @@ internal static class PoolCreateHandler
             );
         }
 
-        if (map.FindPool(command.Name) is not null)
+        if (draft.Map.FindPool(command.Name) is not null)
         {
             return ChangeResult.Exists(ErrorCode.PoolExists, $"pool '{command.Name}' already exists");
         }
 
-        bool isErasure = command.Kind == PoolKind.Erasure;
-        if (command.Kind != PoolKind.Replicated && !isErasure)
+        return command.Kind switch
         {
-            return ChangeResult.Invalid(ErrorCode.NotSupported, $"unknown pool type {command.Kind}");
-        }
-
-        return (isErasure ? ErasurePools.CheckProfile(command) : null) ?? AddPool(draft, command, commandId, isErasure);
+            PoolKind.Replicated => CreateReplicated(draft, command, commandId),
+            PoolKind.Erasure => CreateErasure(draft, command, commandId),
+            _ => ChangeResult.Invalid(ErrorCode.NotSupported, $"unknown pool type {command.Kind}"),
+        };
     }
 
     /// <remarks>A pool name becomes a path component, for example in the links to attached volumes.</remarks>
-    public static bool IsValidName(string name) =>
-        name.Length is > 0 and <= MaxNameLength
-        && name[0] != '-'
-        && name is not ("." or "..")
-        && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-');
+    public static bool IsValidName(string name)
+    {
+        if (name.Length is 0 or > MaxNameLength)
+        {
+            return false;
+        }
 
+        if (name[0] == '-' || name is "." or "..")
+        {
+            return false;
+        }
+
+        return name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-');
+    }
+
+    /// <summary>Finds a rule by name. An empty name selects the first rule for replicated pools.</summary>
     public static CrushRule? FindRule(OsdMap map, string name) =>
         name.Length == 0
             ? map.Crush.Rules.Values.FirstOrDefault(r => r.Type == CrushRuleType.Replicated)
             : map.Crush.FindRule(name);
 
-    private static ChangeResult AddPool(Draft draft, PoolCreate command, ByteString commandId, bool isErasure)
+    private static ChangeResult CreateReplicated(Draft draft, PoolCreate command, ByteString commandId)
     {
-        OsdMap map = draft.Map;
-        int k = isErasure ? (int)command.DataShards : 0;
-        map =
-            isErasure && command.CrushRule.Length == 0
-                ? map with
-                {
-                    Crush = ErasurePools.EnsureRule(draft, command),
-                }
-                : map;
+        Pool pool = BuildPool(draft, command, PoolLimits.GetDefaultMinSize(command.Size));
+        return AddPool(draft, draft.Map, pool, command, commandId);
+    }
 
-        uint pgNum = command.PgNum;
-        uint pgpNum = command.PgpNum == 0 ? pgNum : command.PgpNum;
-        int minSize =
-            command.MinSize != 0 ? command.MinSize
-            : isErasure ? Math.Min(k + 1, command.Size - 1)
-            : command.Size - (command.Size / 2);
-        if (
-            (PoolLimits.ValidateSize(command.Size, minSize, k) ?? PoolLimits.ValidatePgCounts(pgNum, pgpNum)) is
-            { } error
-        )
+    private static ChangeResult CreateErasure(Draft draft, PoolCreate command, ByteString commandId)
+    {
+        ChangeResult? refusal = ErasurePools.CheckProfile(command);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        OsdMap map = draft.Map;
+        if (command.CrushRule.Length == 0)
+        {
+            map = map with { Crush = ErasurePools.EnsureRule(draft, command) };
+        }
+
+        int dataShards = (int)command.DataShards;
+        int defaultMinSize = Math.Min(dataShards + 1, command.Size - 1);
+        Pool pool = BuildPool(draft, command, defaultMinSize) with
+        {
+            Type = PoolType.Erasure,
+            DataShards = dataShards,
+            StripeUnitBytes = ErasurePools.GetUnitBytes(command),
+        };
+        return AddPool(draft, map, pool, command, commandId);
+    }
+
+    /// <summary>Builds a replicated pool from the command's settings, without a rule and without validation.</summary>
+    private static Pool BuildPool(Draft draft, PoolCreate command, int defaultMinSize) =>
+        new()
+        {
+            Id = draft.Map.MaxPoolId + 1,
+            Name = command.Name,
+            Type = PoolType.Replicated,
+            Size = command.Size,
+            MinSize = command.MinSize == 0 ? defaultMinSize : command.MinSize,
+            PgNum = command.PgNum,
+            PgpNum = command.PgpNum == 0 ? command.PgNum : command.PgpNum,
+            CrushRule = NoRule,
+            CreatedIn = draft.NextEpoch,
+            LastChange = draft.NextEpoch,
+        };
+
+    /// <summary>
+    /// Validates the pool, assigns its rule, and adds it to <paramref name="map"/>. That map may have a new rule for
+    /// the pool, so it replaces the draft's map only if the pool is accepted.
+    /// </summary>
+    private static ChangeResult AddPool(Draft draft, OsdMap map, Pool pool, PoolCreate command, ByteString commandId)
+    {
+        string? error = PoolLimits.ValidateSize(pool.Size, pool.MinSize, pool.DataShards);
+        error ??= PoolLimits.ValidatePgCounts(pool.PgNum, pool.PgpNum);
+        if (error is not null)
         {
             return ChangeResult.Invalid(error);
         }
 
-        if (FindRule(map, isErasure ? ErasurePools.GetRuleName(command) : command.CrushRule) is not { } rule)
+        string ruleName = pool.Type == PoolType.Erasure ? ErasurePools.GetRuleName(command) : command.CrushRule;
+        CrushRule? rule = FindRule(map, ruleName);
+        if (rule is null)
         {
-            return ChangeResult.NotFound(
-                ErrorCode.CrushRuleNotFound,
-                command.CrushRule.Length == 0
-                    ? "the CRUSH map has no rule for replicated pools"
-                    : $"CRUSH rule '{command.CrushRule}' does not exist"
-            );
+            return CreateRuleNotFoundError(command.CrushRule);
         }
 
-        if (isErasure && ErasurePools.CheckRule(rule) is { } wrongRule)
+        ChangeResult? refusal = pool.Type == PoolType.Erasure ? ErasurePools.CheckRule(rule) : null;
+        if (!command.Force)
         {
-            return wrongRule;
+            refusal ??= PoolLimits.CheckNewPool(draft, map, pool, rule);
         }
 
-        if (
-            !command.Force
-            && PoolLimits.ValidatePlacement(draft, command.Name, command.Size, pgNum, rule, map: map, dataShards: k)
-                is { } tooLarge
-        )
+        if (refusal is not null)
         {
-            return ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge);
+            return refusal;
         }
 
-        long id = map.MaxPoolId + 1;
-        Pool pool = new()
-        {
-            Id = id,
-            Name = command.Name,
-            Type = isErasure ? PoolType.Erasure : PoolType.Replicated,
-            Size = command.Size,
-            DataShards = k,
-            StripeUnitBytes = isErasure ? ErasurePools.GetUnitBytes(command) : 0,
-            MinSize = minSize,
-            PgNum = pgNum,
-            PgpNum = pgpNum,
-            CrushRule = rule.Id,
-            CreatedIn = draft.NextEpoch,
-            LastChange = draft.NextEpoch,
-        };
+        pool = pool with { CrushRule = rule.Id };
         if (command.Autoscale)
         {
             pool = PoolOptions.WithAutoscale(pool, isOn: true);
         }
 
-        draft.Map = map with { MaxPoolId = id, Pools = map.Pools.SetItem(id, pool) };
-        PoolIdentityHandler.Assign(draft, id, commandId);
-        Volumes.CatalogLoader.OnPoolCreated(draft, id);
-        return ChangeResult.Ok($"created pool '{pool.Name}'") with { Pool = id };
+        draft.Map = map with { MaxPoolId = pool.Id, Pools = map.Pools.SetItem(pool.Id, pool) };
+        PoolIdentityHandler.Assign(draft, pool.Id, commandId);
+        Volumes.CatalogLoader.OnPoolCreated(draft, pool.Id);
+        return ChangeResult.Ok($"created pool '{pool.Name}'") with { Pool = pool.Id };
+    }
+
+    private static ChangeResult CreateRuleNotFoundError(string name)
+    {
+        string message =
+            name.Length == 0 ? "the CRUSH map has no rule for replicated pools" : $"CRUSH rule '{name}' does not exist";
+        return ChangeResult.NotFound(ErrorCode.CrushRuleNotFound, message);
     }
 }

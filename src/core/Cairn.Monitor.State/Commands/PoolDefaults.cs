@@ -10,25 +10,37 @@ namespace Cairn.Monitor.State.Commands;
 /// <param name="Autoscale">Whether the autoscaler manages pools that are created without a PG count.</param>
 public sealed record PoolDefaults(int Size, int MinSize, uint PgNum, bool Autoscale = true)
 {
+    /// <summary>Returns a copy of the command with the defaults, or the command itself if it needs none.</summary>
     public Command ApplyTo(Command command)
     {
-        if (command.PoolCreate is not { } create || (create.Size > 0 && create.PgNum > 0 && create.MinSize > 0))
+        if (command.PoolCreate is null || IsComplete(command.PoolCreate))
         {
             return command;
         }
 
         Command filled = command.Clone();
         PoolCreate pool = filled.PoolCreate;
-        bool defaultSize = pool.Size == 0;
-        pool.Size = defaultSize ? Size : pool.Size;
-        pool.Autoscale |= Autoscale && pool.PgNum == 0;
-        pool.PgNum = pool.PgNum == 0 ? PgNum : pool.PgNum;
-        // The default min_size applies only to the default size. For any other size it is left at 0, which means size -
-        // size / 2.
-        pool.MinSize =
-            pool.MinSize > 0 ? pool.MinSize
-            : defaultSize ? MinSize
-            : 0;
+        bool usesDefaultSize = pool.Size == 0;
+        if (usesDefaultSize)
+        {
+            pool.Size = Size;
+        }
+
+        if (pool.PgNum == 0)
+        {
+            pool.PgNum = PgNum;
+            pool.Autoscale |= Autoscale;
+        }
+
+        // The default min_size applies only to the default size. For any other size it is left at 0, which means
+        // size - size / 2.
+        if (pool.MinSize <= 0)
+        {
+            pool.MinSize = usesDefaultSize ? MinSize : 0;
+        }
+
         return filled;
     }
+
+    private static bool IsComplete(PoolCreate pool) => pool.Size > 0 && pool.PgNum > 0 && pool.MinSize > 0;
 }

@@ -1,6 +1,7 @@
 using Cairn.Crush;
 using Cairn.Crush.Editing;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Keys;
@@ -12,21 +13,25 @@ internal static class PoolHandler
 {
     public static ChangeResult Remove(Draft draft, PoolRemove command)
     {
-        if (draft.Map.FindPool(command.Name) is not { } pool)
+        Pool? pool = draft.Map.FindPool(command.Name);
+        if (pool is null)
         {
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Name}' does not exist");
         }
 
-        if (PoolIdentityHandler.ValidateName(pool, command.HasExpectedId ? command.ExpectedId : null) is { } renamed)
+        long? expectedId = command.HasExpectedId ? command.ExpectedId : null;
+        ChangeResult? refusal = PoolIdentityHandler.ValidateName(pool, expectedId);
+        if (refusal is not null)
         {
-            return renamed;
+            return refusal;
         }
 
         if (command.ConfirmName != command.Name)
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
-                $"removing pool '{command.Name}' permanently deletes all of its data; specify the pool name twice to confirm"
+                $"removing pool '{command.Name}' permanently deletes all of its data; "
+                    + "specify the pool name twice to confirm"
             );
         }
 
@@ -39,20 +44,22 @@ internal static class PoolHandler
             );
         }
 
-        if (Volumes.VolumeTrashHandler.RemovePool(draft, pool, command) is { Status: not CommandStatus.Ok } refusal)
+        ChangeResult catalogResult = Volumes.VolumeTrashHandler.RemovePool(draft, pool, command);
+        if (catalogResult.Status != CommandStatus.Ok)
         {
-            return refusal;
+            return catalogResult;
         }
 
         draft.Map = draft.Map with
         {
             Pools = draft.Map.Pools.Remove(pool.Id),
             PoolIdentities = draft.Map.PoolIdentities.Remove(pool.Id),
+            RemovedPools = draft.Map.RemovedPools.Add(pool.Id),
         };
-        draft.Map = draft.Map with { RemovedPools = draft.Map.RemovedPools.Add(pool.Id) };
 
         CrushEditor editor = new(draft.Map.Crush);
-        if (editor.WeightSets.Remove(pool.Id))
+        bool hadWeightSet = editor.WeightSets.Remove(pool.Id);
+        if (hadWeightSet)
         {
             draft.Map = draft.Map with { Crush = editor.ToMap() };
         }
@@ -65,7 +72,8 @@ internal static class PoolHandler
 
     public static ChangeResult Rename(Draft draft, PoolRename command)
     {
-        if (draft.Map.FindPool(command.Name) is not { } pool)
+        Pool? pool = draft.Map.FindPool(command.Name);
+        if (pool is null)
         {
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Name}' does not exist");
         }
@@ -75,40 +83,56 @@ internal static class PoolHandler
             return ChangeResult.Invalid(ErrorCode.InvalidName, $"invalid pool name '{command.NewName}'");
         }
 
-        if (draft.Map.FindPool(command.NewName) is { } other && other.Id != pool.Id)
+        Pool? other = draft.Map.FindPool(command.NewName);
+        if (other is not null && other.Id != pool.Id)
         {
             return ChangeResult.Exists(ErrorCode.PoolExists, $"pool '{command.NewName}' already exists");
         }
 
         Pool renamed = pool with { Name = command.NewName, LastChange = draft.NextEpoch };
-        OsdMap next = draft.Map with { Pools = draft.Map.Pools.SetItem(pool.Id, renamed) };
-        if (
-            !command.Confirm
-            && OpenVolumeGuard.CheckAccess(draft, next, "capabilities still refer to the old name") is { } refusal
-        )
+        if (!command.Confirm)
         {
-            return refusal;
+            OsdMap next = draft.Map with { Pools = draft.Map.Pools.SetItem(pool.Id, renamed) };
+            ChangeResult? refusal = OpenVolumeGuard.CheckAccess(
+                draft,
+                next,
+                "capabilities still refer to the old name"
+            );
+            if (refusal is not null)
+            {
+                return refusal;
+            }
         }
 
         draft.SetPool(renamed);
-        string[] clients =
-        [
-            .. draft
-                .Map.Auth.Where(c =>
-                    $"{c.Value.Mon} {c.Value.Osd}"
-                        .Split([' ', ',', ';', '='])
-                        .Intersect([command.Name, command.NewName])
-                        .Any()
-                )
-                .Select(static c => c.Key),
-        ];
-        string warning =
-            clients.Length == 0
-                ? ""
-                : $"; capabilities refer to pools by name, so review those of {Volumes.CatalogView.FormatList(clients, clients.Length)}";
-        return ChangeResult.Ok($"renamed pool '{command.Name}' to '{command.NewName}'{warning}") with
+
+        string message = $"renamed pool '{command.Name}' to '{command.NewName}'";
+        List<string> clients = FindClientsWithEitherName(draft.Map, command);
+        if (clients.Count > 0)
+        {
+            string clientList = Volumes.CatalogView.FormatList(clients, clients.Count);
+            message += $"; capabilities refer to pools by name, so review those of {clientList}";
+        }
+
+        return ChangeResult.Ok(message) with
         {
             Pool = pool.Id,
         };
+    }
+
+    /// <summary>Returns the clients whose capabilities mention the old or the new name of the pool.</summary>
+    private static List<string> FindClientsWithEitherName(OsdMap map, PoolRename command)
+    {
+        List<string> clients = [];
+        foreach ((string client, ClientCaps caps) in map.Auth)
+        {
+            string[] words = $"{caps.Mon} {caps.Osd}".Split([' ', ',', ';', '=']);
+            if (words.Contains(command.Name) || words.Contains(command.NewName))
+            {
+                clients.Add(client);
+            }
+        }
+
+        return clients;
     }
 }

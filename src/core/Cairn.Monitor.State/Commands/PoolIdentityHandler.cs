@@ -16,6 +16,7 @@ internal static class PoolIdentityHandler
     /// </param>
     public static void Assign(Draft draft, long pool, ByteString commandId)
     {
+        // The identity 0 is reserved for a pool that has none.
         ulong identity = Math.Max(XxHash3.HashToUInt64(commandId.Span), 1);
         draft.Map = draft.Map with { PoolIdentities = draft.Map.PoolIdentities.SetItem(pool, identity) };
     }
@@ -23,28 +24,39 @@ internal static class PoolIdentityHandler
     /// <summary>Rejects a command that is meant for another pool with the same ID.</summary>
     public static ChangeResult? Validate(Draft draft, Command command)
     {
-        IEnumerable<NamespaceName?> names = command.SnapshotCreate is { } create
-            ? create.Namespaces.AsEnumerable<NamespaceName?>()
-            :
-            [
-                command.SnapshotRemove?.Namespace,
-                command.SnapshotScheduleSet?.Namespace,
-                command.SnapshotDetach?.Namespace,
-            ];
-        NamespaceName? stale = names.FirstOrDefault(n =>
-            n is { HasPoolIdentity: true } && n.PoolIdentity != draft.Map.GetPoolIdentity(n.Pool)
-        );
-        return stale is not null
-            ? ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool {stale.Pool} does not exist")
-            : null;
+        foreach (NamespaceName? name in GetNamespaces(command))
+        {
+            if (name is { HasPoolIdentity: true } && name.PoolIdentity != draft.Map.GetPoolIdentity(name.Pool))
+            {
+                return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool {name.Pool} does not exist");
+            }
+        }
+
+        return null;
     }
 
     /// <summary>Rejects a command that is meant for another pool with the same name.</summary>
-    public static ChangeResult? ValidateName(Pool pool, long? expectedId) =>
-        (expectedId ?? pool.Id) != pool.Id
-            ? ChangeResult.Refused(
-                ErrorCode.ConcurrentChange,
-                $"the name '{pool.Name}' now refers to another pool, so nothing was changed"
-            )
-            : null;
+    public static ChangeResult? ValidateName(Pool pool, long? expectedId)
+    {
+        if (expectedId is null || expectedId == pool.Id)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.ConcurrentChange,
+            $"the name '{pool.Name}' now refers to another pool, so nothing was changed"
+        );
+    }
+
+    /// <summary>Returns the namespaces of a snapshot command. An item is null if the command omits it.</summary>
+    private static NamespaceName?[] GetNamespaces(Command command) =>
+        command.ActionCase switch
+        {
+            Command.ActionOneofCase.SnapshotCreate => [.. command.SnapshotCreate.Namespaces],
+            Command.ActionOneofCase.SnapshotRemove => [command.SnapshotRemove.Namespace],
+            Command.ActionOneofCase.SnapshotScheduleSet => [command.SnapshotScheduleSet.Namespace],
+            Command.ActionOneofCase.SnapshotDetach => [command.SnapshotDetach.Namespace],
+            _ => [],
+        };
 }

@@ -12,51 +12,75 @@ internal static class PoolLimits
 
     private const int MaxSize = 16;
 
-    /// <param name="dataShards">0 for a replicated pool.</param>
-    public static string? ValidateSize(int size, int minSize, int dataShards = 0) =>
-        dataShards > 0
-            ? (
-                minSize < dataShards || minSize > size
-                    ? $"min_size must be between {dataShards} (k) and {size} (k+m), not {minSize}"
-                    : null
-            )
-        : size is < 1 or > MaxSize ? $"pool size must be between 1 and {MaxSize}, not {size}"
-        : minSize < 1 || minSize > size ? $"min_size must be between 1 and the pool size ({size}), not {minSize}"
-        : null;
+    /// <summary>Returns the min_size of a replicated pool for which none was specified.</summary>
+    public static int GetDefaultMinSize(int size) => size - (size / 2);
 
-    public static string? ValidatePgCounts(uint pgNum, uint pgpNum) =>
-        pgNum is < 1 or > MaxPgNum ? $"pg_num must be between 1 and {MaxPgNum}, not {pgNum}"
-        : pgpNum < 1 || pgpNum > pgNum ? $"pgp_num must be between 1 and pg_num ({pgNum}), not {pgpNum}"
-        : null;
-
-    /// <summary>Returns the reason why the existing OSDs cannot accommodate the pool, or null if they can.</summary>
-    public static string? ValidatePlacement(
-        Draft draft,
-        string name,
-        int size,
-        uint pgNum,
-        CrushRule rule,
-        long replaced = -1,
-        OsdMap? map = null,
-        int dataShards = 0
-    )
+    /// <summary>Returns an error if the size or min_size is out of range; otherwise null.</summary>
+    /// <param name="dataShards">The k of an erasure-coded pool, or 0 for a replicated pool.</param>
+    public static string? ValidateSize(int size, int minSize, int dataShards = 0)
     {
-        map ??= draft.Map;
-        int placeable = CountPlaceableReplicas(map, rule, size, ChooseArgs.DefaultSet, out _);
-        if (placeable < size)
+        if (dataShards > 0)
         {
-            return dataShards > 0
-                ? ErasurePools.DescribeShortage(name, dataShards, size, rule, placeable)
-                : $"pool '{name}' needs {size} replica(s), but CRUSH rule '{rule.Name}' can place only {placeable} on the existing OSDs";
+            bool isInRange = minSize >= dataShards && minSize <= size;
+            return isInRange ? null : $"min_size must be between {dataShards} (k) and {size} (k+m), not {minSize}";
         }
 
-        long osds = map.Osds.Count(o => o is { Destroyed: false });
-        long copies =
-            map.Pools.Values.Where(p => p.Id != replaced).Sum(p => (long)p.PgNum * p.Size) + ((long)pgNum * size);
-        uint limit = draft.Limits.PgsPerOsdMax;
-        return limit > 0 && copies > limit * osds
-            ? $"pool '{name}' would result in {copies} PG replicas on {osds} OSD(s), which exceeds mon_max_pg_per_osd ({limit})"
-            : null;
+        if (size is < 1 or > MaxSize)
+        {
+            return $"pool size must be between 1 and {MaxSize}, not {size}";
+        }
+
+        if (minSize < 1 || minSize > size)
+        {
+            return $"min_size must be between 1 and the pool size ({size}), not {minSize}";
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns an error if pg_num or pgp_num is out of range; otherwise null.</summary>
+    public static string? ValidatePgCounts(uint pgNum, uint pgpNum)
+    {
+        if (pgNum is < 1 or > MaxPgNum)
+        {
+            return $"pg_num must be between 1 and {MaxPgNum}, not {pgNum}";
+        }
+
+        if (pgpNum < 1 || pgpNum > pgNum)
+        {
+            return $"pgp_num must be between 1 and pg_num ({pgNum}), not {pgpNum}";
+        }
+
+        return null;
+    }
+
+    /// <summary>Refuses a new pool that the existing OSDs of <paramref name="map"/> cannot accommodate.</summary>
+    public static ChangeResult? CheckNewPool(Draft draft, OsdMap map, Pool pool, CrushRule rule)
+    {
+        int placeable = CountPlaceableReplicas(map, rule, pool.Size, ChooseArgs.DefaultSet, out _);
+        if (placeable >= pool.Size)
+        {
+            return CheckPgsPerOsd(draft, pool);
+        }
+
+        string shortage =
+            pool.Type == PoolType.Erasure
+                ? ErasurePools.DescribeShortage(pool.Name, pool.DataShards, pool.Size, rule, placeable)
+                : DescribeShortage(pool, rule, placeable);
+        return ChangeResult.Refused(ErrorCode.PlacementImpossible, shortage);
+    }
+
+    /// <summary>Refuses the new settings of a pool if the existing OSDs cannot accommodate them.</summary>
+    public static ChangeResult? CheckChangedPool(Draft draft, Pool changed)
+    {
+        CrushRule rule = draft.Map.Crush.Rules[changed.CrushRule];
+        int placeable = CountPlaceableReplicas(draft.Map, rule, changed.Size, ChooseArgs.DefaultSet, out _);
+        if (placeable >= changed.Size)
+        {
+            return CheckPgsPerOsd(draft, changed);
+        }
+
+        return ChangeResult.Refused(ErrorCode.PlacementImpossible, DescribeShortage(changed, rule, placeable));
     }
 
     /// <summary>
@@ -70,6 +94,7 @@ internal static class PoolLimits
         // CRUSH may fail for a single input when placement is difficult, but this many inputs do not all fail by
         // chance.
         const int Inputs = 64;
+
         uint[] weights = new uint[map.Osds.Length];
         for (int i = 0; i < weights.Length; i++)
         {
@@ -78,14 +103,46 @@ internal static class PoolLimits
 
         int best = 0;
         spent = 0;
-        int[] found = new int[wanted];
-        for (uint x = 0; x < Inputs && best < wanted && spent < CrushMapper.MaxWork; x++)
+        int[] results = new int[wanted];
+        for (uint input = 0; input < Inputs; input++)
         {
-            int count = map.Crush.Mapper.Map(rule.Id, x, found, weights, weightSet, tries: default, out int work);
+            if (best >= wanted || spent >= CrushMapper.MaxWork)
+            {
+                break;
+            }
+
+            int count = map.Crush.Mapper.Map(rule.Id, input, results, weights, weightSet, tries: default, out int work);
             spent += work;
-            best = Math.Max(best, found.AsSpan(0, count).ToArray().Count(o => o != CrushMap.NoItem));
+
+            int holes = results.AsSpan(0, count).Count(CrushMap.NoItem);
+            best = Math.Max(best, count - holes);
         }
 
         return best;
     }
+
+    /// <summary>Refuses a pool whose PG replicas, together with those of the other pools, exceed the limit.</summary>
+    private static ChangeResult? CheckPgsPerOsd(Draft draft, Pool pool)
+    {
+        IEnumerable<Pool> otherPools = draft.Map.Pools.Values.Where(other => other.Id != pool.Id);
+        long replicas = otherPools.Sum(CountPgReplicas) + CountPgReplicas(pool);
+        long osds = draft.Map.Osds.Count(osd => osd is { Destroyed: false });
+        uint limit = draft.Limits.PgsPerOsdMax;
+        if (limit == 0 || replicas <= limit * osds)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.PlacementImpossible,
+            $"pool '{pool.Name}' would result in {replicas} PG replicas on {osds} OSD(s), "
+                + $"which exceeds mon_max_pg_per_osd ({limit})"
+        );
+    }
+
+    private static long CountPgReplicas(Pool pool) => (long)pool.PgNum * pool.Size;
+
+    private static string DescribeShortage(Pool pool, CrushRule rule, int placeable) =>
+        $"pool '{pool.Name}' needs {pool.Size} replica(s), "
+        + $"but CRUSH rule '{rule.Name}' can place only {placeable} on the existing OSDs";
 }

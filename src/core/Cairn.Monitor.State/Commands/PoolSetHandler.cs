@@ -16,272 +16,311 @@ internal static class PoolSetHandler
 
     public static ChangeResult Set(Draft draft, PoolSet command)
     {
-        if (draft.Map.FindPool(command.Pool) is not { } pool)
+        Pool? pool = draft.Map.FindPool(command.Pool);
+        if (pool is null)
         {
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Pool}' does not exist");
         }
 
-        if (PoolIdentityHandler.ValidateName(pool, command.HasExpectedId ? command.ExpectedId : null) is { } renamed)
+        long? expectedId = command.HasExpectedId ? command.ExpectedId : null;
+        ChangeResult? refusal = PoolIdentityHandler.ValidateName(pool, expectedId);
+        if (refusal is not null)
         {
-            return renamed;
+            return refusal;
         }
 
-        (Pool? changed, ChangeResult? problem) = ApplyChange(draft, pool, command);
-        if (changed is null)
+        PoolUpdate update = GetUpdate(draft, pool, command);
+        if (update.Refusal is not null)
         {
-            return problem!;
+            return update.Refusal;
         }
 
+        Pool changed = update.Pool!;
         if (!changed.Equals(pool))
         {
             draft.SetPool(changed with { LastChange = draft.NextEpoch });
         }
 
-        string suffix = "";
-        if (changed.Options.ContainsKey(command.Variable) && PoolOptions.Find(command.Variable) is null)
-        {
-            // A typo must not look like a setting that took effect.
-            suffix = " (unknown option; stored, but ignored)";
-        }
-        else if (command.Variable == "pg_num" && PoolOptions.IsAutoscaled(pool) && !PoolOptions.IsAutoscaled(changed))
-        {
-            suffix = $" and disabled autoscaling; re-enable it with 'cairn pool set {pool.Name} pg_autoscale_mode on'";
-        }
-
-        return ChangeResult.Ok($"set pool '{pool.Name}' {command.Variable} to {command.Value}{suffix}") with
-        {
-            Pool = pool.Id,
-        };
+        string note = GetNote(command, pool, changed);
+        string message = $"set pool '{pool.Name}' {command.Variable} to {command.Value}{note}";
+        return ChangeResult.Ok(message) with { Pool = pool.Id };
     }
 
-    private static (Pool? Changed, ChangeResult? Problem) ApplyChange(Draft draft, Pool pool, PoolSet command) =>
-        command.Variable switch
+    /// <summary>
+    /// Returns the end of the reply if the command has an unexpected effect; otherwise an empty string.
+    /// </summary>
+    private static string GetNote(PoolSet command, Pool before, Pool after)
+    {
+        // A typo must not look like a setting that took effect.
+        if (after.Options.ContainsKey(command.Variable) && PoolOptions.Find(command.Variable) is null)
         {
-            "size" or "k" or "m" or "stripe_unit" or "erasure_code_profile" when pool.Type == PoolType.Erasure => (
-                null,
-                ChangeResult.Refused(
-                    ErrorCode.InvalidArgument,
-                    $"the profile of erasure-coded pool '{pool.Name}' cannot be changed; create another pool, and copy the data to it"
-                )
-            ),
+            return " (unknown option; stored, but ignored)";
+        }
+
+        if (command.Variable == "pg_num" && PoolOptions.IsAutoscaled(before) && !PoolOptions.IsAutoscaled(after))
+        {
+            return $" and disabled autoscaling; re-enable it with 'cairn pool set {before.Name} pg_autoscale_mode on'";
+        }
+
+        return "";
+    }
+
+    private static PoolUpdate GetUpdate(Draft draft, Pool pool, PoolSet command)
+    {
+        bool isPartOfProfile = command.Variable is "size" or "k" or "m" or "stripe_unit" or "erasure_code_profile";
+        if (isPartOfProfile && pool.Type == PoolType.Erasure)
+        {
+            return PoolUpdate.Refuse(
+                ErrorCode.InvalidArgument,
+                $"the profile of erasure-coded pool '{pool.Name}' cannot be changed; "
+                    + "create another pool, and copy the data to it"
+            );
+        }
+
+        return command.Variable switch
+        {
             "size" => SetSize(draft, pool, command),
             "min_size" => SetMinSize(pool, command),
             "pg_num" => SetPgNum(draft, pool, command),
             "pgp_num" => SetPgpNum(pool, command),
             "crush_rule" => SetCrushRule(draft, pool, command),
-            "pg_autoscale_mode" => command.Value is "on" or "off"
-                ? (PoolOptions.WithAutoscale(pool, command.Value == "on"), null)
-                : CreateValueError(command, "on or off"),
-            _ => PoolOptions.Find(command.Variable) is { } poolOption
-                ? SetOption(pool, command, poolOption)
-                : SetCustomOption(pool, command),
+            "pg_autoscale_mode" => SetAutoscaleMode(pool, command),
+            _ => SetOption(pool, command),
         };
+    }
 
-    private static (Pool?, ChangeResult?) SetSize(Draft draft, Pool pool, PoolSet command)
+    private static PoolUpdate SetSize(Draft draft, Pool pool, PoolSet command)
     {
-        if (!TryParseNumber(command.Value, out uint replicas))
+        if (!TryParseNumber(command.Value, out int size))
         {
-            return CreateValueError(command, "a number of replicas");
+            return RefuseValue(command, "a number of replicas");
         }
 
         if (pool.Flags.HasFlag(PoolFlags.NoSizeChange))
         {
-            return (
-                null,
-                ChangeResult.Refused(
-                    ErrorCode.PoolProtected,
-                    $"cannot change the size of pool '{pool.Name}': its nosizechange flag is set"
-                )
+            return PoolUpdate.Refuse(
+                ErrorCode.PoolProtected,
+                $"cannot change the size of pool '{pool.Name}': its nosizechange flag is set"
             );
         }
 
         // As in Ceph, min_size follows the size unless it was set manually.
-        int newMinSize =
-            pool.MinSize == pool.Size - (pool.Size / 2)
-                ? (int)(replicas - (replicas / 2))
-                : Math.Min(pool.MinSize, (int)replicas);
-        if (PoolLimits.ValidateSize((int)replicas, newMinSize) is { } error)
+        bool hasDefaultMinSize = pool.MinSize == PoolLimits.GetDefaultMinSize(pool.Size);
+        int minSize = hasDefaultMinSize ? PoolLimits.GetDefaultMinSize(size) : Math.Min(pool.MinSize, size);
+        string? error = PoolLimits.ValidateSize(size, minSize);
+        if (error is not null)
         {
-            return (null, ChangeResult.Invalid(error));
+            return PoolUpdate.Refuse(ChangeResult.Invalid(error));
         }
 
-        if (replicas == 1 && pool.Size != 1 && !command.Force)
+        if (size == 1 && pool.Size != 1 && !command.Force)
         {
-            return (
-                null,
-                ChangeResult.Refused(
-                    ErrorCode.ConfirmationRequired,
-                    "with a pool size of 1, the loss of any OSD causes data loss; use --force to set it anyway"
-                )
+            return PoolUpdate.Refuse(
+                ErrorCode.ConfirmationRequired,
+                "with a pool size of 1, the loss of any OSD causes data loss; use --force to set it anyway"
             );
         }
 
-        if (
-            replicas > pool.Size
-            && !command.Force
-            && PoolLimits.ValidatePlacement(
-                draft,
-                pool.Name,
-                (int)replicas,
-                pool.PgNum,
-                draft.Map.Crush.Rules[pool.CrushRule],
-                pool.Id
-            )
-                is { } tooLarge
-        )
-        {
-            return (null, ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge));
-        }
-
-        return (pool with { Size = (int)replicas, MinSize = newMinSize }, null);
+        Pool changed = pool with { Size = size, MinSize = minSize };
+        return size > pool.Size ? AcceptIfPlaceable(draft, changed, command) : PoolUpdate.Accept(changed);
     }
 
-    private static (Pool?, ChangeResult?) SetMinSize(Pool pool, PoolSet command) =>
-        !TryParseNumber(command.Value, out uint requested) ? CreateValueError(command, "a number of replicas")
-        : PoolLimits.ValidateSize(pool.Size, (int)requested, pool.DataShards) is { } error
-            ? (null, ChangeResult.Invalid(error))
-        : (pool with { MinSize = (int)requested }, null);
-
-    private static (Pool?, ChangeResult?) SetPgNum(Draft draft, Pool pool, PoolSet command)
+    private static PoolUpdate SetMinSize(Pool pool, PoolSet command)
     {
-        if (!TryParseNumber(command.Value, out uint requested))
+        if (!TryParseNumber(command.Value, out int minSize))
         {
-            return CreateValueError(command, "a number of PGs");
+            return RefuseValue(command, "a number of replicas");
         }
 
-        if (PoolLimits.ValidatePgCounts(requested, 1) is { } error)
+        string? error = PoolLimits.ValidateSize(pool.Size, minSize, pool.DataShards);
+        if (error is not null)
         {
-            return (null, ChangeResult.Invalid(error));
+            return PoolUpdate.Refuse(ChangeResult.Invalid(error));
+        }
+
+        return PoolUpdate.Accept(pool with { MinSize = minSize });
+    }
+
+    private static PoolUpdate SetPgNum(Draft draft, Pool pool, PoolSet command)
+    {
+        if (!TryParseNumber(command.Value, out int pgNum))
+        {
+            return RefuseValue(command, "a number of PGs");
+        }
+
+        string? error = PoolLimits.ValidatePgCounts((uint)pgNum, pgpNum: 1);
+        if (error is not null)
+        {
+            return PoolUpdate.Refuse(ChangeResult.Invalid(error));
         }
 
         if (pool.Flags.HasFlag(PoolFlags.NoPgChange))
         {
-            return (
-                null,
-                ChangeResult.Refused(
-                    ErrorCode.PoolProtected,
-                    $"cannot change pg_num of pool '{pool.Name}': its nopgchange flag is set"
-                )
+            return PoolUpdate.Refuse(
+                ErrorCode.PoolProtected,
+                $"cannot change pg_num of pool '{pool.Name}': its nopgchange flag is set"
             );
         }
 
-        if (requested < pool.PgNum)
+        if (pgNum < pool.PgNum)
         {
-            return (
-                null,
-                ChangeResult.Refused(
-                    ErrorCode.InvalidArgument,
-                    $"cannot decrease pg_num below {pool.PgNum}: PG merging is not supported"
-                )
+            return PoolUpdate.Refuse(
+                ErrorCode.InvalidArgument,
+                $"cannot decrease pg_num below {pool.PgNum}: PG merging is not supported"
             );
         }
 
         bool isManual = command.AutoscalerReason.Length == 0;
-        if (!isManual && !PoolOptions.IsAutoscaled(pool))
+        if (isManual)
         {
-            return (
-                null,
-                ChangeResult.Refused(
-                    ErrorCode.ConcurrentChange,
-                    $"autoscaling is no longer enabled for pool '{pool.Name}'"
-                )
+            pool = PoolOptions.WithAutoscale(pool, isOn: false);
+        }
+        else if (!PoolOptions.IsAutoscaled(pool))
+        {
+            return PoolUpdate.Refuse(
+                ErrorCode.ConcurrentChange,
+                $"autoscaling is no longer enabled for pool '{pool.Name}'"
             );
         }
 
-        pool = isManual ? PoolOptions.WithAutoscale(pool, isOn: false) : pool;
-
-        return
-            PoolLimits.ValidatePlacement(
-                draft,
-                pool.Name,
-                pool.Size,
-                requested,
-                draft.Map.Crush.Rules[pool.CrushRule],
-                pool.Id
-            )
-                is { } tooLarge
-            && !command.Force
-            ? (null, ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge))
-            : (pool with { PgNum = requested }, null);
+        return AcceptIfPlaceable(draft, pool with { PgNum = (uint)pgNum }, command);
     }
 
-    private static (Pool?, ChangeResult?) SetPgpNum(Pool pool, PoolSet command) =>
-        !TryParseNumber(command.Value, out uint requested) ? CreateValueError(command, "a number of PGs")
-        : PoolLimits.ValidatePgCounts(pool.PgNum, requested) is { } error ? (null, ChangeResult.Invalid(error))
-        : pool.Flags.HasFlag(PoolFlags.NoPgChange)
-            ? (
-                null,
-                ChangeResult.Refused(
-                    ErrorCode.PoolProtected,
-                    $"cannot change pgp_num of pool '{pool.Name}': its nopgchange flag is set"
-                )
-            )
-        : requested < pool.PgpNum
-            ? (
-                null,
-                ChangeResult.Refused(
-                    ErrorCode.InvalidArgument,
-                    $"cannot decrease pgp_num below its current value of {pool.PgpNum}"
-                )
-            )
-        : (pool with { PgpNum = requested }, null);
-
-    private static (Pool?, ChangeResult?) SetCrushRule(Draft draft, Pool pool, PoolSet command)
+    private static PoolUpdate SetPgpNum(Pool pool, PoolSet command)
     {
-        CrushRule? crushRule = draft.Map.Crush.FindRule(command.Value);
-        return crushRule is null
-                ? (
-                    null,
-                    ChangeResult.NotFound(ErrorCode.CrushRuleNotFound, $"CRUSH rule '{command.Value}' does not exist")
-                )
-            : pool.Type == PoolType.Erasure && ErasurePools.CheckRule(crushRule) is { } wrongRule ? (null, wrongRule)
-            : !command.Force
-            && PoolLimits.ValidatePlacement(draft, pool.Name, pool.Size, pool.PgNum, crushRule, pool.Id) is { } tooLarge
-                ? (null, ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge))
-            : (pool with { CrushRule = crushRule.Id }, null);
+        if (!TryParseNumber(command.Value, out int pgpNum))
+        {
+            return RefuseValue(command, "a number of PGs");
+        }
+
+        string? error = PoolLimits.ValidatePgCounts(pool.PgNum, (uint)pgpNum);
+        if (error is not null)
+        {
+            return PoolUpdate.Refuse(ChangeResult.Invalid(error));
+        }
+
+        if (pool.Flags.HasFlag(PoolFlags.NoPgChange))
+        {
+            return PoolUpdate.Refuse(
+                ErrorCode.PoolProtected,
+                $"cannot change pgp_num of pool '{pool.Name}': its nopgchange flag is set"
+            );
+        }
+
+        if (pgpNum < pool.PgpNum)
+        {
+            return PoolUpdate.Refuse(
+                ErrorCode.InvalidArgument,
+                $"cannot decrease pgp_num below its current value of {pool.PgpNum}"
+            );
+        }
+
+        return PoolUpdate.Accept(pool with { PgpNum = (uint)pgpNum });
     }
+
+    private static PoolUpdate SetCrushRule(Draft draft, Pool pool, PoolSet command)
+    {
+        CrushRule? rule = draft.Map.Crush.FindRule(command.Value);
+        if (rule is null)
+        {
+            string message = $"CRUSH rule '{command.Value}' does not exist";
+            return PoolUpdate.Refuse(ChangeResult.NotFound(ErrorCode.CrushRuleNotFound, message));
+        }
+
+        ChangeResult? refusal = pool.Type == PoolType.Erasure ? ErasurePools.CheckRule(rule) : null;
+        if (refusal is not null)
+        {
+            return PoolUpdate.Refuse(refusal);
+        }
+
+        return AcceptIfPlaceable(draft, pool with { CrushRule = rule.Id }, command);
+    }
+
+    private static PoolUpdate SetAutoscaleMode(Pool pool, PoolSet command) =>
+        command.Value switch
+        {
+            "on" => PoolUpdate.Accept(PoolOptions.WithAutoscale(pool, isOn: true)),
+            "off" => PoolUpdate.Accept(PoolOptions.WithAutoscale(pool, isOn: false)),
+            _ => RefuseValue(command, "on or off"),
+        };
 
     /// <summary>Sets an option that does not need to be validated against the cluster.</summary>
-    private static (Pool?, ChangeResult?) SetOption(Pool pool, PoolSet command, PoolOption poolOption)
+    private static PoolUpdate SetOption(Pool pool, PoolSet command)
     {
-        if (poolOption.Unit == PoolOptionUnit.Flag)
+        PoolOption? option = PoolOptions.Find(command.Variable);
+        if (option is null)
+        {
+            return SetCustomOption(pool, command);
+        }
+
+        if (option.Unit == PoolOptionUnit.Flag)
         {
             return command.Value switch
             {
-                "true" or "1" or "yes" => (poolOption.SetValue(pool, 1), null),
-                "false" or "0" or "no" => (poolOption.SetValue(pool, 0), null),
-                _ => CreateValueError(command, "true or false"),
+                "true" or "1" or "yes" => PoolUpdate.Accept(option.SetValue(pool, 1)),
+                "false" or "0" or "no" => PoolUpdate.Accept(option.SetValue(pool, 0)),
+                _ => RefuseValue(command, "true or false"),
             };
         }
 
-        return ulong.TryParse(command.Value, NumberStyles.None, CultureInfo.InvariantCulture, out ulong value)
-            ? (poolOption.SetValue(pool, value), null)
-            : CreateValueError(
-                command,
-                poolOption.Unit == PoolOptionUnit.Seconds
-                    ? "a number of seconds"
-                    : "a non-negative integer (0 means no limit)"
-            );
+        if (!ulong.TryParse(command.Value, NumberStyles.None, CultureInfo.InvariantCulture, out ulong value))
+        {
+            bool isDuration = option.Unit == PoolOptionUnit.Seconds;
+            string expected = isDuration ? "a number of seconds" : "a non-negative integer (0 means no limit)";
+            return RefuseValue(command, expected);
+        }
+
+        return PoolUpdate.Accept(option.SetValue(pool, value));
     }
 
-    /// <summary>Stores an option that this release does not know, for other software to use.</summary>
-    private static (Pool?, ChangeResult?) SetCustomOption(Pool pool, PoolSet command) =>
-        command.Variable.Length is 0 or > MaxOptionLength || command.Value.Length > MaxOptionLength
-            ? (null, ChangeResult.Invalid($"option names and values must not exceed {MaxOptionLength} characters"))
-            : (
-                pool with
-                {
-                    Options =
-                        command.Value.Length == 0
-                            ? pool.Options.Remove(command.Variable)
-                            : pool.Options.SetItem(command.Variable, command.Value),
-                },
-                null
-            );
+    /// <summary>
+    /// Stores an option that this release does not know, for other software to use. An empty value removes the option.
+    /// </summary>
+    private static PoolUpdate SetCustomOption(Pool pool, PoolSet command)
+    {
+        if (command.Variable.Length is 0 or > MaxOptionLength || command.Value.Length > MaxOptionLength)
+        {
+            string message = $"option names and values must not exceed {MaxOptionLength} characters";
+            return PoolUpdate.Refuse(ChangeResult.Invalid(message));
+        }
 
-    private static (Pool?, ChangeResult?) CreateValueError(PoolSet command, string expected) =>
-        (null, ChangeResult.Invalid($"invalid value '{command.Value}' for {command.Variable}: expected {expected}"));
+        if (command.Value.Length == 0)
+        {
+            return PoolUpdate.Accept(pool with { Options = pool.Options.Remove(command.Variable) });
+        }
 
-    private static bool TryParseNumber(string text, out uint value) =>
-        uint.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out value) && value <= int.MaxValue;
+        return PoolUpdate.Accept(pool with { Options = pool.Options.SetItem(command.Variable, command.Value) });
+    }
+
+    /// <summary>Accepts the changed pool if the OSDs can accommodate it, or if the command is forced.</summary>
+    private static PoolUpdate AcceptIfPlaceable(Draft draft, Pool changed, PoolSet command)
+    {
+        if (command.Force)
+        {
+            return PoolUpdate.Accept(changed);
+        }
+
+        ChangeResult? refusal = PoolLimits.CheckChangedPool(draft, changed);
+        return refusal is null ? PoolUpdate.Accept(changed) : PoolUpdate.Refuse(refusal);
+    }
+
+    private static PoolUpdate RefuseValue(PoolSet command, string expected)
+    {
+        string message = $"invalid value '{command.Value}' for {command.Variable}: expected {expected}";
+        return PoolUpdate.Refuse(ChangeResult.Invalid(message));
+    }
+
+    /// <summary>Parses a number that consists only of digits, and is therefore never negative.</summary>
+    private static bool TryParseNumber(string text, out int value) =>
+        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out value);
+
+    /// <summary>Either the pool with the new setting, or the refusal of the command.</summary>
+    private readonly record struct PoolUpdate(Pool? Pool, ChangeResult? Refusal)
+    {
+        public static PoolUpdate Accept(Pool pool) => new(pool, Refusal: null);
+
+        public static PoolUpdate Refuse(ChangeResult refusal) => new(Pool: null, refusal);
+
+        public static PoolUpdate Refuse(ErrorCode code, string message) => Refuse(ChangeResult.Refused(code, message));
+    }
 }

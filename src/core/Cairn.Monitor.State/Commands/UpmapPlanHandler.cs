@@ -10,7 +10,9 @@ internal static class UpmapPlanHandler
     {
         // A failure domain, weight or pool may have changed since the plan was computed, in which case it could be
         // harmful.
-        if (draft.PreviousMap.Epoch.Value != command.Epoch || !ReferenceEquals(draft.Map, draft.PreviousMap))
+        bool isMapUnchanged =
+            draft.PreviousMap.Epoch.Value == command.Epoch && ReferenceEquals(draft.Map, draft.PreviousMap);
+        if (!isMapUnchanged)
         {
             return ChangeResult.Refused(
                 ErrorCode.ConcurrentChange,
@@ -26,6 +28,7 @@ internal static class UpmapPlanHandler
                     : PgOverrideHandler.SetUpmapItems(draft, change);
             if (result.Status != CommandStatus.Ok)
             {
+                // The plan is applied entirely or not at all, so its earlier changes are undone.
                 draft.Map = draft.PreviousMap;
                 return result;
             }

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Maps.History;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Wire;
@@ -22,8 +23,11 @@ public sealed class HistoryLossDetector
 
     private const int MinConfirmingDomains = 2;
 
-    private readonly SortedDictionary<OsdId, (MapVersion Newest, long SinceMs)> _divergent = [];
-    private readonly SortedDictionary<OsdId, (MapVersion Newest, long SinceMs)> _consistent = [];
+    /// <summary>The OSDs whose newest map is unknown to the monitors, with the time of the first such report.</summary>
+    private readonly SortedDictionary<OsdId, Report> _divergent = [];
+
+    /// <summary>The other OSDs that have reported, with the time of their latest report.</summary>
+    private readonly SortedDictionary<OsdId, Report> _consistent = [];
 
     /// <summary>Whether the OSD has reported its newest map.</summary>
     public bool HasReportFrom(OsdId osd) => _divergent.ContainsKey(osd) || _consistent.ContainsKey(osd);
@@ -32,24 +36,37 @@ public sealed class HistoryLossDetector
     /// The newest map that an OSD has reported and that these monitors created, or null if there is none.
     /// </summary>
     public MapVersion? LatestConfirmedMap =>
-        _consistent.Count == 0 ? null : _consistent.Values.MaxBy(static f => f.Newest.Epoch).Newest;
+        _consistent.Count == 0 ? null : _consistent.Values.MaxBy(static report => report.Newest.Epoch).Newest;
 
     /// <summary>
     /// Whether more than half of the OSDs that are in follow these monitors. A few prove nothing: an OSD that was
     /// offline when the backup was made follows monitors that are restored from it.
     /// </summary>
-    public bool IsConfirmedByMajority(OsdMap map) =>
-        _consistent.Keys.Count(o => map.GetOsd(o) is { In: true }) * 2 > map.Osds.Count(static o => o is { In: true });
+    public bool IsConfirmedByMajority(OsdMap map)
+    {
+        int followerCount = _consistent.Keys.Count(osd => map.GetOsd(osd) is { In: true });
+        int inCount = map.Osds.Count(static osd => osd is { In: true });
+        return followerCount * 2 > inCount;
+    }
 
     /// <summary>Whether an OSD's map is one that these monitors did not create.</summary>
     /// <param name="state">The state, which must include everything that was committed when the OSD reported.</param>
-    public static bool IsUnknownMap(MonitorState state, MapVersion newest) =>
-        newest.Epoch > state.Epoch
-        || (
-            newest.Digest != 0
-            && state.Digests.Find(newest.Epoch) is not 0 and ulong knownDigest
-            && knownDigest != newest.Digest
-        );
+    public static bool IsUnknownMap(MonitorState state, MapVersion newest)
+    {
+        if (newest.Epoch > state.Epoch)
+        {
+            return true;
+        }
+
+        // A digest of 0 is unknown, so the maps can be compared only if both digests are nonzero.
+        if (newest.Digest == 0)
+        {
+            return false;
+        }
+
+        ulong knownDigest = state.Digests.Find(newest.Epoch);
+        return knownDigest != 0 && knownDigest != newest.Digest;
+    }
 
     /// <summary>
     /// Whether a monitor whose log differs from the leader's is the one that resumed from an older backup. That is the
@@ -61,23 +78,30 @@ public sealed class HistoryLossDetector
     /// A description of the history that the leader has lost, or empty if there is none.
     /// </param>
     /// <param name="leaderConfirmedMap">See <see cref="LatestConfirmedMap"/>.</param>
-    public static bool HasDiverged(MonitorState own, string leaderLostHistory, MapVersion? leaderConfirmedMap) =>
-        leaderLostHistory.Length == 0
-        && leaderConfirmedMap is { } latestConfirmedMap
-        && IsUnknownMap(own, latestConfirmedMap);
+    public static bool HasDiverged(MonitorState own, string leaderLostHistory, MapVersion? leaderConfirmedMap)
+    {
+        if (leaderLostHistory.Length > 0 || leaderConfirmedMap is null)
+        {
+            return false;
+        }
 
-    /// <inheritdoc cref="IsUnknownMap"/>
+        return IsUnknownMap(own, leaderConfirmedMap.Value);
+    }
+
+    /// <summary>Records the newest map that an OSD has.</summary>
+    /// <param name="state">The state, which must include everything that was committed when the OSD reported.</param>
     public void RecordReport(MonitorState state, OsdId osd, MapVersion newest, long nowMs)
     {
         if (IsUnknownMap(state, newest))
         {
-            _divergent[osd] = (newest, _divergent.TryGetValue(osd, out var before) ? before.SinceMs : nowMs);
+            long sinceMs = _divergent.TryGetValue(osd, out Report earlier) ? earlier.SinceMs : nowMs;
+            _divergent[osd] = new Report(newest, sinceMs);
             _consistent.Remove(osd);
         }
         else
         {
             _divergent.Remove(osd);
-            _consistent[osd] = (newest, nowMs);
+            _consistent[osd] = new Report(newest, nowMs);
         }
     }
 
@@ -85,9 +109,10 @@ public sealed class HistoryLossDetector
     /// <param name="subtreeType">The type of the failure domain: <c>mon_osd_reporter_subtree_level</c>.</param>
     public LostHistory? Evaluate(OsdMap map, string subtreeType, long nowMs)
     {
-        // Drop destroyed OSDs permanently. Their IDs may be removed from the map next, and an ID that is not in the map
-        // counts as a witness, because it may have been created in the lost epochs.
-        foreach (OsdId osd in _divergent.Keys.Where(o => map.GetOsd(o) is { Destroyed: true }).ToArray())
+        // The reports of destroyed OSDs are dropped permanently. Their IDs may be removed from the map next, and an ID
+        // that is not in the map counts as a witness, because it may have been created in the lost epochs.
+        OsdId[] destroyed = _divergent.Keys.Where(osd => map.GetOsd(osd) is { Destroyed: true }).ToArray();
+        foreach (OsdId osd in destroyed)
         {
             _divergent.Remove(osd);
         }
@@ -97,23 +122,42 @@ public sealed class HistoryLossDetector
             return null;
         }
 
-        (OsdId Osd, MapVersion Newest)[] witnesses = [.. _divergent.Select(static w => (w.Key, w.Value.Newest))];
-
-        HashSet<int> divergent = [.. witnesses.Select(w => FailureDomainResolver.GetDomain(map, w.Osd, subtreeType))];
-        HashSet<int> consistent =
+        ImmutableArray<(OsdId Osd, MapVersion Newest)> reporters =
         [
-            .. _consistent
-                .Where(f => nowMs - f.Value.SinceMs < ConfirmationTimeoutMs)
-                .Select(f => FailureDomainResolver.GetDomain(map, f.Key, subtreeType))
-                .Except(divergent),
+            .. _divergent.Select(static report => (report.Key, report.Value.Newest)),
         ];
-        long sinceMs = _divergent.Values.Min(static w => w.SinceMs);
-        bool isOverruled =
-            divergent.Count == 1
-            && consistent.Count >= MinConfirmingDomains
-            && nowMs - sinceMs >= ConfirmationTimeoutMs;
-        return new LostHistory(map.Version, [.. witnesses], !isOverruled);
+        bool isConfirmed = !AreReportersOverruled(map, subtreeType, nowMs);
+        return new LostHistory(map.Version, reporters, isConfirmed);
     }
+
+    /// <summary>Whether the divergent reports are disregarded. See <see cref="ConfirmationTimeoutMs"/>.</summary>
+    private bool AreReportersOverruled(OsdMap map, string subtreeType, long nowMs)
+    {
+        HashSet<int> divergentDomains = [];
+        foreach (OsdId osd in _divergent.Keys)
+        {
+            divergentDomains.Add(FailureDomainResolver.GetDomain(map, osd, subtreeType));
+        }
+
+        HashSet<int> consistentDomains = [];
+        foreach ((OsdId osd, Report report) in _consistent)
+        {
+            bool isRecent = nowMs - report.SinceMs < ConfirmationTimeoutMs;
+            if (isRecent)
+            {
+                consistentDomains.Add(FailureDomainResolver.GetDomain(map, osd, subtreeType));
+            }
+        }
+
+        consistentDomains.ExceptWith(divergentDomains);
+
+        long firstReportMs = _divergent.Values.Min(static report => report.SinceMs);
+        return divergentDomains.Count == 1
+            && consistentDomains.Count >= MinConfirmingDomains
+            && nowMs - firstReportMs >= ConfirmationTimeoutMs;
+    }
+
+    private readonly record struct Report(MapVersion Newest, long SinceMs);
 }
 
 /// <summary>Describes maps that the monitors created but no longer have.</summary>
@@ -130,27 +174,39 @@ public sealed record LostHistory(
 )
 {
     /// <summary>A phrase for messages, such as "osd.0, osd.3 have e15".</summary>
-    public string ReporterSummary =>
-        string.Join(", ", Reporters.Select(static w => w.Osd))
-        + $" {(Reporters.Length == 1 ? "has" : "have")} map epoch {Reporters.Max(static w => w.Newest.Epoch)}";
+    public string ReporterSummary
+    {
+        get
+        {
+            string osds = string.Join(", ", Reporters.Select(static reporter => reporter.Osd));
+            string verb = Reporters.Length == 1 ? "has" : "have";
+            Epoch newestEpoch = Reporters.Max(static reporter => reporter.Newest.Epoch);
+            return $"{osds} {verb} map epoch {newestEpoch}";
+        }
+    }
 
     /// <summary>
     /// Whether a change discards the witnesses' history. This is how an administrator resolves the conflict when the
     /// monitors deliberately continued without those OSDs.
     /// </summary>
-    public bool IsDiscardedBy(Change change) =>
-        change.Command switch
+    public bool IsDiscardedBy(Change change)
+    {
+        OsdDestroy? destroy = change.Command?.OsdDestroy;
+        if (destroy is not null)
         {
-            { OsdDestroy: { Confirm: true } destroy } => IsReporter(destroy.Osd),
-            // Nothing else marks it down in the meantime.
-            { OsdDown: { Osds.Count: > 0 } down } => down.Osds.All(IsReporter),
-            _ => false,
-        };
+            return destroy.Confirm && IsReporter(destroy.Osd);
+        }
+
+        // An OSD must be down before it can be destroyed, and nothing else marks it down while changes are refused.
+        OsdDown? down = change.Command?.OsdDown;
+        return down is not null && down.Osds.Count > 0 && down.Osds.All(IsReporter);
+    }
 
     /// <summary>The reason why changes are refused.</summary>
     public string RefusalReason =>
-        $"the monitors' map history was lost or rolled back: their latest map is {Newest.Epoch}, but {ReporterSummary}. "
+        "the monitors' map history was lost or rolled back: "
+        + $"their latest map is {Newest.Epoch}, but {ReporterSummary}. "
         + "All changes are rejected until the latest monitor data is restored; see 'cairn health detail'";
 
-    private bool IsReporter(int osd) => Reporters.Any(w => w.Osd.Value == osd);
+    private bool IsReporter(int osd) => Reporters.Any(reporter => reporter.Osd.Value == osd);
 }

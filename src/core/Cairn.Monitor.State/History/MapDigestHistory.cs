@@ -36,8 +36,11 @@ public sealed class MapDigestHistory
             return this;
         }
 
-        block = [.. block, .. Enumerable.Repeat(0UL, (int)offset - block.Length), map.Digest];
-        return new MapDigestHistory(Trim(Blocks.SetItem(number, block), number));
+        IEnumerable<ulong> unknownDigests = Enumerable.Repeat(0UL, (int)offset - block.Length);
+        block = [.. block, .. unknownDigests, map.Digest];
+
+        var blocks = Blocks.SetItem(number, block);
+        return new MapDigestHistory(Trim(blocks, number));
     }
 
     /// <summary>Returns the digest of an epoch's map, or 0 if it is unknown or has been trimmed.</summary>
@@ -54,25 +57,44 @@ public sealed class MapDigestHistory
     /// </summary>
     public MapVersion? FindNearest(Epoch epoch)
     {
+        ulong digest = Find(epoch);
+        if (digest != 0)
+        {
+            return new MapVersion(epoch, digest);
+        }
+
         Epoch milestone = new(epoch.Value / OsdMap.MilestoneInterval * OsdMap.MilestoneInterval);
-        return Find(epoch) is not 0 and ulong exact ? new MapVersion(epoch, exact)
-            : Find(milestone) is not 0 and ulong nearest ? new MapVersion(milestone, nearest)
-            : null;
+        ulong milestoneDigest = Find(milestone);
+        return milestoneDigest != 0 ? new MapVersion(milestone, milestoneDigest) : null;
     }
 
     private static (uint Number, uint Offset) GetBlockPosition(Epoch epoch) =>
         (epoch.Value / OsdMap.MilestoneInterval, epoch.Value % OsdMap.MilestoneInterval);
 
+    /// <summary>
+    /// Reduces the block that is <see cref="MaxFullBlocks"/> older than the newest to its first digest, and removes the
+    /// block that is <see cref="MaxMilestones"/> older.
+    /// </summary>
     private static ImmutableSortedDictionary<uint, ImmutableArray<ulong>> Trim(
         ImmutableSortedDictionary<uint, ImmutableArray<ulong>> blocks,
         uint newest
     )
     {
-        if (newest >= MaxFullBlocks && blocks.GetValueOrDefault(newest - MaxFullBlocks, []) is { Length: > 1 } old)
+        if (newest >= MaxFullBlocks)
         {
-            blocks = blocks.SetItem(newest - MaxFullBlocks, [old[0]]);
+            uint number = newest - MaxFullBlocks;
+            ImmutableArray<ulong> block = blocks.GetValueOrDefault(number, []);
+            if (block.Length > 1)
+            {
+                blocks = blocks.SetItem(number, [block[0]]);
+            }
         }
 
-        return newest >= MaxMilestones ? blocks.Remove(newest - MaxMilestones) : blocks;
+        if (newest >= MaxMilestones)
+        {
+            blocks = blocks.Remove(newest - MaxMilestones);
+        }
+
+        return blocks;
     }
 }

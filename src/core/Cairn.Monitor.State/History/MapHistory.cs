@@ -39,6 +39,7 @@ public sealed record MapHistory
 
     public static MapHistory Create(OsdMap map) => new() { Oldest = map.Epoch, OldestFull = map.Encode() };
 
+    /// <summary>Restores a history from its encoded maps, and rebuilds the map of its newest epoch.</summary>
     public static (MapHistory History, OsdMap Newest) Restore(
         ReadOnlyMemory<byte> oldestFull,
         IEnumerable<ReadOnlyMemory<byte>> deltas
@@ -58,7 +59,9 @@ public sealed record MapHistory
     public MapHistory Append(OsdMap before, OsdMap after)
     {
         Invariant.Require(before.Epoch == Newest && after.Epoch == before.Epoch.Next);
-        return this with { Deltas = Deltas.Add(OsdMapIncremental.FromDiff(before, after).Encode()) };
+
+        OsdMapIncremental delta = OsdMapIncremental.FromDiff(before, after);
+        return this with { Deltas = Deltas.Add(delta.Encode()) };
     }
 
     /// <summary>
@@ -66,41 +69,58 @@ public sealed record MapHistory
     /// </summary>
     public bool TryGetDelta(Epoch epoch, out ReadOnlyMemory<byte> delta)
     {
-        bool kept = epoch > Oldest && epoch <= Newest;
-        delta = kept ? Deltas[(int)(epoch.Value - Oldest.Value) - 1] : default;
-        return kept;
+        if (epoch <= Oldest || epoch > Newest)
+        {
+            delta = default;
+            return false;
+        }
+
+        delta = Deltas[CountEpochsAfterOldest(epoch) - 1];
+        return true;
     }
 
     /// <summary>Rebuilds the map of an epoch, or returns null if that epoch is not retained.</summary>
-    public OsdMap? RebuildMap(Epoch epoch) =>
-        Oldest > Epoch.None && epoch >= Oldest && epoch <= Newest
-            ? Replay(OsdMap.Decode(OldestFull.Span), epoch)
-            : null;
+    public OsdMap? RebuildMap(Epoch epoch)
+    {
+        bool isRetained = Oldest > Epoch.None && epoch >= Oldest && epoch <= Newest;
+        if (!isRetained)
+        {
+            return null;
+        }
+
+        OsdMap oldest = OsdMap.Decode(OldestFull.Span);
+        return Replay(oldest, epoch);
+    }
 
     /// <summary>
     /// Trims the epochs before <paramref name="oldest"/>, but never the latest <see cref="MinEpochs"/>.
     /// </summary>
     public MapHistory TrimTo(Epoch oldest)
     {
-        uint latest = Newest.Value > MinEpochs ? Newest.Value - MinEpochs : 0;
-        Epoch to = new(Math.Min(oldest.Value, latest));
-        return to > Oldest ? Truncate(to) : this;
+        uint limit = Newest.Value > MinEpochs ? Newest.Value - MinEpochs : 0;
+        Epoch newOldest = new(Math.Min(oldest.Value, limit));
+        return newOldest > Oldest ? Truncate(newOldest) : this;
     }
 
     /// <summary>Trims the oldest epochs if there are too many.</summary>
     public MapHistory TrimToLimit() =>
         Deltas.Count > MaxEpochs + TrimBatchEpochs ? Truncate(new Epoch(Newest.Value - MaxEpochs)) : this;
 
-    private MapHistory Truncate(Epoch to) =>
+    private MapHistory Truncate(Epoch newOldest) =>
         new()
         {
-            Oldest = to,
-            OldestFull = RebuildMap(to)!.Encode(),
-            Deltas = Deltas.RemoveRange(0, (int)(to.Value - Oldest.Value)),
+            Oldest = newOldest,
+            OldestFull = RebuildMap(newOldest)!.Encode(),
+            Deltas = Deltas.RemoveRange(0, CountEpochsAfterOldest(newOldest)),
         };
 
-    private OsdMap Replay(OsdMap oldest, Epoch to) =>
-        oldest.ApplyAll(
-            Deltas.Take((int)(to.Value - Oldest.Value)).Select(static delta => OsdMapIncremental.Decode(delta.Span))
-        );
+    private OsdMap Replay(OsdMap oldest, Epoch target)
+    {
+        IEnumerable<OsdMapIncremental> incrementals = Deltas
+            .Take(CountEpochsAfterOldest(target))
+            .Select(static delta => OsdMapIncremental.Decode(delta.Span));
+        return oldest.ApplyAll(incrementals);
+    }
+
+    private int CountEpochsAfterOldest(Epoch epoch) => (int)(epoch.Value - Oldest.Value);
 }

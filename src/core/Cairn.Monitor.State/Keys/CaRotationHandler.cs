@@ -1,3 +1,4 @@
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
@@ -8,16 +9,19 @@ namespace Cairn.Monitor.State.Keys;
 /// Rotates the cluster's CA in three steps, so that any two processes trust each other throughout: the new CA is
 /// trusted, then it starts issuing certificates, and finally the old CA is no longer trusted.
 /// </summary>
+/// <remarks>
+/// The list of trusted CAs shows how far the rotation is: it has a next CA after the first step, and a previous CA
+/// after the second. Each command supplies a whole new list, which must be exactly one step ahead or, to abort, one
+/// step back.
+/// </remarks>
 internal static class CaRotationHandler
 {
     private const int MaxCertificateBytes = 4096;
 
     public static ChangeResult SetTrustedCas(Draft draft, AuthSetTrustedCas command)
     {
-        if (
-            command.TrustedCas
-            is not { Current.Length: > 0 and <= MaxCertificateBytes, Next.Length: <= MaxCertificateBytes } requested
-        )
+        TrustedCaList? requested = command.TrustedCas;
+        if (requested is null || !HasValidSizes(requested))
         {
             return ChangeResult.Invalid(
                 $"an issuing CA is required, and its certificate must not be larger than {MaxCertificateBytes} bytes"
@@ -33,34 +37,8 @@ internal static class CaRotationHandler
             );
         }
 
-        (bool isNextStep, string message) = existing switch
-        {
-            { Next.IsEmpty: false } when command.Abort => (
-                requested.Current == existing.Current && requested.Previous.IsEmpty && requested.Next.IsEmpty,
-                "the CA rotation was aborted; the new CA is no longer trusted"
-            ),
-            { Previous.IsEmpty: false } when command.Abort => (
-                requested.Current == existing.Previous
-                    && requested.Next == existing.Current
-                    && requested.Previous.IsEmpty
-                    && requested.NextHasIssued,
-                "the old CA issues certificates again"
-            ),
-            _ when command.Abort => (false, ""),
-            { Next.IsEmpty: false } => (
-                requested.Current == existing.Next && requested.Previous == existing.Current && requested.Next.IsEmpty,
-                "the new CA now issues certificates"
-            ),
-            { Previous.IsEmpty: false } => (
-                requested.Current == existing.Current && requested.Previous.IsEmpty && requested.Next.IsEmpty,
-                "the old CA is no longer trusted"
-            ),
-            _ => (
-                !requested.Next.IsEmpty && requested.Previous.IsEmpty,
-                "the new CA is now trusted in addition to the old one"
-            ),
-        };
-        if (!isNextStep)
+        string? message = command.Abort ? DescribeStepBack(existing, requested) : DescribeNextStep(existing, requested);
+        if (message is null)
         {
             return ChangeResult.Refused(
                 ErrorCode.Refused,
@@ -68,25 +46,96 @@ internal static class CaRotationHandler
             );
         }
 
-        bool IsLockedOut(CertificateRecord c) =>
-            c.IssuerKeyId != 0
-            && c.IssuerKeyId != command.CurrentKeyId
-            && c.ExpiresUnixMs > draft.ClockMs
-            && !draft.Map.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId);
-        if (
-            command is { Confirm: false, CurrentKeyId: not 0 }
-            && requested is { Next.IsEmpty: true, Previous.IsEmpty: true }
-            && OpenVolumeGuard.List(draft, (client, _) => draft.Certificates.Of(client).Any(IsLockedOut)) is { } open
-        )
+        bool trustsOnlyOneCa = requested.Next.IsEmpty && requested.Previous.IsEmpty;
+        if (trustsOnlyOneCa && !command.Confirm && command.CurrentKeyId != 0)
         {
-            return ChangeResult.Refused(
-                ErrorCode.ConfirmationRequired,
-                $"I/O to open volumes may block ({open}), because their clients have certificates that still need renewal; "
-                    + "renew or revoke those (see 'cairn auth ls'), or pass --yes-i-really-mean-it"
-            );
+            ChangeResult? refusal = CheckOpenVolumes(draft, command.CurrentKeyId);
+            if (refusal is not null)
+            {
+                return refusal;
+            }
         }
 
-        draft.Map = draft.Map with { Revocations = draft.Map.Revocations with { TrustedCas = requested.Clone() } };
+        RevocationList revocations = draft.Map.Revocations with { TrustedCas = requested.Clone() };
+        draft.Map = draft.Map with { Revocations = revocations };
         return ChangeResult.Ok(message);
+    }
+
+    private static bool HasValidSizes(TrustedCaList list) =>
+        list.Current.Length is > 0 and <= MaxCertificateBytes && list.Next.Length <= MaxCertificateBytes;
+
+    /// <summary>Describes the step to the requested list, or returns null if that is not the next step.</summary>
+    private static string? DescribeNextStep(TrustedCaList existing, TrustedCaList requested)
+    {
+        if (!existing.Next.IsEmpty)
+        {
+            bool switchesToNewCa =
+                requested.Current == existing.Next && requested.Previous == existing.Current && requested.Next.IsEmpty;
+            return switchesToNewCa ? "the new CA now issues certificates" : null;
+        }
+
+        if (!existing.Previous.IsEmpty)
+        {
+            return KeepsOnlyCurrentCa(existing, requested) ? "the old CA is no longer trusted" : null;
+        }
+
+        bool addsNewCa = !requested.Next.IsEmpty && requested.Previous.IsEmpty;
+        return addsNewCa ? "the new CA is now trusted in addition to the old one" : null;
+    }
+
+    /// <summary>
+    /// Describes the step to the requested list, or returns null if it does not undo the latest step.
+    /// </summary>
+    private static string? DescribeStepBack(TrustedCaList existing, TrustedCaList requested)
+    {
+        if (!existing.Next.IsEmpty)
+        {
+            bool dropsNewCa = KeepsOnlyCurrentCa(existing, requested);
+            return dropsNewCa ? "the CA rotation was aborted; the new CA is no longer trusted" : null;
+        }
+
+        if (!existing.Previous.IsEmpty)
+        {
+            bool switchesToOldCa =
+                requested.Current == existing.Previous
+                && requested.Next == existing.Current
+                && requested.Previous.IsEmpty
+                && requested.NextHasIssued;
+            return switchesToOldCa ? "the old CA issues certificates again" : null;
+        }
+
+        return null;
+    }
+
+    private static bool KeepsOnlyCurrentCa(TrustedCaList existing, TrustedCaList requested) =>
+        requested.Current == existing.Current && requested.Previous.IsEmpty && requested.Next.IsEmpty;
+
+    /// <summary>
+    /// Refuses to trust only one CA while a client with open volumes has a valid certificate from another CA.
+    /// </summary>
+    private static ChangeResult? CheckOpenVolumes(Draft draft, ulong trustedKeyId)
+    {
+        bool NeedsRenewal(CertificateRecord certificate)
+        {
+            bool isFromOtherCa = certificate.IssuerKeyId != 0 && certificate.IssuerKeyId != trustedKeyId;
+            return isFromOtherCa
+                && certificate.ExpiresUnixMs > draft.ClockMs
+                && !CertificateRegistry.IsRevoked(certificate, draft.Map.Revocations);
+        }
+
+        string? openVolumes = OpenVolumeGuard.List(draft, (client, _) =>
+            draft.Certificates.Of(client).Any(NeedsRenewal)
+        );
+        if (openVolumes is null)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.ConfirmationRequired,
+            $"I/O to open volumes may block ({openVolumes}), "
+                + "because their clients have certificates that still need renewal; "
+                + "renew or revoke those (see 'cairn auth ls'), or pass --yes-i-really-mean-it"
+        );
     }
 }

@@ -31,37 +31,50 @@ public sealed class CertificateRegistry
 
     public CertificateRecord? Find(string entity, ulong keyId) => Of(entity).FirstOrDefault(c => c.KeyId == keyId);
 
-    internal static CertificateRegistry Restore(IEnumerable<CertificateRecord> records) =>
-        new(
-            records
-                .GroupBy(static c => c.Entity)
-                .ToImmutableSortedDictionary(
-                    static g => g.Key,
-                    static g => g.ToImmutableArray(),
-                    StringComparer.Ordinal
-                )
+    internal static CertificateRegistry Restore(IEnumerable<CertificateRecord> records)
+    {
+        var groups = records.GroupBy(static record => record.Entity);
+        var byEntity = groups.ToImmutableSortedDictionary(
+            static group => group.Key,
+            static group => group.ToImmutableArray(),
+            StringComparer.Ordinal
         );
+        return new CertificateRegistry(byEntity);
+    }
 
+    /// <summary>Whether another certificate of the entity can be added without exceeding a limit.</summary>
     /// <param name="keepsExisting">Whether the entity's other certificates stay valid.</param>
-    internal bool HasRoom(string entity, bool keepsExisting, RevocationList revocations) =>
-        _byEntity.ContainsKey(entity)
-            ? !keepsExisting || Of(entity).Count(c => !IsRevoked(c, revocations)) < MaxValidPerEntity
-            : _byEntity.Count < MaxEntities;
+    internal bool HasRoom(string entity, bool keepsExisting, RevocationList revocations)
+    {
+        if (!_byEntity.ContainsKey(entity))
+        {
+            return _byEntity.Count < MaxEntities;
+        }
 
-    /// <summary>Adds a certificate, or replaces the one with the same key.</summary>
+        if (!keepsExisting)
+        {
+            return true;
+        }
+
+        int validCount = Of(entity).Count(record => !IsRevoked(record, revocations));
+        return validCount < MaxValidPerEntity;
+    }
+
+    /// <summary>
+    /// Adds a certificate, or replaces the one with the same key. The entity's oldest revoked certificates are dropped.
+    /// </summary>
     internal CertificateRegistry With(CertificateRecord record, RevocationList revocations)
     {
         ImmutableArray<CertificateRecord> records = Of(record.Entity);
-        HashSet<ulong> dropped =
-        [
-            .. records.Where(c => IsRevoked(c, revocations)).SkipLast(MaxRevokedPerEntity).Select(static c => c.KeyId),
-            record.KeyId,
-        ];
-        return new(_byEntity.SetItem(record.Entity, records.RemoveAll(c => dropped.Contains(c.KeyId)).Add(record)));
+        var oldestRevoked = records.Where(c => IsRevoked(c, revocations)).SkipLast(MaxRevokedPerEntity);
+        HashSet<ulong> droppedKeyIds = [.. oldestRevoked.Select(static c => c.KeyId), record.KeyId];
+
+        records = records.RemoveAll(c => droppedKeyIds.Contains(c.KeyId)).Add(record);
+        return new CertificateRegistry(_byEntity.SetItem(record.Entity, records));
     }
 
     internal CertificateRegistry Without(string entity) => new(_byEntity.Remove(entity));
 
-    private static bool IsRevoked(CertificateRecord record, RevocationList revocations) =>
+    internal static bool IsRevoked(CertificateRecord record, RevocationList revocations) =>
         revocations.IsRevoked(record.Entity, record.Generation, record.KeyId);
 }

@@ -6,6 +6,8 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Monitor.State.Applying;
 using Action = Cairn.Maps.Commands.Command.ActionOneofCase;
+using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
+using Publication = Cairn.Maps.Wire.Publication;
 
 namespace Cairn.Monitor.State.Keys;
 
@@ -36,7 +38,8 @@ public static class CommandPolicy
     ];
 
     /// <summary>
-    /// The other pool options decide how much of the cluster a pool takes, which OSDs can stop, or what can be removed.
+    /// The pool options that a pool's owner can change. The others decide how much of the cluster a pool takes, which
+    /// OSDs can stop, or what can be removed.
     /// </summary>
     private static readonly string[] OwnerOptions =
     [
@@ -47,8 +50,8 @@ public static class CommandPolicy
     ];
 
     /// <summary>
-    /// The table: the access that allows an action in any form, and the roles that allow it within their limits. Null
-    /// if the action is not classified.
+    /// Looks up an action in the table. Returns the access that allows it in any form and the roles that allow it
+    /// within their limits, or null if the action is not classified.
     /// </summary>
     public static (Access Access, Role Roles)? Classify(Action action) =>
         action switch
@@ -143,134 +146,259 @@ public static class CommandPolicy
     public static bool IsForMonitors(Command command) =>
         command.ActionCase is Action.AuthRedeemToken or Action.AuthRenew;
 
+    /// <summary>
+    /// Whether a client can send a command, because of its access, its identity, or one of its roles.
+    /// </summary>
     public static bool Allows(MonitorState state, string client, MonCaps caps, Command command)
     {
-        Role roles = caps.Roles & (Classify(command.ActionCase)?.Roles ?? Role.None);
-        return caps.Allows(GetRequiredAccess(command))
-            || ((command.SecretPut ?? command.SecretRemove) is not null && caps.IsService)
-            || (command.AuditRecord is { } record && Records.AuditRecordHandler.IsAllowed(state.Map, client, record))
-            || (roles.HasFlag(Role.Operator) && IsWithinOperatorLimits(command))
-            || (
-                roles.HasFlag(Role.OsdHost)
-                && (IsAboutOwnNewOsd(state, client, command) || AddsOwnMonitor(state, client, command))
-            )
-            || (roles.HasFlag(Role.PoolOwner) && IsAboutOwnPool(state.Map, caps, command))
-            || (roles.HasFlag(Role.VolumeHost) && IsAboutOwnPublishedLock(state.Map, client, command))
-            || (roles.HasFlag(Role.VolumeHostIssuer) && IssuesVolumeHost(state.Map!, caps, command))
-            || IsAllowedByVolumeProfile(state.Map, caps, command);
+        if (caps.Allows(GetRequiredAccess(command)))
+        {
+            return true;
+        }
+
+        bool isAboutSecret = command.ActionCase is Action.SecretPut or Action.SecretRemove;
+        if (isAboutSecret && caps.IsService)
+        {
+            return true;
+        }
+
+        AuditRecord? record = command.AuditRecord;
+        if (record is not null && Records.AuditRecordHandler.IsAllowed(state.Map, client, record))
+        {
+            return true;
+        }
+
+        return IsAllowedByRole(state, client, caps, command) || IsAllowedByVolumeProfile(state.Map, caps, command);
     }
 
-    private static bool IsWithinOperatorLimits(Command command) =>
-        !OverridesSafetyCheck(command)
-        && (
-            (command.ConfigSet?.Name ?? command.ConfigRemove?.Name) is not { } option
-            || OperatorOptions.Contains(option)
-        );
+    /// <summary>Whether the client has a role that the table lists for the command, and is within its limits.</summary>
+    private static bool IsAllowedByRole(MonitorState state, string client, MonCaps caps, Command command)
+    {
+        Role listedRoles = Classify(command.ActionCase)?.Roles ?? Role.None;
+        Role roles = caps.Roles & listedRoles;
+        if (roles.HasFlag(Role.Operator) && IsWithinOperatorLimits(command))
+        {
+            return true;
+        }
+
+        if (roles.HasFlag(Role.OsdHost) && IsWithinOsdHostLimits(state, client, command))
+        {
+            return true;
+        }
+
+        if (roles.HasFlag(Role.PoolOwner) && IsAboutOwnPool(state.Map, caps, command))
+        {
+            return true;
+        }
+
+        if (roles.HasFlag(Role.VolumeHost) && IsAboutOwnPublishedLock(state.Map, client, command))
+        {
+            return true;
+        }
+
+        return roles.HasFlag(Role.VolumeHostIssuer) && IssuesVolumeHost(state.Map!, caps, command);
+    }
+
+    private static bool IsWithinOperatorLimits(Command command)
+    {
+        if (OverridesSafetyCheck(command))
+        {
+            return false;
+        }
+
+        string? option = command.ConfigSet?.Name ?? command.ConfigRemove?.Name;
+        return option is null || OperatorOptions.Contains(option);
+    }
 
     private static bool OverridesSafetyCheck(Command command) =>
-        command
-            is { OsdDestroy.Confirm: true }
-                or { OsdRemove.Confirm: true }
-                or { OsdMaintenance.Force: true }
-                or { OsdIn.Force: true }
-                or { OsdOut.Force: true }
-                or { OsdDown.Force: true }
-                or { OsdReweight.Force: true }
-                or { OperationStart.Force: true }
-                or { OperationStart.SkipDrain: true }
-                or { OperationCancel.Force: true }
-                or { CrushAdd.Force: true }
-                or { CrushCreateOrMove.Force: true }
-                or { CrushMove.Force: true }
-                or { CrushLink.Force: true }
-                or { CrushRemove.Force: true }
-                or { CrushReweight.Force: true }
-                or { CrushReweightSubtree.Force: true }
-                or { CrushReweightAll.Force: true }
-                or { CrushSwapBuckets.Force: true }
-                or { CrushSetDeviceClass.Force: true }
-                or { CrushRemoveDeviceClass.Force: true }
-                or { CrushWeightSetRemove.Force: true }
-                or { CrushWeightSetReweight.Force: true };
+        command.ActionCase switch
+        {
+            Action.OsdDestroy => command.OsdDestroy.Confirm,
+            Action.OsdRemove => command.OsdRemove.Confirm,
+            Action.OsdMaintenance => command.OsdMaintenance.Force,
+            Action.OsdIn => command.OsdIn.Force,
+            Action.OsdOut => command.OsdOut.Force,
+            Action.OsdDown => command.OsdDown.Force,
+            Action.OsdReweight => command.OsdReweight.Force,
+            Action.OperationStart => command.OperationStart.Force || command.OperationStart.SkipDrain,
+            Action.OperationCancel => command.OperationCancel.Force,
+            Action.CrushAdd => command.CrushAdd.Force,
+            Action.CrushCreateOrMove => command.CrushCreateOrMove.Force,
+            Action.CrushMove => command.CrushMove.Force,
+            Action.CrushLink => command.CrushLink.Force,
+            Action.CrushRemove => command.CrushRemove.Force,
+            Action.CrushReweight => command.CrushReweight.Force,
+            Action.CrushReweightSubtree => command.CrushReweightSubtree.Force,
+            Action.CrushReweightAll => command.CrushReweightAll.Force,
+            Action.CrushSwapBuckets => command.CrushSwapBuckets.Force,
+            Action.CrushSetDeviceClass => command.CrushSetDeviceClass.Force,
+            Action.CrushRemoveDeviceClass => command.CrushRemoveDeviceClass.Force,
+            Action.CrushWeightSetRemove => command.CrushWeightSetRemove.Force,
+            Action.CrushWeightSetReweight => command.CrushWeightSetReweight.Force,
+            _ => false,
+        };
+
+    private static bool IsWithinOsdHostLimits(MonitorState state, string client, Command command) =>
+        command.OsdCreate is not null
+        || IsAboutOwnNewOsd(state, client, command)
+        || AddsOwnMonitor(state, client, command);
 
     /// <summary>
-    /// Whether the command creates an OSD, or affects only one that this client has created and that has never been up.
+    /// Whether the command affects only an OSD that this client has created and that has never been up.
     /// </summary>
     private static bool IsAboutOwnNewOsd(MonitorState state, string client, Command command)
     {
-        OsdId? target = command switch
+        OsdId? target = GetTargetOsd(command);
+        if (target is null)
         {
-            { OsdRemove: { } remove } => new OsdId(remove.Osd),
-            { OsdDestroy: { } destroy } => new OsdId(destroy.Osd),
-            { AuthCreateToken.Token: { Hosts.Count: 0 } token } when EntityName.TryParse(token.Entity, out _) =>
-                KeyRevocationHandler.ParseOsdEntity(token.Entity),
-            _ => null,
-        };
-        return command.OsdCreate is not null
-            || (
-                target is { } id
-                && state.Map?.GetOsd(id) is { Destroyed: false } osd
-                && osd.UpFrom < osd.CreatedIn
-                && state.GetOsdRecord(id).CreatedBy == client
-            );
+            return false;
+        }
+
+        OsdState? osd = state.Map?.GetOsd(target.Value);
+        if (osd is null || osd.Destroyed)
+        {
+            return false;
+        }
+
+        bool hasNeverBeenUp = osd.UpFrom < osd.CreatedIn;
+        return hasNeverBeenUp && state.GetOsdRecord(target.Value).CreatedBy == client;
+    }
+
+    /// <summary>Returns the OSD that the command removes, destroys or creates a token for; otherwise null.</summary>
+    private static OsdId? GetTargetOsd(Command command)
+    {
+        if (command.OsdRemove is not null)
+        {
+            return new OsdId(command.OsdRemove.Osd);
+        }
+
+        if (command.OsdDestroy is not null)
+        {
+            return new OsdId(command.OsdDestroy.Osd);
+        }
+
+        string? entity = GetEntityOfTokenWithoutHosts(command);
+        if (entity is null || !EntityName.TryParse(entity, out _))
+        {
+            return null;
+        }
+
+        return KeyRevocationHandler.ParseOsdEntity(entity);
+    }
+
+    /// <summary>Returns the entity if the command creates a join token that lists no hosts; otherwise null.</summary>
+    private static string? GetEntityOfTokenWithoutHosts(Command command)
+    {
+        JoinTokenEntry? token = command.AuthCreateToken?.Token;
+        return token is not null && token.Hosts.Count == 0 ? token.Entity : null;
     }
 
     /// <summary>
     /// Whether the command adds the monitor that is named after the client, and an administrator has granted it a key.
     /// </summary>
-    private static bool AddsOwnMonitor(MonitorState state, string client, Command command) =>
-        command.MonAdd is { } add
-        && client == $"client.{add.Name}"
-        && state
-            .Certificates.Of($"mon.{add.Name}")
-            .Any(c => !state.Map!.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId));
-
-    private static bool IsAboutOwnPublishedLock(OsdMap? map, string client, Command command) =>
-        GetNamespaces(command) is [var ns]
-        && map?.FindNamespace(ns.Pool, ns.Name)?.FindPublication(client) is { ReadOnly: false }
-        && (command.NamespaceRelease is not { Entity.Length: > 0 } release || release.Entity == client);
-
-    private static bool IssuesVolumeHost(OsdMap map, MonCaps caps, Command command) =>
-        command switch
+    private static bool AddsOwnMonitor(MonitorState state, string client, Command command)
+    {
+        MonAdd? add = command.MonAdd;
+        if (add is null || client != $"client.{add.Name}")
         {
-            { AuthAdd: { Caps: { } requested } add } => caps.CanIssueVolumeHost(
-                add.Entity,
-                new ClientCaps(requested.Mon, requested.Osd)
-            ),
-            { AuthCreateToken.Token: { Hosts.Count: 0 } token } => caps.CanIssueVolumeHost(
-                token.Entity,
-                ClientCaps.Get(map, token.Entity)
-            ),
-            _ => false,
-        };
+            return false;
+        }
 
-    private static bool IsAboutOwnPool(OsdMap? map, MonCaps caps, Command command) =>
-        command.PoolSet is { } set
-            ? caps.OwnsPool(set.Pool) && !set.Force && OwnerOptions.Contains(set.Variable)
-            : GetNamespaces(command) is { Length: > 0 } namespaces
-                && namespaces.All(n => caps.OwnsPool(map?.Pools.GetValueOrDefault(n.Pool)?.Name));
+        ImmutableArray<CertificateRecord> certificates = state.Certificates.Of($"mon.{add.Name}");
+        return certificates.Any(certificate => !CertificateRegistry.IsRevoked(certificate, state.Map!.Revocations));
+    }
 
-    // The state machine checks the access to each volume, once it has resolved the name. The namespace commands, except
-    // those for the lock, are accepted for volumes only until the monitors own the catalog.
-    private static bool IsAllowedByVolumeProfile(OsdMap? map, MonCaps caps, Command command) =>
-        command.Volume is not null
-            ? caps.CanReadMaps
-            : GetNamespaces(command) is { Length: > 0 } namespaces
-                && namespaces.All(n =>
-                    VolumeNamespace.IsVolume(n.Name)
-                    && map?.Pools.GetValueOrDefault(n.Pool) is { } found
-                    && caps.GetVolumeAccess(found.Name, n.Name[VolumeNamespace.Prefix.Length..]) >= VolumeAccess.Use
-                );
-
-    private static (long Pool, string Name)[] GetNamespaces(Command command) =>
-        command switch
+    /// <summary>
+    /// Whether the command is about a namespace that is published to the client for writing, and does not name another
+    /// client's lock for release.
+    /// </summary>
+    private static bool IsAboutOwnPublishedLock(OsdMap? map, string client, Command command)
+    {
+        NamespaceId[] namespaces = GetNamespaces(command);
+        if (namespaces.Length != 1)
         {
-            { NamespaceAcquire: { } target } => [(target.Pool, target.Namespace)],
-            { NamespaceRelease: { } target } => [(target.Pool, target.Namespace)],
-            { SnapshotCreate: { } create } => [.. create.Namespaces.Select(static n => (n.Pool, n.Namespace))],
-            { SnapshotRemove.Namespace: { } target } => [(target.Pool, target.Namespace)],
-            { SnapshotScheduleSet.Namespace: { } target } => [(target.Pool, target.Namespace)],
-            { SnapshotDetach.Namespace: { } target } => [(target.Pool, target.Namespace)],
+            return false;
+        }
+
+        NamespaceState? state = map?.FindNamespace(namespaces[0].Pool, namespaces[0].Name);
+        Publication? publication = state?.FindPublication(client);
+        if (publication is null || publication.ReadOnly)
+        {
+            return false;
+        }
+
+        string releasedEntity = command.NamespaceRelease?.Entity ?? "";
+        return releasedEntity.Length == 0 || releasedEntity == client;
+    }
+
+    /// <summary>Whether the command adds, or creates a token for, a volume host that the client can issue.</summary>
+    private static bool IssuesVolumeHost(OsdMap map, MonCaps caps, Command command)
+    {
+        AuthAdd? add = command.AuthAdd;
+        if (add?.Caps is not null)
+        {
+            return caps.CanIssueVolumeHost(add.Entity, new ClientCaps(add.Caps.Mon, add.Caps.Osd));
+        }
+
+        string? entity = GetEntityOfTokenWithoutHosts(command);
+        return entity is not null && caps.CanIssueVolumeHost(entity, ClientCaps.Get(map, entity));
+    }
+
+    private static bool IsAboutOwnPool(OsdMap? map, MonCaps caps, Command command)
+    {
+        PoolSet? set = command.PoolSet;
+        if (set is not null)
+        {
+            return caps.OwnsPool(set.Pool) && !set.Force && OwnerOptions.Contains(set.Variable);
+        }
+
+        NamespaceId[] namespaces = GetNamespaces(command);
+        return namespaces.Length > 0 && namespaces.All(id => caps.OwnsPool(FindPoolName(map, id.Pool)));
+    }
+
+    private static bool IsAllowedByVolumeProfile(OsdMap? map, MonCaps caps, Command command)
+    {
+        // The state machine checks the access to each volume, once it has resolved the name.
+        if (command.Volume is not null)
+        {
+            return caps.CanReadMaps;
+        }
+
+        // The namespace commands, except those for the lock, are accepted for volumes only until the monitors own the
+        // catalog.
+        NamespaceId[] namespaces = GetNamespaces(command);
+        return namespaces.Length > 0 && namespaces.All(id => IsUsableVolume(map, caps, id));
+    }
+
+    /// <summary>Whether the namespace is that of a volume that the capabilities allow the client to use.</summary>
+    private static bool IsUsableVolume(OsdMap? map, MonCaps caps, NamespaceId id)
+    {
+        string? poolName = FindPoolName(map, id.Pool);
+        if (poolName is null || !VolumeNamespace.IsVolume(id.Name))
+        {
+            return false;
+        }
+
+        string volumeId = id.Name[VolumeNamespace.Prefix.Length..];
+        return caps.GetVolumeAccess(poolName, volumeId) >= VolumeAccess.Use;
+    }
+
+    private static string? FindPoolName(OsdMap? map, long pool) => map?.Pools.GetValueOrDefault(pool)?.Name;
+
+    /// <summary>Returns the namespaces that a lock or snapshot command affects. Other commands have none.</summary>
+    private static NamespaceId[] GetNamespaces(Command command) =>
+        command.ActionCase switch
+        {
+            Action.NamespaceAcquire => [new(command.NamespaceAcquire.Pool, command.NamespaceAcquire.Namespace)],
+            Action.NamespaceRelease => [new(command.NamespaceRelease.Pool, command.NamespaceRelease.Namespace)],
+            Action.SnapshotCreate => [.. command.SnapshotCreate.Namespaces.Select(ToNamespaceId)],
+            Action.SnapshotRemove => ToSingleNamespace(command.SnapshotRemove.Namespace),
+            Action.SnapshotScheduleSet => ToSingleNamespace(command.SnapshotScheduleSet.Namespace),
+            Action.SnapshotDetach => ToSingleNamespace(command.SnapshotDetach.Namespace),
             _ => [],
         };
+
+    private static NamespaceId[] ToSingleNamespace(NamespaceName? name) => name is null ? [] : [ToNamespaceId(name)];
+
+    private static NamespaceId ToNamespaceId(NamespaceName name) => new(name.Pool, name.Namespace);
 }

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
@@ -27,7 +28,8 @@ internal static class JoinTokenHandler
 
     public static ChangeResult Create(Draft draft, AuthCreateToken command)
     {
-        if (command.Token is not { TokenHash.Length: HashBytes, ParentHash.Length: 0 or HashBytes } requested)
+        JoinTokenEntry? requested = command.Token;
+        if (requested is null || !HasValidHashes(requested))
         {
             return ChangeResult.Invalid($"the join token hash must be {HashBytes} bytes long");
         }
@@ -44,19 +46,20 @@ internal static class JoinTokenHandler
             );
         }
 
-        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(requested.Entity)
-            ?? (
-                requested.KeepExisting
-                    ? null
-                    : KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm)
-            )
-            ?? CheckRoom(draft, requested.CreatedBy);
+        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(requested.Entity);
+        if (!requested.KeepExisting)
+        {
+            refusal ??= KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm);
+        }
+
+        refusal ??= CheckRoom(draft, requested.CreatedBy);
         if (refusal is not null)
         {
             return refusal;
         }
 
-        if (draft.Map.Revocations.JoinTokens.Any(i => i.TokenHash == requested.TokenHash))
+        ImmutableArray<JoinTokenEntry> tokens = draft.Map.Revocations.JoinTokens;
+        if (tokens.Any(existing => existing.TokenHash == requested.TokenHash))
         {
             return ChangeResult.Exists("this join token already exists");
         }
@@ -74,55 +77,43 @@ internal static class JoinTokenHandler
             Via = requested.Via,
         };
 
-        draft.Map = draft.Map with
-        {
-            Revocations = draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.Add(token) },
-        };
+        StoreTokens(draft, tokens.Add(token));
         return ChangeResult.Ok($"created a join token for {requested.Entity}");
     }
 
     public static ChangeResult Redeem(Draft draft, AuthRedeemToken command)
     {
-        JoinTokenEntry? found = draft.Map.Revocations.JoinTokens.FirstOrDefault(i =>
-            i.TokenHash == command.TokenHash
-            && i.Entity == command.Entity
-            && i.Hosts.Equals(command.Hosts)
-            && i.UntilMs > draft.ClockMs
-        );
-        if (found is null || !IsCreatorAuthorized(draft.Map, found) || IsOrphan(draft.Map, found))
+        JoinTokenEntry? token = FindUnexpiredToken(draft, command);
+        if (token is null || !IsCreatorAuthorized(draft.Map, token) || IsOrphan(draft.Map, token))
         {
             return ChangeResult.NotFound(
                 ErrorCode.TokenInvalid,
-                "the join token is unknown, has already been used, has expired, or was revoked; create a new one with 'cairn auth token'"
+                "the join token is unknown, has already been used, has expired, or was revoked; "
+                    + "create a new one with 'cairn auth token'"
             );
         }
 
         // The entity may have entered service since the token was created.
-        if (
-            !found.KeepExisting
-            && KeyRevocationHandler.ValidateRevocation(draft, found.Entity, found.Confirmed)
-                is { Code: ErrorCode.ConfirmationRequired }
-        )
+        if (NeedsConfirmation(draft, token))
         {
             return ChangeResult.Refused(
                 ErrorCode.InUse,
-                $"{found.Entity} is in use by now, and this token would revoke its certificate; create a new token"
+                $"{token.Entity} is in use by now, and this token would revoke its certificate; create a new token"
             );
         }
 
-        if (CertificateHandler.CheckRoom(draft, found.Entity, found.KeepExisting) is { } refusal)
+        ChangeResult? refusal = CertificateHandler.CheckRoom(draft, token.Entity, token.KeepExisting);
+        if (refusal is not null)
         {
             return refusal;
         }
 
-        draft.Map = draft.Map with
+        StoreTokens(draft, draft.Map.Revocations.JoinTokens.Remove(token));
+        uint generation = CertificateHandler.Register(draft, token.Entity, token.KeepExisting, command.Certificate);
+        return ChangeResult.Ok($"redeemed the join token for {token.Entity}") with
         {
-            Revocations = draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.Remove(found) },
-        };
-        return ChangeResult.Ok($"redeemed the join token for {found.Entity}") with
-        {
-            Generation = CertificateHandler.Register(draft, found.Entity, found.KeepExisting, command.Certificate),
-            RedeemedEntity = found.Entity,
+            Generation = generation,
+            RedeemedEntity = token.Entity,
         };
     }
 
@@ -131,14 +122,42 @@ internal static class JoinTokenHandler
     /// </summary>
     public static void RemoveExpired(Draft draft)
     {
-        RevocationList list = draft.Map.Revocations;
         bool IsDead(JoinTokenEntry token) => token.UntilMs <= draft.ClockMs || IsOrphan(draft.Map, token);
-        if (list.JoinTokens.Any(IsDead))
+
+        ImmutableArray<JoinTokenEntry> tokens = draft.Map.Revocations.JoinTokens;
+        if (tokens.Any(IsDead))
         {
-            draft.Map = draft.Map with { Revocations = list with { JoinTokens = list.JoinTokens.RemoveAll(IsDead) } };
+            StoreTokens(draft, tokens.RemoveAll(IsDead));
         }
     }
 
+    private static void StoreTokens(Draft draft, ImmutableArray<JoinTokenEntry> tokens)
+    {
+        RevocationList revocations = draft.Map.Revocations with { JoinTokens = tokens };
+        draft.Map = draft.Map with { Revocations = revocations };
+    }
+
+    private static JoinTokenEntry? FindUnexpiredToken(Draft draft, AuthRedeemToken command) =>
+        draft.Map.Revocations.JoinTokens.FirstOrDefault(token =>
+            token.TokenHash == command.TokenHash
+            && token.Entity == command.Entity
+            && token.Hosts.Equals(command.Hosts)
+            && token.UntilMs > draft.ClockMs
+        );
+
+    /// <summary>Whether the token would revoke certificates in use, which its creator has not confirmed.</summary>
+    private static bool NeedsConfirmation(Draft draft, JoinTokenEntry token)
+    {
+        if (token.KeepExisting)
+        {
+            return false;
+        }
+
+        ChangeResult? refusal = KeyRevocationHandler.ValidateRevocation(draft, token.Entity, token.Confirmed);
+        return refusal?.Code == ErrorCode.ConfirmationRequired;
+    }
+
+    /// <summary>Whether the token is for a daemon of a host whose own token no longer exists.</summary>
     private static bool IsOrphan(OsdMap map, JoinTokenEntry token) =>
         !token.ParentHash.IsEmpty && !map.Revocations.JoinTokens.Any(parent => parent.TokenHash == token.ParentHash);
 
@@ -159,35 +178,57 @@ internal static class JoinTokenHandler
         }
 
         MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, token.CreatedBy).Mon);
-        return caps.Allows(Access.All)
-            || caps.CanIssueVolumeHost(token.Entity, ClientCaps.Get(map, token.Entity))
-            || (
-                caps.Has(Role.OsdHost)
-                && KeyRevocationHandler.ParseOsdEntity(token.Entity) is { } id
-                && map.GetOsd(id) is { } osd
-                && osd.UpFrom < osd.CreatedIn
-            );
+        if (caps.Allows(Access.All) || caps.CanIssueVolumeHost(token.Entity, ClientCaps.Get(map, token.Entity)))
+        {
+            return true;
+        }
+
+        if (!caps.Has(Role.OsdHost))
+        {
+            return false;
+        }
+
+        OsdId? osd = KeyRevocationHandler.ParseOsdEntity(token.Entity);
+        return osd is not null && KeyRevocationHandler.HasNeverBeenUp(map, osd.Value);
     }
 
     private static ChangeResult? CheckRoom(Draft draft, string creator)
     {
-        bool hasShare =
-            creator.StartsWith("client.", StringComparison.Ordinal)
-            && !MonCaps.Parse(ClientCaps.Get(draft.Map, creator).Mon).Allows(Access.All);
-        var tokens = draft.Map.Revocations.JoinTokens;
-        int? reached =
-            tokens.Length >= MaxUnusedTokens ? MaxUnusedTokens
-            : hasShare && tokens.Count(t => t.CreatedBy == creator) >= MaxUnusedTokensPerCreator
-                ? MaxUnusedTokensPerCreator
-            : null;
-        return reached is null
-            ? null
-            : ChangeResult.Refused(
-                ErrorCode.LimitExceeded,
-                $"cannot create another join token: the limit of {reached} unused tokens has been reached; "
-                    + "wait for existing tokens to be used or to expire"
-            );
+        ImmutableArray<JoinTokenEntry> tokens = draft.Map.Revocations.JoinTokens;
+        if (tokens.Length >= MaxUnusedTokens)
+        {
+            return CreateLimitError(MaxUnusedTokens);
+        }
+
+        int creatorTokenCount = tokens.Count(token => token.CreatedBy == creator);
+        if (IsUnprivilegedClient(draft.Map, creator) && creatorTokenCount >= MaxUnusedTokensPerCreator)
+        {
+            return CreateLimitError(MaxUnusedTokensPerCreator);
+        }
+
+        return null;
     }
+
+    private static bool IsUnprivilegedClient(OsdMap map, string entity)
+    {
+        if (!entity.StartsWith("client.", StringComparison.Ordinal))
+        {
+            return false;
+        }
+
+        MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, entity).Mon);
+        return !caps.Allows(Access.All);
+    }
+
+    private static ChangeResult CreateLimitError(int limit) =>
+        ChangeResult.Refused(
+            ErrorCode.LimitExceeded,
+            $"cannot create another join token: the limit of {limit} unused tokens has been reached; "
+                + "wait for existing tokens to be used or to expire"
+        );
+
+    private static bool HasValidHashes(JoinTokenEntry token) =>
+        token.TokenHash.Length == HashBytes && token.ParentHash.Length is 0 or HashBytes;
 
     private static bool IsValidHost(string host) =>
         host.Length is > 0 and <= MaxHostLength

@@ -1,70 +1,58 @@
+using System.Collections.Immutable;
 using System.Globalization;
 using System.Text.RegularExpressions;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Daemons;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Secrets;
 using Cairn.Monitor.State.Wire;
+using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
 
 namespace Cairn.Monitor.State.Keys;
 
 /// <summary>Revokes keys, on command and whenever an OSD, a monitor or a client is removed.</summary>
+/// <remarks>
+/// Each certificate has a generation. The map records the oldest valid generation of an entity, so raising that number
+/// revokes all of the entity's certificates, including those that the monitors have no record of.
+/// </remarks>
 internal static partial class KeyRevocationHandler
 {
     /// <summary>
-    /// Every full map carries these entries. Removals may exceed the limit, because they must not fail.
+    /// The number of entities with revoked certificates is limited because every full map lists them. Removals may
+    /// exceed the limit, because they must not fail.
     /// </summary>
     private const int MaxEntities = 30_000;
 
-    public static ChangeResult Revoke(Draft draft, AuthRevoke command) =>
-        ValidateEntityName(command.Entity)
-        ?? ValidateRevocation(draft, command.Entity, command.Confirm)
-        ?? ChangeResult.Ok($"revoked all certificates for {command.Entity}") with
+    public static ChangeResult Revoke(Draft draft, AuthRevoke command)
+    {
+        ChangeResult? refusal = ValidateEntityName(command.Entity);
+        refusal ??= ValidateRevocation(draft, command.Entity, command.Confirm);
+        if (refusal is not null)
         {
-            Generation = RevokeCertificates(draft, command.Entity),
-        };
+            return refusal;
+        }
 
+        uint generation = RevokeCertificates(draft, command.Entity);
+        return ChangeResult.Ok($"revoked all certificates for {command.Entity}") with { Generation = generation };
+    }
+
+    /// <summary>Revokes the certificates of a host's client, monitor and OSDs.</summary>
     public static ChangeResult RevokeHost(Draft draft, HostRevoke command)
     {
-        (OsdMap map, string monitor) = (draft.Map, command.Host.Replace('.', '-'));
-        string[] names =
-        [
-            .. new[] { $"client.{command.Host}", $"mon.{monitor}" }.Where(static name =>
-                EntityNamePattern().IsMatch(name) && name != ClientCaps.Administrator
-            ),
-        ];
-        ILookup<string?, string> osds = Enumerable
-            .Range(0, map.Osds.Length)
-            .Where(id => map.Osds[id] is not null)
-            .ToLookup(
-                id => map.Crush.Tree.GetLocation(id) is [var parent, ..] ? parent.Name : null,
-                static id => $"osd.{id}"
-            );
-        bool IsKnown(string name) =>
-            map.Auth.ContainsKey(name)
-            || map.Revocations.Generations.ContainsKey(name)
-            || !draft.Certificates.Of(name).IsEmpty
-            || map.Revocations.JoinTokens.Any(token => token.Entity == name)
-            || map.Monitors.Members.Any(m => $"mon.{m.Name}" == name);
-        if (!osds.Contains(command.Host) && !names.Any(IsKnown))
+        string monitor = command.Host.Replace('.', '-');
+        string[] candidates = [$"client.{command.Host}", $"mon.{monitor}"];
+        string[] namedAfterHost = [.. candidates.Where(CanBelongToHost)];
+        List<string> osds = FindOsdsByParent(draft.Map, command.Host);
+        if (osds.Count == 0 && !namedAfterHost.Any(entity => IsKnownEntity(draft, entity)))
         {
             return ChangeResult.NotFound(ErrorCode.HostNotFound, "the host does not exist; see 'cairn host ls'");
         }
 
-        // A monitor that another command has just revoked may still have been reachable.
-        bool IsLockedOut(string name) =>
-            map.Revocations.Generations.ContainsKey(name)
-            && draft.Certificates.Of(name).All(c => map.Revocations.IsRevoked(name, c.Generation, c.KeyId));
-        if (
-            map.Monitors.FindMember(monitor) is not null
-            && map.Monitors.Members.Length / 2
-                >= map.Monitors.Members.Count(m =>
-                    m.Name != monitor && command.ReachableMonitors.Contains(m.Name) && !IsLockedOut($"mon.{m.Name}")
-                )
-        )
+        if (IsNeededForQuorum(draft, monitor, command.ReachableMonitors))
         {
             return ChangeResult.Refused(
                 ErrorCode.QuorumAtRisk,
@@ -74,7 +62,8 @@ internal static partial class KeyRevocationHandler
 
         // The host may have a key that the monitors have no record of, and the keys of OSDs that have not booted and so
         // have no location.
-        string[] entities = [.. names, .. osds[command.Host], .. osds[null]];
+        List<string> osdsWithoutLocation = FindOsdsByParent(draft.Map, parent: null);
+        string[] entities = [.. namedAfterHost, .. osds, .. osdsWithoutLocation];
         if (!command.Confirm)
         {
             return ChangeResult.Refused(
@@ -83,9 +72,14 @@ internal static partial class KeyRevocationHandler
             );
         }
 
-        Array.ForEach(entities, entity => RevokeCertificates(draft, entity));
+        foreach (string entity in entities)
+        {
+            RevokeCertificates(draft, entity);
+        }
+
         return ChangeResult.Ok(
-            $"revoked {string.Join(", ", entities)}; if the host had other keys, such as that of client.admin, revoke those too"
+            $"revoked {string.Join(", ", entities)}; "
+                + "if the host had other keys, such as that of client.admin, revoke those too"
         );
     }
 
@@ -96,66 +90,53 @@ internal static partial class KeyRevocationHandler
         SecretHandler.RemoveAll(draft, entity);
 
         // A host's client may hold the keys of the OSDs that it has created but never started.
-        foreach (
-            OsdId osd in draft
-                .Osds.Where(o => o.Value.CreatedBy == entity)
-                .Select(static o => o.Key)
-                .Where(o => draft.Map.GetOsd(o) is { } state && state.UpFrom < state.CreatedIn)
-                .ToArray()
-        )
+        foreach (OsdId osd in FindUnstartedOsds(draft, creator: entity))
         {
-            RevokeCertificates(draft, $"{osd}");
+            RevokeCertificates(draft, osd.ToString());
         }
 
         RevokeCertificates(draft, entity);
     }
 
+    /// <summary>Revokes all certificates and join tokens of an entity. If it is an OSD, it is marked down.</summary>
     /// <returns>The oldest generation of the entity's certificates that is still valid.</returns>
     public static uint RevokeCertificates(Draft draft, string entity)
     {
-        uint oldest = draft.Map.GetNextCertGeneration(entity) + 1;
-        draft.Map = draft.Map with
+        // A token can be exchanged for a key, so the tokens are revoked too.
+        bool InvolvesEntity(JoinTokenEntry token) =>
+            token.Entity == entity || token.CreatedBy == entity || token.Via == entity;
+
+        uint oldestValid = draft.Map.GetNextCertGeneration(entity) + 1;
+        RevocationList revocations = draft.Map.Revocations;
+        revocations = revocations with
         {
-            Revocations = draft.Map.Revocations with
-            {
-                Generations = draft.Map.Revocations.Generations.SetItem(entity, oldest),
-                Keys = draft.Map.Revocations.Keys.Except(draft.Map.Revocations.Keys.Where(k => k.Entity == entity)),
-                // A token can be exchanged for a key, so it is revoked too.
-                JoinTokens = draft.Map.Revocations.JoinTokens.RemoveAll(i =>
-                    i.Entity == entity || i.CreatedBy == entity || i.Via == entity
-                ),
-            },
+            Generations = revocations.Generations.SetItem(entity, oldestValid),
+            Keys = revocations.Keys.Except(revocations.Keys.Where(key => key.Entity == entity)),
+            JoinTokens = revocations.JoinTokens.RemoveAll(InvolvesEntity),
         };
-        if (ParseOsdEntity(entity) is { } osd && draft.Map.GetOsd(osd) is { Up: true } state)
+        draft.Map = draft.Map with { Revocations = revocations };
+
+        OsdId? osd = ParseOsdEntity(entity);
+        if (osd is not null)
         {
-            if (state.UpFrom == draft.NextEpoch)
-            {
-                // The OSD booted in this same entry, so no map has shown it as up.
-                draft.SetOsd(
-                    osd,
-                    state with
-                    {
-                        Up = false,
-                        UpFrom = draft.PreviousMap.GetOsd(osd)?.UpFrom ?? Epoch.None,
-                    }
-                );
-            }
-            else
-            {
-                OsdDownHandler.MarkDown(draft, osd, state, DownCause.Stopped, "its certificate was revoked");
-            }
+            MarkDownIfUp(draft, osd.Value);
         }
 
-        return oldest;
+        return oldestValid;
     }
 
-    public static ChangeResult? ValidateEntityName(string entity) =>
-        EntityNamePattern().IsMatch(entity)
-            ? null
-            : ChangeResult.Invalid(
-                ErrorCode.InvalidName,
-                $"invalid entity name '{entity}': expected mon.NAME, osd.NUMBER or client.NAME"
-            );
+    public static ChangeResult? ValidateEntityName(string entity)
+    {
+        if (EntityNamePattern().IsMatch(entity))
+        {
+            return null;
+        }
+
+        return ChangeResult.Invalid(
+            ErrorCode.InvalidName,
+            $"invalid entity name '{entity}': expected mon.NAME, osd.NUMBER or client.NAME"
+        );
+    }
 
     /// <summary>
     /// Checks that a revocation is allowed. A daemon is disconnected when its certificate is revoked, and an
@@ -163,10 +144,8 @@ internal static partial class KeyRevocationHandler
     /// </summary>
     public static ChangeResult? ValidateRevocation(Draft draft, string entity, bool isConfirmed)
     {
-        if (
-            draft.Map.Revocations.Generations.Count >= MaxEntities
-            && !draft.Map.Revocations.Generations.ContainsKey(entity)
-        )
+        ImmutableSortedDictionary<string, uint> generations = draft.Map.Revocations.Generations;
+        if (generations.Count >= MaxEntities && !generations.ContainsKey(entity))
         {
             return ChangeResult.Refused(
                 ErrorCode.LimitExceeded,
@@ -174,42 +153,167 @@ internal static partial class KeyRevocationHandler
             );
         }
 
-        if (!isConfirmed && OpenVolumeGuard.List(draft, (client, _) => client == entity) is { } open)
+        if (isConfirmed)
+        {
+            return null;
+        }
+
+        string? openVolumes = OpenVolumeGuard.List(draft, (client, _) => client == entity);
+        if (openVolumes is not null)
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
-                $"{entity} has volumes open ({open}), and I/O to them would block until a new "
+                $"{entity} has volumes open ({openVolumes}), and I/O to them would block until a new "
                     + "certificate is installed on each of those hosts; pass --yes-i-really-mean-it to confirm, "
                     + $"or keep the old certificate valid with 'cairn auth token {entity} --keep-old'"
             );
         }
 
         // Several hosts may share this key, and their idle or reconnecting clients are not visible here.
-        if (!isConfirmed && entity == ClientCaps.Administrator)
+        if (entity == ClientCaps.Administrator)
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
-                $"other hosts and their NBD servers may use {entity}, and would be locked out until they get a new certificate; pass "
-                    + $"--yes-i-really-mean-it to confirm, or keep the old ones valid with 'cairn auth token {entity} --keep-old'"
+                $"other hosts and their NBD servers may use {entity}, "
+                    + "and would be locked out until they get a new certificate; "
+                    + "pass --yes-i-really-mean-it to confirm, "
+                    + $"or keep the old ones valid with 'cairn auth token {entity} --keep-old'"
             );
         }
 
-        bool isInService = ParseOsdEntity(entity) is { } osd
-            ? draft.Map.IsUp(osd)
-            : draft.Map.Monitors.Members.Any(m => $"mon.{m.Name}" == entity);
-        return isInService && !isConfirmed
-            ? ChangeResult.Refused(
+        if (IsDaemonInService(draft.Map, entity))
+        {
+            return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
-                $"{entity} would be disconnected immediately and stay down until it is restarted with a new certificate; pass "
-                    + $"--yes-i-really-mean-it to confirm, or keep the old certificate valid with 'cairn auth issue {entity} --keep-old'"
-            )
-            : null;
+                $"{entity} would be disconnected immediately and stay down "
+                    + "until it is restarted with a new certificate; pass --yes-i-really-mean-it to confirm, "
+                    + $"or keep the old certificate valid with 'cairn auth issue {entity} --keep-old'"
+            );
+        }
+
+        return null;
     }
 
-    public static OsdId? ParseOsdEntity(string entity) =>
-        entity.StartsWith("osd.", StringComparison.Ordinal)
-            ? new OsdId(int.Parse(entity.AsSpan("osd.".Length), CultureInfo.InvariantCulture))
-            : null;
+    /// <summary>Returns the ID in a valid entity name such as "osd.3", or null if the entity is not an OSD.</summary>
+    public static OsdId? ParseOsdEntity(string entity)
+    {
+        const string Prefix = "osd.";
+        if (!entity.StartsWith(Prefix, StringComparison.Ordinal))
+        {
+            return null;
+        }
+
+        int id = int.Parse(entity.AsSpan(Prefix.Length), CultureInfo.InvariantCulture);
+        return new OsdId(id);
+    }
+
+    /// <summary>Whether the OSD exists, and has not been up since it was created.</summary>
+    public static bool HasNeverBeenUp(OsdMap map, OsdId osd)
+    {
+        OsdState? state = map.GetOsd(osd);
+        return state is not null && state.UpFrom < state.CreatedIn;
+    }
+
+    private static List<OsdId> FindUnstartedOsds(Draft draft, string creator)
+    {
+        List<OsdId> osds = [];
+        foreach ((OsdId osd, OsdRecord record) in draft.Osds)
+        {
+            if (record.CreatedBy == creator && HasNeverBeenUp(draft.Map, osd))
+            {
+                osds.Add(osd);
+            }
+        }
+
+        return osds;
+    }
+
+    private static void MarkDownIfUp(Draft draft, OsdId osd)
+    {
+        OsdState? state = draft.Map.GetOsd(osd);
+        if (state is null || !state.Up)
+        {
+            return;
+        }
+
+        if (state.UpFrom == draft.NextEpoch)
+        {
+            // The OSD booted in this same entry, so no map has shown it as up.
+            Epoch previousUpFrom = draft.PreviousMap.GetOsd(osd)?.UpFrom ?? Epoch.None;
+            draft.SetOsd(osd, state with { Up = false, UpFrom = previousUpFrom });
+        }
+        else
+        {
+            OsdDownHandler.MarkDown(draft, osd, state, DownCause.Stopped, "its certificate was revoked");
+        }
+    }
+
+    /// <summary>Whether the entity is an OSD that is up, or a member of the monitor map.</summary>
+    private static bool IsDaemonInService(OsdMap map, string entity)
+    {
+        OsdId? osd = ParseOsdEntity(entity);
+        return osd is null ? IsMonitorMember(map, entity) : map.IsUp(osd.Value);
+    }
+
+    private static bool IsMonitorMember(OsdMap map, string entity) =>
+        map.Monitors.Members.Any(member => $"mon.{member.Name}" == entity);
+
+    private static bool CanBelongToHost(string entity) =>
+        EntityNamePattern().IsMatch(entity) && entity != ClientCaps.Administrator;
+
+    private static bool IsKnownEntity(Draft draft, string entity) =>
+        draft.Map.Auth.ContainsKey(entity)
+        || draft.Map.Revocations.Generations.ContainsKey(entity)
+        || !draft.Certificates.Of(entity).IsEmpty
+        || draft.Map.Revocations.JoinTokens.Any(token => token.Entity == entity)
+        || IsMonitorMember(draft.Map, entity);
+
+    /// <summary>Returns the entity names of the OSDs that are directly under a CRUSH bucket.</summary>
+    /// <param name="parent">The name of the bucket, or null for the OSDs that have no location.</param>
+    private static List<string> FindOsdsByParent(OsdMap map, string? parent)
+    {
+        List<string> osds = [];
+        for (int id = 0; id < map.Osds.Length; id++)
+        {
+            if (map.Osds[id] is null)
+            {
+                continue;
+            }
+
+            var location = map.Crush.Tree.GetLocation(id);
+            string? parentOfOsd = location.IsEmpty ? null : location[0].Name;
+            if (parentOfOsd == parent)
+            {
+                osds.Add($"osd.{id}");
+            }
+        }
+
+        return osds;
+    }
+
+    /// <summary>Whether the monitor is a member without which the usable monitors are not a majority.</summary>
+    private static bool IsNeededForQuorum(Draft draft, string monitor, ICollection<string> reachable)
+    {
+        MonitorMap monitors = draft.Map.Monitors;
+        if (monitors.FindMember(monitor) is null)
+        {
+            return false;
+        }
+
+        // A monitor that another command has just revoked may still have been reachable.
+        bool IsUsable(string name) => reachable.Contains(name) && !IsLockedOut(draft, $"mon.{name}");
+
+        int usableOthers = monitors.Members.Count(member => member.Name != monitor && IsUsable(member.Name));
+        return usableOthers <= monitors.Members.Length / 2;
+    }
+
+    /// <summary>Whether the entity's certificates have been revoked, and it is not known to have a valid one.</summary>
+    private static bool IsLockedOut(Draft draft, string entity)
+    {
+        RevocationList revocations = draft.Map.Revocations;
+        return revocations.Generations.ContainsKey(entity)
+            && draft.Certificates.Of(entity).All(record => CertificateRegistry.IsRevoked(record, revocations));
+    }
 
     [GeneratedRegex("^((client|mon)\\.[A-Za-z0-9_-]{1,64}|osd\\.(0|[1-9][0-9]{0,8}))\\z")]
     private static partial Regex EntityNamePattern();

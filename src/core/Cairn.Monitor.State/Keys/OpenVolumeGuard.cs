@@ -1,5 +1,7 @@
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Volumes;
 
@@ -13,70 +15,146 @@ internal static class OpenVolumeGuard
     public static string? List(Draft draft, Func<string, VolumeKey, bool> isAffected)
     {
         CatalogView view = new(draft.Map, draft.Volumes);
-        IEnumerable<string> withHandle =
-            from session in draft.Volumes.Sessions
-            from key in session.Value
-            where isAffected(session.Key.Entity, key)
-            let volume = draft.Volumes.Find(key)!
-            from handle in volume.LiveHandles
-            where handle.Entity == session.Key.Entity
-            select $"{view.GetPath(volume)} on {handle.Client.Host}";
-
-        // A writer has only its lock if it acquired it while recovered monitors had no catalog for the pool.
-        IEnumerable<string> withoutHandle =
-            from state in draft.Map.Namespaces.Values
-            from writer in state.Writers
-            where !writer.HasHandle
-            let key = VolumeKey.FromNamespace(state.Id)
-            where key is not null && isAffected(writer.Entity, key.Value)
-            let volume = draft.Volumes.Find(key.Value)
-            select $"{(volume is null ? $"a volume of {view.GetPoolName(state.Id.Pool)}" : view.GetPath(volume))} on {writer.Host}";
+        List<string> withHandle = ListHandles(draft, view, isAffected);
+        List<string> withoutHandle = ListWritersWithoutHandle(draft, view, isAffected);
         string[] open = [.. withHandle.Concat(withoutHandle).Distinct()];
         return open.Length == 0 ? null : CatalogView.FormatList(open, open.Length);
     }
 
     /// <summary>
-    /// Refuses a map in which a client has less access to a volume that it has open, or to a parent that this needs.
+    /// Refuses a map in which a client has less access to a volume that it has open, or to an ancestor that the volume
+    /// needs.
     /// </summary>
     /// <param name="cause">Why the change has that effect.</param>
     public static ChangeResult? CheckAccess(Draft draft, OsdMap next, string cause)
     {
         CatalogView view = new(draft.Map, draft.Volumes);
+
         bool Loses(string client, VolumeKey volume, Access needed) =>
             Allows(draft.Map, client, volume, needed) && !Allows(next, client, volume, needed);
-        bool IsAffected(string client, VolumeKey key) =>
-            Loses(client, key, Access.Read)
-            || Loses(client, key, Access.Read | Access.Write)
-            || (
-                draft.Volumes.Find(key) is { } volume
-                && volume
-                    .LiveHandles.Where(h => h.Entity == client)
-                    .Select(static h => h.Snapshot)
-                    .DefaultIfEmpty()
-                    .Select(snapshot => view.GetAncestors(volume, snapshot))
-                    .SelectMany(static a => a.All.Take(a.Needed))
-                    .Any(parent => Loses(client, parent.Key, Access.Read))
-            );
-        return List(draft, IsAffected) is { } open
-            ? ChangeResult.Refused(
-                ErrorCode.ConfirmationRequired,
-                $"I/O to open volumes would block ({open}), because {cause}; close the volumes, or pass --yes-i-really-mean-it"
-            )
-            : null;
+
+        bool IsAffected(string client, VolumeKey volume)
+        {
+            if (Loses(client, volume, Access.Read) || Loses(client, volume, Access.Read | Access.Write))
+            {
+                return true;
+            }
+
+            IEnumerable<CatalogVolume> ancestors = GetNeededAncestors(draft, view, client, volume);
+            return ancestors.Any(ancestor => Loses(client, ancestor.Key, Access.Read));
+        }
+
+        string? openVolumes = List(draft, IsAffected);
+        if (openVolumes is null)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.ConfirmationRequired,
+            $"I/O to open volumes would block ({openVolumes}), because {cause}; "
+                + "close the volumes, or pass --yes-i-really-mean-it"
+        );
     }
 
+    private static List<string> ListHandles(Draft draft, CatalogView view, Func<string, VolumeKey, bool> isAffected)
+    {
+        List<string> open = [];
+        foreach ((VolumeSession session, IEnumerable<VolumeKey> keys) in draft.Volumes.Sessions)
+        {
+            foreach (VolumeKey key in keys.Where(key => isAffected(session.Entity, key)))
+            {
+                CatalogVolume volume = draft.Volumes.Find(key)!;
+                foreach (VolumeHandle handle in volume.LiveHandles.Where(h => h.Entity == session.Entity))
+                {
+                    open.Add($"{view.GetPath(volume)} on {handle.Client.Host}");
+                }
+            }
+        }
+
+        return open;
+    }
+
+    /// <summary>
+    /// Lists the writers that have a lock but no handle, because they acquired the lock while recovered monitors had no
+    /// catalog for the pool.
+    /// </summary>
+    private static List<string> ListWritersWithoutHandle(
+        Draft draft,
+        CatalogView view,
+        Func<string, VolumeKey, bool> isAffected
+    )
+    {
+        List<string> open = [];
+        foreach (NamespaceState state in draft.Map.Namespaces.Values)
+        {
+            foreach (NamespaceWriter writer in state.Writers.Where(static w => !w.HasHandle))
+            {
+                VolumeKey? key = VolumeKey.FromNamespace(state.Id);
+                if (key is null || !isAffected(writer.Entity, key.Value))
+                {
+                    continue;
+                }
+
+                CatalogVolume? volume = draft.Volumes.Find(key.Value);
+                string name = volume is null ? $"a volume of {view.GetPoolName(state.Id.Pool)}" : view.GetPath(volume);
+                open.Add($"{name} on {writer.Host}");
+            }
+        }
+
+        return open;
+    }
+
+    /// <summary>Returns the ancestors that a client reads through its handles of a volume.</summary>
+    private static IEnumerable<CatalogVolume> GetNeededAncestors(
+        Draft draft,
+        CatalogView view,
+        string client,
+        VolumeKey key
+    )
+    {
+        CatalogVolume? volume = draft.Volumes.Find(key);
+        if (volume is null)
+        {
+            yield break;
+        }
+
+        // A client without a handle is assumed to use the current content, which is snapshot 0.
+        IEnumerable<VolumeHandle> handles = volume.LiveHandles.Where(handle => handle.Entity == client);
+        IEnumerable<ulong> snapshots = handles.Select(static handle => handle.Snapshot).DefaultIfEmpty(0UL);
+
+        foreach (ulong snapshot in snapshots)
+        {
+            var ancestors = view.GetAncestors(volume, snapshot);
+            foreach (CatalogVolume ancestor in ancestors.All.Take(ancestors.Needed))
+            {
+                yield return ancestor;
+            }
+        }
+    }
+
+    /// <summary>Whether the map gives a client access to a volume, by a publication or by its capabilities.</summary>
     private static bool Allows(OsdMap map, string client, VolumeKey volume, Access needed)
     {
         ClientCaps caps = ClientCaps.Get(map, client);
-        (MonCaps mon, OsdCaps osd) = (MonCaps.Parse(caps.Mon), OsdCaps.Parse(caps.Osd));
-        bool isPublished =
-            map.Namespaces.GetValueOrDefault(volume.Namespace)?.Publications.Any(p => p.Entity == client) == true;
-        return (isPublished && mon.Has(Role.VolumeHost) && osd.IsVolumeHost)
-            || (
-                map.Pools.GetValueOrDefault(volume.Pool) is { } pool
-                && mon.GetVolumeAccess(pool.Name, volume.Id)
-                    >= (needed == Access.Read ? VolumeAccess.Read : VolumeAccess.Use)
-                && osd.Allows(needed, pool.Name, volume.Namespace.Name, "")
-            );
+        MonCaps monCaps = MonCaps.Parse(caps.Mon);
+        OsdCaps osdCaps = OsdCaps.Parse(caps.Osd);
+
+        NamespaceState? state = map.Namespaces.GetValueOrDefault(volume.Namespace);
+        bool isPublished = state is not null && state.Publications.Any(p => p.Entity == client);
+        if (isPublished && monCaps.Has(Role.VolumeHost) && osdCaps.IsVolumeHost)
+        {
+            return true;
+        }
+
+        Pool? pool = map.Pools.GetValueOrDefault(volume.Pool);
+        if (pool is null)
+        {
+            return false;
+        }
+
+        VolumeAccess neededVolumeAccess = needed == Access.Read ? VolumeAccess.Read : VolumeAccess.Use;
+        return monCaps.GetVolumeAccess(pool.Name, volume.Id) >= neededVolumeAccess
+            && osdCaps.Allows(needed, pool.Name, volume.Namespace.Name, "");
     }
 }

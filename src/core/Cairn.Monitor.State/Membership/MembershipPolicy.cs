@@ -13,17 +13,25 @@ public static class MembershipPolicy
     public static string? ValidateRemoval(MonitorMap monitors, string name, IReadOnlyCollection<string> inQuorum)
     {
         int remaining = monitors.Members.Count(m => m.Name != name);
+        if (remaining == 0)
+        {
+            return $"mon.{name} is the only monitor and cannot be removed";
+        }
+
         int reachable = monitors.Members.Count(m => m.Name != name && inQuorum.Contains(m.Name));
+        if (reachable > remaining / 2)
+        {
+            return null;
+        }
+
         string reachableText = reachable switch
         {
             0 => "none is",
             1 => "only 1 is",
             _ => $"only {reachable} are",
         };
-        return remaining == 0 ? $"mon.{name} is the only monitor and cannot be removed"
-            : reachable > remaining / 2 ? null
-            : $"removing mon.{name} would break quorum: of the other {remaining} monitor(s), "
-                + $"{reachableText} reachable ({FormatUnreachable(monitors, name, inQuorum)})";
+        return $"removing mon.{name} would break quorum: of the other {remaining} monitor(s), "
+            + $"{reachableText} reachable ({FormatUnreachable(monitors, name, inQuorum)})";
     }
 
     /// <summary>
@@ -33,20 +41,18 @@ public static class MembershipPolicy
     {
         int all = monitors.Members.Length + 1;
         int reachable = monitors.Members.Count(m => inQuorum.Contains(m.Name)) + 1;
-        return reachable > all / 2
-            ? null
-            : $"adding a monitor while others are down would break quorum ({FormatUnreachable(monitors, "", inQuorum)})";
+        if (reachable > all / 2)
+        {
+            return null;
+        }
+
+        string unreachable = FormatUnreachable(monitors, excluded: "", inQuorum);
+        return $"adding a monitor while others are down would break quorum ({unreachable})";
     }
 
-    private static string FormatUnreachable(
-        MonitorMap monitors,
-        string excluded,
-        IReadOnlyCollection<string> inQuorum
-    ) =>
-        string.Join(
-            ", ",
-            monitors
-                .Members.Where(m => m.Name != excluded && !inQuorum.Contains(m.Name))
-                .Select(static m => $"mon.{m.Name} is not responding")
-        );
+    private static string FormatUnreachable(MonitorMap monitors, string excluded, IReadOnlyCollection<string> inQuorum)
+    {
+        var unreachable = monitors.Members.Where(m => m.Name != excluded && !inQuorum.Contains(m.Name));
+        return string.Join(", ", unreachable.Select(static m => $"mon.{m.Name} is not responding"));
+    }
 }

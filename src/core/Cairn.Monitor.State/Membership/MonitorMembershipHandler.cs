@@ -10,23 +10,35 @@ namespace Cairn.Monitor.State.Membership;
 /// Handles changes to monitor membership. Only one monitor is added or removed at a time, so the quorums before and
 /// after a change always overlap.
 /// </summary>
+/// <remarks>
+/// A new monitor is first listed as joining, and becomes a member in a later entry, once it has caught up. A monitor
+/// that moves to another address is listed as joining too. Its old entry is removed in one step, and the new one
+/// becomes a member in the next.
+/// </remarks>
 internal static class MonitorMembershipHandler
 {
     /// <summary>More monitors only slow the quorum down, because every entry goes to all of them.</summary>
     private const int MaxMonitors = 15;
 
+    /// <summary>
+    /// Stores the first monitor map, or a successor in which the same members have other addresses. Any other map is
+    /// ignored.
+    /// </summary>
     public static ChangeResult Initialize(Draft draft, MonitorMapInit change)
     {
-        if (draft.Map.Monitors.Version == 0 && change.Monitors is { Version: 1, Members.Count: > 0 })
+        MonitorMap current = draft.Map.Monitors;
+        if (current.Version == 0)
         {
-            draft.Map = draft.Map with { Monitors = MonitorMap.FromWire(change.Monitors) };
+            if (change.Monitors is { Version: 1 } && change.Monitors.Members.Count > 0)
+            {
+                draft.Map = draft.Map with { Monitors = MonitorMap.FromWire(change.Monitors) };
+            }
+
+            return ChangeResult.Ok();
         }
-        else if (
-            draft.Map.Monitors is { Version: > 0 } current
-            && MonitorMap.FromWire(change.Monitors) is var moved
-            && moved.Version == current.Version + 1
-            && moved.Members.Select(static m => m.Name).SequenceEqual(current.Members.Select(static m => m.Name))
-        )
+
+        MonitorMap moved = MonitorMap.FromWire(change.Monitors);
+        if (moved.Version == current.Version + 1 && HaveSameMemberNames(moved, current))
         {
             // Only the addresses change, so the quorum stays the same. Pending joins refer to the old network, and are
             // canceled.
@@ -36,6 +48,7 @@ internal static class MonitorMembershipHandler
         return ChangeResult.Ok();
     }
 
+    /// <summary>Lists a new monitor, or the new address of a member, as joining.</summary>
     public static ChangeResult Add(Draft draft, MonAdd add)
     {
         MonitorMap monitors = draft.Map.Monitors;
@@ -45,38 +58,40 @@ internal static class MonitorMembershipHandler
             return ChangeResult.Invalid("a monitor name, an address and a Raft address are required");
         }
 
-        if (CheckInitialized(monitors) is { } refused)
+        ChangeResult? refusal = CheckInitialized(monitors);
+        if (refusal is not null)
         {
-            return refused;
+            return refusal;
         }
 
         MonitorEntry? existing = monitors.FindMember(add.Name);
         if (existing == entry)
         {
-            draft.Map = draft.Map with { Monitors = monitors.WithoutJoining(add.Name) }; // This cancels a pending move.
+            // A request for the member's current address cancels its pending move.
+            draft.Map = draft.Map with { Monitors = monitors.WithoutJoining(add.Name) };
             return ChangeResult.Ok($"mon.{add.Name} is already a member at {add.Address}");
         }
 
-        if (existing is not null != add.IsMove)
+        if (existing is null && add.IsMove)
         {
-            return existing is null
-                ? ChangeResult.NotFound(
-                    ErrorCode.MonitorNotFound,
-                    $"mon.{add.Name} does not exist; use 'cairn mon add' to add it"
-                )
-                : ChangeResult.Exists(
-                    $"mon.{add.Name} already exists at {existing.Address}; use 'cairn mon replace' to change its address"
-                );
+            return ChangeResult.NotFound(
+                ErrorCode.MonitorNotFound,
+                $"mon.{add.Name} does not exist; use 'cairn mon add' to add it"
+            );
         }
 
-        if (
-            monitors
-                .Members.Concat(monitors.Joining)
-                .FirstOrDefault(m => m.Name != add.Name && HasAddressConflict(m, entry)) is
-            { } other
-        )
+        if (existing is not null && !add.IsMove)
         {
-            return ChangeResult.Exists($"address {add.Address} is already in use by mon.{other.Name}");
+            return ChangeResult.Exists(
+                $"mon.{add.Name} already exists at {existing.Address}; use 'cairn mon replace' to change its address"
+            );
+        }
+
+        IEnumerable<MonitorEntry> allMonitors = monitors.Members.Concat(monitors.Joining);
+        MonitorEntry? conflicting = allMonitors.FirstOrDefault(m => m.Name != add.Name && HasAddressConflict(m, entry));
+        if (conflicting is not null)
+        {
+            return ChangeResult.Exists($"address {add.Address} is already in use by mon.{conflicting.Name}");
         }
 
         if (monitors.Members.Length + monitors.Joining.Length >= MaxMonitors)
@@ -88,19 +103,27 @@ internal static class MonitorMembershipHandler
         }
 
         draft.Map = draft.Map with { Monitors = monitors.WithJoining(entry) };
+        if (add.IsMove)
+        {
+            return ChangeResult.Ok(
+                $"the address of mon.{add.Name} will change to "
+                    + $"{add.Address} once the monitor is running at that address"
+            );
+        }
+
         return ChangeResult.Ok(
-            add.IsMove
-                ? $"the address of mon.{add.Name} will change to {add.Address} once the monitor is running at that address"
-                : $"adding mon.{add.Name}; start it at {add.Address}, and it will join the quorum once it has caught up"
+            $"adding mon.{add.Name}; start it at {add.Address}, and it will join the quorum once it has caught up"
         );
     }
 
+    /// <summary>Removes a member, or cancels the addition of a monitor that is still joining.</summary>
     public static ChangeResult Remove(Draft draft, MonRemove remove)
     {
         MonitorMap monitors = draft.Map.Monitors;
-        if (CheckInitialized(monitors) is { } refused)
+        ChangeResult? refusal = CheckInitialized(monitors);
+        if (refusal is not null)
         {
-            return refused;
+            return refusal;
         }
 
         if (monitors.FindMember(remove.Name) is null)
@@ -133,16 +156,21 @@ internal static class MonitorMembershipHandler
         return ChangeResult.Ok($"removed mon.{remove.Name}; the daemon will exit automatically");
     }
 
+    /// <summary>
+    /// Makes a joining monitor a member. If it is still a member at its old address, only that entry is removed, and
+    /// the monitor remains listed as joining.
+    /// </summary>
     public static ChangeResult PromoteToMember(Draft draft, MonitorReady change)
     {
         MonitorMap monitors = draft.Map.Monitors;
-        if (change.Version != monitors.Version || monitors.FindJoining(change.Name) is not { } joiner)
+        MonitorEntry? joiner = monitors.FindJoining(change.Name);
+        if (change.Version != monitors.Version || joiner is null)
         {
             return ChangeResult.RetryLater("the monitor map was changed concurrently");
         }
 
-        bool moves = monitors.FindMember(change.Name) is not null;
-        if (moves && monitors.Members.Length == 1)
+        bool isMove = monitors.FindMember(change.Name) is not null;
+        if (isMove && monitors.Members.Length == 1)
         {
             return ChangeResult.Refused(
                 ErrorCode.QuorumAtRisk,
@@ -150,21 +178,33 @@ internal static class MonitorMembershipHandler
             );
         }
 
-        draft.Map = draft.Map with
-        {
-            Monitors = moves ? monitors.WithoutMember(change.Name) : monitors.WithMember(joiner),
-        };
+        MonitorMap changed = isMove ? monitors.WithoutMember(change.Name) : monitors.WithMember(joiner);
+        draft.Map = draft.Map with { Monitors = changed };
         return ChangeResult.Ok();
     }
 
-    private static ChangeResult? CheckInitialized(MonitorMap monitors) =>
-        monitors.Version > 0
-            ? null
-            : ChangeResult.Refused(
-                ErrorCode.UpgradeRequired,
-                "cannot change monitor membership: it is still defined by the configuration files, "
-                    + "because some monitors have not replied yet or their configured monitor lists differ; see 'cairn versions'"
-            );
+    private static ChangeResult? CheckInitialized(MonitorMap monitors)
+    {
+        if (monitors.Version > 0)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.UpgradeRequired,
+            "cannot change monitor membership: "
+                + "it is still defined by the configuration files, "
+                + "because some monitors have not replied yet or their configured monitor lists differ; "
+                + "see 'cairn versions'"
+        );
+    }
+
+    private static bool HaveSameMemberNames(MonitorMap first, MonitorMap second)
+    {
+        IEnumerable<string> firstNames = first.Members.Select(static m => m.Name);
+        IEnumerable<string> secondNames = second.Members.Select(static m => m.Name);
+        return firstNames.SequenceEqual(secondNames);
+    }
 
     private static bool HasAddressConflict(MonitorEntry a, MonitorEntry b) =>
         a.Address == b.Address

@@ -19,16 +19,26 @@ internal static class AuditRecordHandler
             return ChangeResult.Invalid("an audit record must be printable");
         }
 
-        return IsAllowed(draft.Map, entity, record)
-            ? ChangeResult.Ok()
-            : ChangeResult.Refused(ErrorCode.PermissionDenied, $"{entity} lacks the osd capabilities for this change");
+        if (!IsAllowed(draft.Map, entity, record))
+        {
+            return ChangeResult.Refused(
+                ErrorCode.PermissionDenied,
+                $"{entity} lacks the osd capabilities for this change"
+            );
+        }
+
+        return ChangeResult.Ok();
     }
 
+    /// <summary>Whether the client has the capabilities to make the kind of change that the record describes.</summary>
     public static bool IsAllowed(OsdMap? map, string entity, AuditRecord record)
     {
         ClientCaps caps = map is null ? ClientCaps.None : ClientCaps.Get(map, entity);
-        (MonCaps mon, OsdCaps osd) = (MonCaps.Parse(caps.Mon), OsdCaps.Parse(caps.Osd));
-        return record.CommandLine.Split(' ')[0] switch
+        MonCaps mon = MonCaps.Parse(caps.Mon);
+        OsdCaps osd = OsdCaps.Parse(caps.Osd);
+
+        string commandGroup = record.CommandLine.Split(' ')[0];
+        return commandGroup switch
         {
             "s3" => osd.Allows(Access.Read | Access.Write, "s3", "", null),
             "backup" => osd.Allows(Access.Read | Access.Write, "cairn-backup", "", null),

@@ -41,14 +41,21 @@ public sealed record ClusterLog
     public IReadOnlyList<ClusterRecord> Find(RecordFilter filter)
     {
         IEnumerable<ClusterRecord> found = GetRecords().Where(r => ClusterRecordMatcher.Matches(r, filter));
-        return [.. filter.Last == 0 ? found : found.TakeLast((int)Math.Min(filter.Last, int.MaxValue))];
+        if (filter.Last != 0)
+        {
+            int count = (int)Math.Min(filter.Last, int.MaxValue);
+            found = found.TakeLast(count);
+        }
+
+        return [.. found];
     }
 
     /// <summary>Returns up to the given number of a health check's newest records, oldest first.</summary>
     internal IReadOnlyList<ClusterRecord> GetLatestHealthRecords(string code, int count)
     {
         ImmutableList<ClusterRecord> all = Topics.GetValueOrDefault(code, LogTopic.Empty).Records;
-        return all.GetRange(Math.Max(0, all.Count - count), Math.Min(all.Count, count));
+        int available = Math.Min(all.Count, count);
+        return all.GetRange(all.Count - available, available);
     }
 
     /// <param name="record">The record to add. This method assigns its number.</param>
@@ -64,46 +71,74 @@ public sealed record ClusterLog
         ClusterLog log = this;
         foreach (string name in Topics.Keys)
         {
-            while (
-                log.Topics.TryGetValue(name, out LogTopic? topic)
-                && topic.CanTrim
-                && clockMs - topic.Oldest.ClockMs > maxAgeMs
-            )
+            while (log.HasExpiredRecord(name, maxAgeMs, clockMs))
             {
                 log = log.WithoutOldest(name);
             }
         }
 
-        while (log.Topics.GetValueOrDefault(OsdTopic)?.Bytes > maxBytes / 2)
+        long maxOsdBytes = maxBytes / 2;
+        while (log.Topics.TryGetValue(OsdTopic, out LogTopic? osdTopic) && osdTopic.Bytes > maxOsdBytes)
         {
             log = log.WithoutOldest(OsdTopic);
         }
 
-        while (log.Bytes > maxBytes && log.FindLargestTopic() is { } largest)
+        while (log.Bytes > maxBytes)
         {
+            string? largest = log.FindLargestTopic();
+            if (largest is null)
+            {
+                break;
+            }
+
             log = log.WithoutOldest(largest);
         }
 
         return log;
     }
 
-    internal static ClusterLog Restore(IEnumerable<ClusterRecord> records, ulong newest) =>
-        records.Aggregate(Empty, static (log, record) => log.Add(record)) with
+    internal static ClusterLog Restore(IEnumerable<ClusterRecord> records, ulong newest)
+    {
+        ClusterLog log = Empty;
+        foreach (ClusterRecord record in records)
+        {
+            log = log.Add(record);
+        }
+
+        return log with
         {
             Newest = newest,
         };
+    }
 
-    private static string GetTopic(ClusterRecord record) =>
-        record.Osd is not null ? OsdTopic : record.Health?.Code ?? $"command {record.Command?.Action}";
+    private static string GetTopic(ClusterRecord record)
+    {
+        if (record.Osd is not null)
+        {
+            return OsdTopic;
+        }
+
+        if (record.Health is not null)
+        {
+            return record.Health.Code;
+        }
+
+        return $"command {record.Command?.Action}";
+    }
+
+    /// <summary>Whether the oldest record of a topic is too old, and can be trimmed.</summary>
+    private bool HasExpiredRecord(string name, long maxAgeMs, long clockMs) =>
+        Topics.TryGetValue(name, out LogTopic? topic) && topic.CanTrim && clockMs - topic.Oldest.ClockMs > maxAgeMs;
 
     private ClusterLog Add(ClusterRecord record)
     {
         string name = GetTopic(record);
+        LogTopic topic = Topics.GetValueOrDefault(name, LogTopic.Empty);
         return this with
         {
             Newest = record.Number,
             Bytes = Bytes + record.CalculateSize(),
-            Topics = Topics.SetItem(name, Topics.GetValueOrDefault(name, LogTopic.Empty).Append(record)),
+            Topics = Topics.SetItem(name, topic.Append(record)),
         };
     }
 
@@ -117,6 +152,9 @@ public sealed record ClusterLog
         };
     }
 
+    /// <summary>
+    /// Returns the largest topic that can be trimmed, except for the OSD topic, or null if there is none.
+    /// </summary>
     private string? FindLargestTopic() =>
         Topics
             .Where(static t => t.Key != OsdTopic && t.Value.CanTrim)

@@ -17,32 +17,30 @@ internal static class ClusterLogRecorder
     /// <summary>Logs a command that succeeded, if the entry identifies its sender.</summary>
     public static void RecordCommand(Draft draft, Change change, ChangeResult result)
     {
-        if (
-            change.Sender is not { } sender
-            || result.Status != CommandStatus.Ok
-            || (change.Command.Volume is not null && sender.CommandLine.Length == 0)
-        )
+        Sender? sender = change.Sender;
+        if (sender is null || result.Status != CommandStatus.Ok)
         {
             return;
         }
 
-        string created = change.Command.OsdCreate is not null ? $" (osd.{result.Osd})" : "";
-        int maxLength = GetMaxLength(change.Command);
-        Add(
-            draft,
-            new ClusterRecord
-            {
-                Command = new CommandRecord
-                {
-                    Entity = Truncate(sender.Entity),
-                    Via = Truncate(sender.Via),
-                    Address = Truncate(sender.Address),
-                    CommandLine = Truncate(sender.CommandLine + created, maxLength),
-                    Epoch = result.Epoch,
-                    Action = (uint)change.Command.ActionCase,
-                },
-            }
-        );
+        // CommandFormatter returns an empty command line for a volume command that is too frequent to be logged.
+        Command command = change.Command;
+        if (command.Volume is not null && sender.CommandLine.Length == 0)
+        {
+            return;
+        }
+
+        string created = command.OsdCreate is not null ? $" (osd.{result.Osd})" : "";
+        CommandRecord record = new()
+        {
+            Entity = Truncate(sender.Entity),
+            Via = Truncate(sender.Via),
+            Address = Truncate(sender.Address),
+            CommandLine = Truncate(sender.CommandLine + created, GetMaxLength(command)),
+            Epoch = result.Epoch,
+            Action = (uint)command.ActionCase,
+        };
+        Add(draft, new ClusterRecord { Command = record });
     }
 
     /// <summary>
@@ -58,19 +56,14 @@ internal static class ClusterLogRecorder
     )
     {
         string expired = removed.Count > 0 ? $"; removed {path}@{string.Join(',', removed)}" : "";
-        Add(
-            draft,
-            new ClusterRecord
-            {
-                Command = new CommandRecord
-                {
-                    Entity = "schedule",
-                    CommandLine = Truncate($"volume snapshot create {path}@{created}{expired}"),
-                    Epoch = draft.NextEpoch.Value,
-                    Action = (uint)Command.ActionOneofCase.SnapshotCreate,
-                },
-            }
-        );
+        CommandRecord record = new()
+        {
+            Entity = "schedule",
+            CommandLine = Truncate($"volume snapshot create {path}@{created}{expired}"),
+            Epoch = draft.NextEpoch.Value,
+            Action = (uint)Command.ActionOneofCase.SnapshotCreate,
+        };
+        Add(draft, new ClusterRecord { Command = record });
     }
 
     /// <summary>Logs the last step of an operation, which may destroy OSDs long after its command.</summary>
@@ -82,21 +75,16 @@ internal static class ClusterLogRecorder
             OperationKind.Replace => "destroyed",
             _ => "removed",
         };
-        Add(
-            draft,
-            new ClusterRecord
-            {
-                Command = new CommandRecord
-                {
-                    Entity = Truncate(operation.Owner),
-                    CommandLine = Truncate(
-                        $"operation {operation.Id} completed: {effect} {string.Join(' ', osds)} {operation.Host}".TrimEnd()
-                    ),
-                    Epoch = draft.NextEpoch.Value,
-                    Action = (uint)Command.ActionOneofCase.OperationStart,
-                },
-            }
-        );
+        string text = $"operation {operation.Id} completed: {effect} {string.Join(' ', osds)} {operation.Host}";
+
+        CommandRecord record = new()
+        {
+            Entity = Truncate(operation.Owner),
+            CommandLine = Truncate(text.TrimEnd()),
+            Epoch = draft.NextEpoch.Value,
+            Action = (uint)Command.ActionOneofCase.OperationStart,
+        };
+        Add(draft, new ClusterRecord { Command = record });
     }
 
     /// <summary>
@@ -104,46 +92,32 @@ internal static class ClusterLogRecorder
     /// </summary>
     public static void RecordOsdChanges(Draft draft, OsdMap before, OsdMap after)
     {
-        for (int i = 0; before.Osds != after.Osds && i < Math.Max(before.Osds.Length, after.Osds.Length); i++)
+        // This compares the arrays by reference, which skips the loop if the entry has set no OSD.
+        if (before.Osds == after.Osds)
+        {
+            return;
+        }
+
+        int osdCount = Math.Max(before.Osds.Length, after.Osds.Length);
+        for (int i = 0; i < osdCount; i++)
         {
             OsdId osd = new(i);
-            (OsdState? old, OsdState? now) = (before.GetOsd(osd), after.GetOsd(osd));
-            string GetReason() =>
-                draft.GetChangeReason(osd)
-                ?? (
-                    now is null ? "removed"
-                    : now.Destroyed ? "destroyed"
-                    : "by an administrator"
-                );
-            if (old is { Up: true } != now is { Up: true })
-            {
-                RecordOsdChange(draft, osd, now is { Up: true } ? OsdChange.Up : OsdChange.Down, GetReason());
-            }
-
-            if (old is { In: true } != now is { In: true })
-            {
-                RecordOsdChange(draft, osd, now is { In: true } ? OsdChange.In : OsdChange.Out, GetReason());
-            }
+            RecordChangesOfOsd(draft, osd, before.GetOsd(osd), after.GetOsd(osd));
         }
     }
 
     public static void RecordOsdChange(Draft draft, OsdId osd, OsdChange change, string reason)
     {
         string host = FindHost(draft.Map, osd) ?? FindHost(draft.PreviousMap, osd) ?? "";
-        Add(
-            draft,
-            new ClusterRecord
-            {
-                Osd = new OsdChangeRecord
-                {
-                    Osd = osd.Value,
-                    Change = change,
-                    Host = Truncate(host),
-                    Reason = Truncate(reason),
-                    Epoch = draft.NextEpoch.Value,
-                },
-            }
-        );
+        OsdChangeRecord record = new()
+        {
+            Osd = osd.Value,
+            Change = change,
+            Host = Truncate(host),
+            Reason = Truncate(reason),
+            Epoch = draft.NextEpoch.Value,
+        };
+        Add(draft, new ClusterRecord { Osd = record });
     }
 
     public static ChangeResult RecordHealth(Draft draft, HealthUpdate update)
@@ -158,12 +132,59 @@ internal static class ClusterLogRecorder
         return ChangeResult.Ok();
     }
 
-    private static string? FindHost(OsdMap map, OsdId osd) =>
-        map
-            .Crush.Tree.GetLocation(osd.Value)
-            .OrderBy(static l => l.Type != "host")
-            .Select(static l => l.Name)
-            .FirstOrDefault();
+    private static void RecordChangesOfOsd(Draft draft, OsdId osd, OsdState? before, OsdState? after)
+    {
+        bool wasUp = before is { Up: true };
+        bool isUp = after is { Up: true };
+        if (wasUp != isUp)
+        {
+            RecordOsdChange(draft, osd, isUp ? OsdChange.Up : OsdChange.Down, GetReason(draft, osd, after));
+        }
+
+        bool wasIn = before is { In: true };
+        bool isIn = after is { In: true };
+        if (wasIn != isIn)
+        {
+            RecordOsdChange(draft, osd, isIn ? OsdChange.In : OsdChange.Out, GetReason(draft, osd, after));
+        }
+    }
+
+    /// <summary>
+    /// Returns the reason that a handler has set for an OSD's change, or infers one from its new state.
+    /// </summary>
+    private static string GetReason(Draft draft, OsdId osd, OsdState? after)
+    {
+        string? reason = draft.GetChangeReason(osd);
+        if (reason is not null)
+        {
+            return reason;
+        }
+
+        if (after is null)
+        {
+            return "removed";
+        }
+
+        return after.Destroyed ? "destroyed" : "by an administrator";
+    }
+
+    /// <summary>
+    /// Returns the name of the OSD's host, or of its parent bucket if it has no host. Returns null if it has no
+    /// location.
+    /// </summary>
+    private static string? FindHost(OsdMap map, OsdId osd)
+    {
+        var location = map.Crush.Tree.GetLocation(osd.Value);
+        foreach (Crush.CrushLocation level in location)
+        {
+            if (level.Type == "host")
+            {
+                return level.Name;
+            }
+        }
+
+        return location.IsEmpty ? null : location[0].Name;
+    }
 
     private static void Add(Draft draft, ClusterRecord record)
     {
@@ -175,18 +196,25 @@ internal static class ClusterLogRecorder
     /// <summary>
     /// Returns the maximum length of a command line. Every valid grant fits, so that no part of it can be hidden.
     /// </summary>
-    internal static int GetMaxLength(Command command) =>
-        MaxTextLength
-        + (
-            command is not { AuthAdd: null, AuthCaps: null, HostGrant: null }
-                ? 2 * Commands.AuthHandler.MaxCapsLength
-                : 0
-        );
+    internal static int GetMaxLength(Command command)
+    {
+        bool isGrant = command.AuthAdd is not null || command.AuthCaps is not null || command.HostGrant is not null;
+
+        // A grant has both mon and osd capabilities.
+        return isGrant ? MaxTextLength + (2 * Commands.AuthHandler.MaxCapsLength) : MaxTextLength;
+    }
 
     /// <summary>Truncates a string to the maximum length of a record field.</summary>
-    // Never split a surrogate pair, because half of one has no UTF-8 encoding.
-    internal static string Truncate(string text, int maxLength = MaxTextLength) =>
-        text.Length <= maxLength
-            ? text
-            : text[..(char.IsHighSurrogate(text[maxLength - 1]) ? maxLength - 1 : maxLength)];
+    internal static string Truncate(string text, int maxLength = MaxTextLength)
+    {
+        if (text.Length <= maxLength)
+        {
+            return text;
+        }
+
+        // A surrogate pair is never split, because half of one has no UTF-8 encoding.
+        bool wouldSplitPair = char.IsHighSurrogate(text[maxLength - 1]);
+        int length = wouldSplitPair ? maxLength - 1 : maxLength;
+        return text[..length];
+    }
 }

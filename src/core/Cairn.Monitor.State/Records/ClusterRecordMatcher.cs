@@ -7,16 +7,35 @@ internal static class ClusterRecordMatcher
 {
     public static bool Matches(ClusterRecord record, RecordFilter filter) =>
         record.Number > filter.After
-        && record.UnixMs >= filter.SinceUnixMs
-        && (filter.UntilUnixMs == 0 || record.UnixMs < filter.UntilUnixMs)
+        && IsInPeriod(record, filter)
         && IsOfKind(record, filter.Kind)
-        && (
-            filter.Sender.Length == 0
-            || filter.Sender == record.Command?.Entity
-            || filter.Sender == record.Command?.Address
-            || filter.Sender == record.Command?.Via
-        )
-        && (filter.Text.Length == 0 || GetSearchableFields(record).Any(t => Contains(t, filter.Text)));
+        && MatchesSender(record, filter.Sender)
+        && MatchesText(record, filter.Text);
+
+    private static bool IsInPeriod(ClusterRecord record, RecordFilter filter)
+    {
+        bool isBeforeEnd = filter.UntilUnixMs == 0 || record.UnixMs < filter.UntilUnixMs;
+        return record.UnixMs >= filter.SinceUnixMs && isBeforeEnd;
+    }
+
+    private static bool MatchesSender(ClusterRecord record, string sender)
+    {
+        if (sender.Length == 0)
+        {
+            return true;
+        }
+
+        CommandRecord? command = record.Command;
+        if (command is null)
+        {
+            return false;
+        }
+
+        return sender == command.Entity || sender == command.Address || sender == command.Via;
+    }
+
+    private static bool MatchesText(ClusterRecord record, string text) =>
+        text.Length == 0 || GetSearchableFields(record).Any(field => Contains(field, text));
 
     private static bool IsOfKind(ClusterRecord record, RecordKind kind) =>
         kind switch
@@ -32,13 +51,18 @@ internal static class ClusterRecordMatcher
     /// </summary>
     private static bool Contains(string field, string text)
     {
-        for (int at = 0; (at = field.IndexOf(text, at, StringComparison.OrdinalIgnoreCase)) >= 0; at++)
+        int start = field.IndexOf(text, StringComparison.OrdinalIgnoreCase);
+        while (start >= 0)
         {
-            int end = at + text.Length;
-            if (end == field.Length || !char.IsAsciiDigit(field[end - 1]) || !char.IsAsciiDigit(field[end]))
+            int end = start + text.Length;
+            bool endsWithinNumber =
+                end != field.Length && char.IsAsciiDigit(field[end - 1]) && char.IsAsciiDigit(field[end]);
+            if (!endsWithinNumber)
             {
                 return true;
             }
+
+            start = field.IndexOf(text, start + 1, StringComparison.OrdinalIgnoreCase);
         }
 
         return false;
@@ -47,57 +71,55 @@ internal static class ClusterRecordMatcher
     /// <summary>Returns the names of the OSDs that a command line refers to by number.</summary>
     private static IEnumerable<string> GetOsdNames(string commandLine)
     {
-        string[] arguments = commandLine.Split(' ') switch
-        {
-            ["osd", "reweight" or "primary-affinity", var osd, ..] => [osd],
-            ["osd", "new", "--id", var osd, ..] => [osd],
-            [
-                "osd",
-                "in"
-                or "out"
-                or "down"
-                or "destroy"
-                or "rm"
-                or "lost"
-                or "drain"
-                or "replace"
-                or "retire",
-                .. var osds,
-            ] => osds,
-            [
-                "osd",
-                "set-group"
-                or "unset-group"
-                or "pg-temp"
-                or "primary-temp"
-                or "pg-upmap"
-                or "pg-upmap-items",
-                _,
-                .. var osds,
-            ] => osds,
-            ["osd", "crush", "set-device-class", _, .. var osds] => osds,
-            ["osd", "crush", "rm-device-class", .. var osds] => osds,
-            _ => [],
-        };
-        return arguments
-            .SelectMany(static a => a.Split('>'))
-            .TakeWhile(static a => a.All(char.IsAsciiDigit))
-            .Select(static a => $"osd.{a}");
+        // An upmap item is a pair of OSDs, such as 1>4. The list of OSDs ends at the first word that is not a number.
+        return GetOsdArguments(commandLine.Split(' '))
+            .SelectMany(static argument => argument.Split('>'))
+            .TakeWhile(static word => word.All(char.IsAsciiDigit))
+            .Select(static number => $"osd.{number}");
     }
 
-    private static string[] GetSearchableFields(ClusterRecord record) =>
-        record switch
+    /// <summary>Returns the words of a command line in which OSD numbers are expected.</summary>
+    private static IEnumerable<string> GetOsdArguments(string[] words)
+    {
+        if (words.Length <= 2 || words[0] != "osd")
         {
-            { Command: { } command } =>
-            [
-                command.Entity,
-                command.Via,
-                command.Address,
-                command.CommandLine,
-                .. GetOsdNames(command.CommandLine),
-            ],
-            { Osd: { } osd } => [$"osd.{osd.Osd} {osd.Change}", osd.Host, osd.Reason],
-            { Health: { } health } => [health.Code, health.Summary],
+            return [];
+        }
+
+        string subcommand = words[1];
+        string[] arguments = words[2..];
+        return subcommand switch
+        {
+            "reweight" or "primary-affinity" => arguments.Take(1),
+            "in" or "out" or "down" or "destroy" or "rm" or "lost" or "drain" or "replace" or "retire" => arguments,
+
+            // The first argument of these commands is a flag or a PG.
+            "set-group" or "unset-group" => arguments.Skip(1),
+            "pg-temp" or "primary-temp" or "pg-upmap" or "pg-upmap-items" => arguments.Skip(1),
+
+            "new" when arguments[0] == "--id" => arguments.Skip(1).Take(1),
+            "crush" when arguments[0] == "set-device-class" => arguments.Skip(2),
+            "crush" when arguments[0] == "rm-device-class" => arguments.Skip(1),
             _ => [],
         };
+    }
+
+    private static string[] GetSearchableFields(ClusterRecord record)
+    {
+        CommandRecord? command = record.Command;
+        if (command is not null)
+        {
+            IEnumerable<string> osdNames = GetOsdNames(command.CommandLine);
+            return [command.Entity, command.Via, command.Address, command.CommandLine, .. osdNames];
+        }
+
+        OsdChangeRecord? osd = record.Osd;
+        if (osd is not null)
+        {
+            return [$"osd.{osd.Osd} {osd.Change}", osd.Host, osd.Reason];
+        }
+
+        HealthRecord? health = record.Health;
+        return health is null ? [] : [health.Code, health.Summary];
+    }
 }

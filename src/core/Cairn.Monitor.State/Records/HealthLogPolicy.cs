@@ -30,39 +30,27 @@ public sealed class HealthLogPolicy
     private const long LongEpisodeMs = 60_000;
 
     /// <summary>
-    /// Each episode of this check already has two OSD records, and an administrator needs all of them after an outage.
+    /// The check that is never treated as flapping. Each of its episodes already has two OSD records, and an
+    /// administrator needs all of them after an outage.
     /// </summary>
     private const string UnlimitedCode = "OSD_DOWN";
 
     private readonly SortedDictionary<string, UnloggedEpisodes> _unlogged = new(StringComparer.Ordinal);
 
+    /// <summary>Returns the records that bring the log up to date with a report, at most one for each check.</summary>
     /// <param name="nowMs">The current cluster time.</param>
     public ImmutableArray<HealthRecord> GetChangesToLog(ClusterLog log, HealthReport report, long nowMs)
     {
-        var checks = report.Checks.ToImmutableSortedDictionary(
-            static c => c.Code,
-            static c => c,
-            StringComparer.Ordinal
-        );
-        string[] codes = [.. log.RaisedChecks.Select(static h => h.Code).Union(checks.Keys).Union(_unlogged.Keys)];
+        var checks = report.Checks.ToImmutableSortedDictionary(c => c.Code, c => c, StringComparer.Ordinal);
+        IEnumerable<string> loggedCodes = log.RaisedChecks.Select(static logged => logged.Code);
+        SortedSet<string> codes = new([.. loggedCodes, .. checks.Keys, .. _unlogged.Keys], StringComparer.Ordinal);
+
         var changes = ImmutableArray.CreateBuilder<HealthRecord>();
-        foreach (string code in codes.Order(StringComparer.Ordinal))
+        foreach (string code in codes)
         {
-            IReadOnlyList<ClusterRecord> recent = log.GetLatestHealthRecords(code, FlapThreshold);
-            ClusterRecord? last = recent.Count > 0 ? recent[^1] : null;
-            bool isFlapping =
-                code != UnlimitedCode
-                && nowMs - last?.ClockMs < PeriodMs
-                && (last!.Health.IsFlapping || (recent.Count == FlapThreshold && nowMs - recent[0].ClockMs < PeriodMs));
-            bool isLimited = isFlapping && nowMs - last!.ClockMs < FlapLogIntervalMs;
-            HealthCheck? check = checks.GetValueOrDefault(code);
-            UnloggedEpisodes? unlogged = TrackEpisodes(code, last, check, nowMs);
-            HealthRecord? change = last?.Health is { Severity: not HealthSeverity.HealthOk } raised
-                ? GetChangeOfRaisedCheck(raised, check, report.IsProvisional, isLimited)
-                : GetChangeOfClearedCheck(unlogged, check, report.IsProvisional, isLimited, nowMs);
+            HealthRecord? change = GetChange(log, code, checks.GetValueOrDefault(code), report.IsProvisional, nowMs);
             if (change is not null)
             {
-                change.IsFlapping = isFlapping;
                 changes.Add(change);
             }
         }
@@ -70,57 +58,130 @@ public sealed class HealthLogPolicy
         return changes.ToImmutable();
     }
 
+    /// <summary>Tracks the episodes of one check, and returns the record to log for it, or null.</summary>
+    /// <param name="check">The check as it is reported now, or null if it is not raised.</param>
+    private HealthRecord? GetChange(ClusterLog log, string code, HealthCheck? check, bool isProvisional, long nowMs)
+    {
+        IReadOnlyList<ClusterRecord> recent = log.GetLatestHealthRecords(code, FlapThreshold);
+        ClusterRecord? last = recent.Count > 0 ? recent[^1] : null;
+        bool isFlapping = code != UnlimitedCode && IsFlapping(recent, nowMs);
+        bool isRateLimited = isFlapping && nowMs - last!.ClockMs < FlapLogIntervalMs;
+
+        UnloggedEpisodes? unlogged = TrackEpisodes(code, last, check, nowMs);
+
+        HealthRecord? logged = last?.Health;
+        HealthRecord? change = null;
+        if (logged is not null && logged.Severity != HealthSeverity.HealthOk)
+        {
+            change = GetChangeOfRaisedCheck(logged, check, isProvisional, isRateLimited);
+        }
+        else if (unlogged is not null)
+        {
+            change = GetChangeOfClearedCheck(unlogged, check, isProvisional, isRateLimited, nowMs);
+        }
+
+        if (change is not null)
+        {
+            change.IsFlapping = isFlapping;
+        }
+
+        return change;
+    }
+
+    /// <param name="recent">Up to <see cref="FlapThreshold"/> of the check's newest records, oldest first.</param>
+    private static bool IsFlapping(IReadOnlyList<ClusterRecord> recent, long nowMs)
+    {
+        if (recent.Count == 0)
+        {
+            return false;
+        }
+
+        ClusterRecord last = recent[^1];
+        bool isStable = nowMs - last.ClockMs >= PeriodMs;
+        if (isStable)
+        {
+            return false;
+        }
+
+        bool hasReachedThreshold = recent.Count == FlapThreshold && nowMs - recent[0].ClockMs < PeriodMs;
+        return last.Health.IsFlapping || hasReachedThreshold;
+    }
+
+    /// <summary>Returns the record to log for a check that the log shows as raised, or null.</summary>
     private static HealthRecord? GetChangeOfRaisedCheck(
         HealthRecord logged,
         HealthCheck? check,
         bool isProvisional,
-        bool isLimited
+        bool isRateLimited
     )
     {
-        // If a check cleared and was raised again between two polls, its start time shows that. The time is trusted
-        // only once the leader has received all reports.
-        if (!isProvisional && (check is null || check.SinceUnixMs > logged.SinceUnixMs))
+        if (check is null)
         {
-            return check is not null && !isLimited
-                ? CreateRecord(check)
-                : new HealthRecord
-                {
-                    Code = logged.Code,
-                    Severity = HealthSeverity.HealthOk,
-                    Summary = logged.Summary,
-                    SinceUnixMs = logged.SinceUnixMs,
-                };
+            return isProvisional ? null : CreateClearedRecord(logged);
         }
 
-        return check is null || check.Severity == logged.Severity || isLimited ? null : CreateRecord(check);
+        // If a check cleared and was raised again between two polls, its start time shows that. The time is trusted
+        // only once the leader has received all reports.
+        bool isNewEpisode = !isProvisional && check.SinceUnixMs > logged.SinceUnixMs;
+        if (isNewEpisode)
+        {
+            return isRateLimited ? CreateClearedRecord(logged) : CreateRecord(check);
+        }
+
+        bool hasSeverityChanged = check.Severity != logged.Severity;
+        return hasSeverityChanged && !isRateLimited ? CreateRecord(check) : null;
     }
 
+    /// <summary>
+    /// Returns the record to log for a check that the log does not show as raised, but that has had episodes since its
+    /// last record. Returns null if they are omitted for now.
+    /// </summary>
     private static HealthRecord? GetChangeOfClearedCheck(
-        UnloggedEpisodes? unlogged,
+        UnloggedEpisodes unlogged,
         HealthCheck? check,
         bool isProvisional,
-        bool isLimited,
+        bool isRateLimited,
         long nowMs
     )
     {
-        if (
-            unlogged is null
-            || (
-                check is null
-                    ? isLimited || isProvisional
-                    : isLimited && nowMs - unlogged.LastSeenFromMs < LongEpisodeMs
-            )
-        )
+        HealthRecord record;
+        if (check is null)
         {
-            return null;
+            if (isRateLimited || isProvisional)
+            {
+                return null;
+            }
+
+            // All of the episodes have ended, so the record only counts them.
+            record = CreateRecord(unlogged.Last);
+            record.Severity = HealthSeverity.HealthOk;
+            record.OmittedEpisodes = unlogged.Count;
+        }
+        else
+        {
+            bool isShortEpisode = nowMs - unlogged.LastSeenFromMs < LongEpisodeMs;
+            if (isRateLimited && isShortEpisode)
+            {
+                return null;
+            }
+
+            // The record logs the current episode, and counts the earlier ones.
+            record = CreateRecord(check);
+            record.OmittedEpisodes = unlogged.Count - 1;
         }
 
-        HealthRecord record = CreateRecord(check ?? unlogged.Last);
-        record.Severity = check?.Severity ?? HealthSeverity.HealthOk;
-        record.OmittedEpisodes = check is null ? unlogged.Count : unlogged.Count - 1;
         record.OmittedSinceUnixMs = record.OmittedEpisodes > 0 ? unlogged.FirstSinceUnixMs : 0;
         return record;
     }
+
+    private static HealthRecord CreateClearedRecord(HealthRecord raised) =>
+        new()
+        {
+            Code = raised.Code,
+            Severity = HealthSeverity.HealthOk,
+            Summary = raised.Summary,
+            SinceUnixMs = raised.SinceUnixMs,
+        };
 
     private static HealthRecord CreateRecord(HealthCheck check) =>
         new()
@@ -131,13 +192,15 @@ public sealed class HealthLogPolicy
             SinceUnixMs = check.SinceUnixMs,
         };
 
+    /// <summary>Counts a new episode of a check, and forgets the episodes from before its last record.</summary>
     /// <returns>
     /// The episodes that began after the check's last record, including the current one, or null if there are none.
     /// </returns>
     private UnloggedEpisodes? TrackEpisodes(string code, ClusterRecord? last, HealthCheck? check, long nowMs)
     {
-        ulong number = last?.Number ?? 0;
-        if (_unlogged.TryGetValue(code, out UnloggedEpisodes? unlogged) && unlogged.AfterRecord != number)
+        ulong lastNumber = last?.Number ?? 0;
+        UnloggedEpisodes? unlogged = _unlogged.GetValueOrDefault(code);
+        if (unlogged is not null && unlogged.AfterRecord != lastNumber)
         {
             _unlogged.Remove(code);
             unlogged = null;
@@ -145,17 +208,15 @@ public sealed class HealthLogPolicy
 
         if (check is not null && check.SinceUnixMs != unlogged?.Last.SinceUnixMs)
         {
-            _unlogged[code] = unlogged = new UnloggedEpisodes(
-                number,
-                (unlogged?.Count ?? 0) + 1,
-                unlogged?.FirstSinceUnixMs ?? check.SinceUnixMs,
-                check,
-                nowMs
-            );
+            uint count = (unlogged?.Count ?? 0) + 1;
+            long firstSinceUnixMs = unlogged?.FirstSinceUnixMs ?? check.SinceUnixMs;
+            unlogged = new UnloggedEpisodes(lastNumber, count, firstSinceUnixMs, check, nowMs);
+            _unlogged[code] = unlogged;
         }
 
-        // A follower may receive a report that is older than the record that cleared the check.
-        if (unlogged is { Count: 1 } && check is null && unlogged.FirstSinceUnixMs == last?.Health.SinceUnixMs)
+        // A follower may receive a report that is older than the record that cleared the check. It has then counted an
+        // episode that is already in the log.
+        if (check is null && unlogged is { Count: 1 } && unlogged.FirstSinceUnixMs == last?.Health.SinceUnixMs)
         {
             _unlogged.Remove(code);
             return null;
@@ -164,6 +225,7 @@ public sealed class HealthLogPolicy
         return unlogged;
     }
 
+    /// <summary>The episodes of a check that began after the record with the number <c>AfterRecord</c>.</summary>
     /// <param name="LastSeenFromMs">The cluster time at which the latest episode was first seen.</param>
     private sealed record UnloggedEpisodes(
         ulong AfterRecord,

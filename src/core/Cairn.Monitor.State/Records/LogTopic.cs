@@ -19,7 +19,9 @@ internal sealed record LogTopic(ImmutableList<ClusterRecord> Records, long Bytes
     /// Whether the oldest record can be trimmed. A raised check keeps its newest record regardless of age; otherwise it
     /// would appear to be raised again.
     /// </summary>
-    public bool CanTrim => Records.Count > 1 || Newest.Health is null or { Severity: HealthSeverity.HealthOk };
+    public bool CanTrim => Records.Count > 1 || !IsRaisedCheck;
+
+    private bool IsRaisedCheck => Newest.Health is not null && Newest.Health.Severity != HealthSeverity.HealthOk;
 
     public LogTopic Append(ClusterRecord record) => new(Records.Add(record), Bytes + record.CalculateSize());
 
