@@ -16,7 +16,10 @@ namespace Cairn.Monitor.State.Records;
 /// </summary>
 public static partial class CommandFormatter
 {
-    private const int MaxListed = 64; // The OSDs of a large host.
+    /// <summary>The maximum number of items shown of a list, which is enough for the OSDs of a large host.</summary>
+    private const int MaxListed = 64;
+
+    private const string Ellipsis = "...";
 
     /// <summary>The end of a long command is kept, because its flags are there.</summary>
     private const int TailLength = 60;
@@ -29,179 +32,137 @@ public static partial class CommandFormatter
             ?? Volumes.VolumeCommandFormatter.Format(command, state)
             ?? FormatUntruncated(command, state.Map);
         text = JoinTokenPattern().Replace(text, "cairn1.***");
-        int maxLength = ClusterLogRecorder.GetMaxLength(command);
-        return text.Length <= maxLength
-            ? text
-            : ClusterLogRecorder.Truncate(text, maxLength - TailLength - 3)
-                + "..."
-                + string.Concat(text[^TailLength..].SkipWhile(char.IsLowSurrogate));
+        return Shorten(text, ClusterLogRecorder.GetMaxLength(command));
+    }
+
+    /// <summary>Omits the middle of a text that is too long.</summary>
+    private static string Shorten(string text, int maxLength)
+    {
+        if (text.Length <= maxLength)
+        {
+            return text;
+        }
+
+        string head = ClusterLogRecorder.Truncate(text, maxLength - TailLength - Ellipsis.Length);
+
+        // The tail must not start with the second half of a surrogate pair.
+        string tail = string.Concat(text[^TailLength..].SkipWhile(char.IsLowSurrogate));
+        return head + Ellipsis + tail;
     }
 
     private static string FormatUntruncated(Command command, OsdMap? map) =>
+        OsdCommandFormatter.Format(command)
+        ?? CrushCommandFormatter.Format(command)
+        ?? AuthCommandFormatter.Format(command)
+        ?? FormatNamespaceCommand(command, map)
+        ?? FormatClusterCommand(command)
+        ?? $"{command.ActionCase}";
+
+    /// <returns>The formatted command, or null if it is not about pools, health, configuration or monitors.</returns>
+    private static string? FormatClusterCommand(Command command) =>
         command.ActionCase switch
         {
-            Action.OsdCreate => $"osd new{(command.OsdCreate.HasId ? $" --osd-id {command.OsdCreate.Id}" : "")}",
-            Action.OsdDestroy => $"osd destroy {command.OsdDestroy.Osd}{FormatConfirmFlag(command.OsdDestroy.Confirm)}",
-            Action.OsdRemove => $"osd rm {command.OsdRemove.Osd}{FormatConfirmFlag(command.OsdRemove.Confirm)}",
-            Action.OsdLost => $"osd lost {command.OsdLost.Osd}{FormatConfirmFlag(command.OsdLost.Confirm)}",
-            Action.OsdIn => $"osd in {FormatList(command.OsdIn.Osds)}{FormatForceFlag(command.OsdIn.Force)}",
-            Action.OsdOut => $"osd out {FormatList(command.OsdOut.Osds)}{FormatForceFlag(command.OsdOut.Force)}",
-            Action.OsdDown => $"osd down {FormatList(command.OsdDown.Osds)}{FormatForceFlag(command.OsdDown.Force)}",
-            Action.OsdReweight when command.OsdReweight is var set =>
-                $"osd reweight {set.Osd} {FormatNumber(set.Weight)}{FormatForceFlag(set.Force)}",
-            Action.OsdPrimaryAffinity =>
-                $"osd primary-affinity {command.OsdPrimaryAffinity.Osd} {FormatNumber(command.OsdPrimaryAffinity.Affinity)}",
-            Action.OperationStart when command.OperationStart is var start => start.Kind == OperationKind.RemoveHost
-                ? $"host rm {start.Host}"
-                : $"osd {$"{start.Kind}".ToLowerInvariant()} {FormatList(start.Osds.Select(static id => $"osd.{id}"))}"
-                    + $"{(start.SkipDrain ? " --now" : "")}{FormatForceFlag(start.Force)}",
-            Action.OperationCancel =>
-                $"operation cancel {command.OperationCancel.Id}{FormatForceFlag(command.OperationCancel.Force)}",
-            Action.ChangeFlags => FormatFlags(command.ChangeFlags),
-            Action.OsdMaintenance => FormatMaintenance(command.OsdMaintenance),
-            Action.SetFullRatios => FormatRatios(command.SetFullRatios),
+            Action.PoolCreate => FormatPoolCreate(command.PoolCreate),
+            Action.PoolRemove => FormatPoolRemove(command.PoolRemove),
+            Action.PoolRename => FormatPoolRename(command.PoolRename),
+            Action.PoolSet => FormatPoolSet(command.PoolSet),
 
-            Action.PoolCreate when command.PoolCreate is var pool => $"pool create {pool.Name} {FormatRedundancy(pool)}"
-                + $"{(pool.Autoscale ? "" : $" --pg-num {pool.PgNum}")}{FormatForceFlag(pool.Force)}",
-            Action.PoolRemove => $"pool rm {command.PoolRemove.Name} {command.PoolRemove.ConfirmName}"
-                + FormatConfirmFlag(command.PoolRemove.Confirm)
-                + FormatForceFlag(command.PoolRemove.Force),
-            Action.PoolRename when command.PoolRename is var pool =>
-                $"pool rename {pool.Name} {pool.NewName}{FormatConfirmFlag(pool.Confirm)}",
-            Action.PoolSet when command.PoolSet is { AutoscalerReason.Length: > 0 } step =>
-                $"pool set {step.Pool} {step.Variable} {step.Value} (autoscaler: {step.AutoscalerReason})",
-            Action.PoolSet when command.PoolSet is var set =>
-                $"pool set {set.Pool} {set.Variable} {set.Value}{FormatForceFlag(set.Force)}",
-
-            Action.PgTempSet => $"osd pg-temp {command.PgTempSet.Pg} {FormatList(command.PgTempSet.Acting)}",
-            Action.PrimaryTempSet => $"osd primary-temp {command.PrimaryTempSet.Pg} {command.PrimaryTempSet.Primary}",
-            Action.UpmapSet => $"osd pg-upmap {command.UpmapSet.Pg} {FormatList(command.UpmapSet.Osds)}",
-            Action.UpmapRemove => $"osd rm-pg-upmap {command.UpmapRemove.Pg}",
-            Action.UpmapItemsSet when command.UpmapItemsSet is var set =>
-                $"osd pg-upmap-items {set.Pg} {FormatList(set.Items.Select(static i => $"{i.From}>{i.To}"))}",
-            Action.UpmapItemsRemove => $"osd rm-pg-upmap-items {command.UpmapItemsRemove.Pg}",
-            Action.UpmapPlan => $"osd balance --apply ({command.UpmapPlan.Changes.Count} PG(s))",
-
-            Action.BlocklistAdd =>
-                $"osd blocklist add {command.BlocklistAdd.Entity}{FormatDuration(command.BlocklistAdd.DurationMs)}",
-            Action.BlocklistRemove => $"osd blocklist rm {command.BlocklistRemove.Entity}",
-            Action.HealthMute => $"health mute "
-                + $"{command.HealthMute.Code}{FormatDuration(command.HealthMute.DurationMs)}{(command.HealthMute.Sticky ? " --sticky" : "")}",
+            Action.HealthMute => FormatMute(command.HealthMute),
             Action.HealthUnmute => $"health unmute {command.HealthUnmute.Code}",
-            Action.CrashArchive =>
-                $"crash archive {(command.CrashArchive.Ids.Count == 0 ? "--all" : FormatList(command.CrashArchive.Ids))}",
-            Action.ConfigSet =>
-                $"config set {command.ConfigSet.Section} {command.ConfigSet.Name} {UrlSecrets.Mask(command.ConfigSet.Value)}",
+            Action.CrashArchive => FormatCrashArchive(command.CrashArchive),
+
+            Action.ConfigSet => FormatConfigSet(command.ConfigSet),
             Action.ConfigRemove => $"config rm {command.ConfigRemove.Section} {command.ConfigRemove.Name}",
-            Action.AuthAdd => $"auth add {command.AuthAdd.Entity}{FormatCaps(command.AuthAdd.Caps)}",
-            Action.AuthCaps when command.AuthCaps is var set =>
-                $"auth caps {set.Entity}{FormatCaps(set.Caps)}{FormatConfirmFlag(set.Confirm)}",
-            Action.HostGrant => FormatHostGrant(command.HostGrant),
-            Action.AuthRemove => $"auth rm {command.AuthRemove.Entity}{FormatConfirmFlag(command.AuthRemove.Confirm)}",
-            Action.AuthIssue when command.AuthIssue is var issue => FormatIssue(
-                issue.Certificate?.Entity,
-                issue.KeepExisting,
-                issue.Confirm
-            ),
-            Action.AuthCreateToken when command.AuthCreateToken is { IsIssue: true, Token: { } token } issue =>
-                FormatIssue(token.Entity, token.KeepExisting, issue.Confirm),
-            Action.AuthRenew => $"auth renew (as {command.AuthRenew.Certificate?.Entity})",
-            Action.AuthRevokeOne when command.AuthRevokeOne is var one => $"auth revoke {one.Entity} "
-                + $"--{(one.HasTokenId ? "token" : "certificate")} {one.TokenId | one.KeyId:x16}{FormatConfirmFlag(one.Confirm)}",
-            Action.AuthRevoke =>
-                $"auth revoke {command.AuthRevoke.Entity}{FormatConfirmFlag(command.AuthRevoke.Confirm)}",
-            Action.AuthCreateToken when command.AuthCreateToken is var create =>
-                $"auth token {create.Token?.Entity}{FormatDuration(create.DurationMs)}"
-                    + $"{(create.Token?.KeepExisting == true ? " --keep-old" : "")}{FormatConfirmFlag(create.Confirm)}",
-            Action.AuthRedeemToken => $"auth join (as {command.AuthRedeemToken.Entity})",
-            Action.AuthSetTrustedCas => FormatRotation(command.AuthSetTrustedCas),
-            Action.MonAdd =>
-                $"mon {(command.MonAdd.IsMove ? "replace" : "add")} {command.MonAdd.Name} {command.MonAdd.Address}",
+
+            Action.MonAdd => FormatMonAdd(command.MonAdd),
             Action.MonRemove => $"mon rm {command.MonRemove.Name}",
-            _ => FormatNamespaceCommand(command, map)
-                ?? CrushCommandFormatter.Format(command)
-                ?? FormatEncryption(command),
+            _ => null,
         };
 
-    private static string FormatRotation(AuthSetTrustedCas step) =>
-        $"auth rotate-ca{(step.Abort ? " --abort" : "")}{FormatConfirmFlag(step.Confirm)}";
+    private static string FormatPoolCreate(PoolCreate pool)
+    {
+        string redundancy =
+            pool.Kind == PoolKind.Erasure
+                ? $"--erasure {pool.DataShards}+{pool.Size - pool.DataShards}"
+                : $"--size {pool.Size}";
+        string pgNum = pool.Autoscale ? "" : $" --pg-num {pool.PgNum}";
+        return $"pool create {pool.Name} {redundancy}{pgNum}{FormatForceFlag(pool.Force)}";
+    }
 
-    // The pools come first, because a long list of hosts is truncated.
-    private static string FormatHostGrant(HostGrant grant) =>
-        grant.Add
-            ? $"host add {string.Concat(grant.Pools.Select(static pool => $"--pool {pool} "))}{string.Join(' ', grant.Hosts)}"
-            : $"host grant {string.Join(' ', grant.Hosts.Concat(grant.Pools))}";
+    private static string FormatPoolRemove(PoolRemove remove) =>
+        $"pool rm {remove.Name} {remove.ConfirmName}{FormatConfirmFlag(remove.Confirm)}{FormatForceFlag(remove.Force)}";
+
+    private static string FormatPoolRename(PoolRename rename) =>
+        $"pool rename {rename.Name} {rename.NewName}{FormatConfirmFlag(rename.Confirm)}";
+
+    private static string FormatPoolSet(PoolSet set)
+    {
+        bool isFromAutoscaler = set.AutoscalerReason.Length > 0;
+        string suffix = isFromAutoscaler ? $" (autoscaler: {set.AutoscalerReason})" : FormatForceFlag(set.Force);
+        return $"pool set {set.Pool} {set.Variable} {set.Value}{suffix}";
+    }
+
+    private static string FormatMute(Maps.Commands.HealthMute mute)
+    {
+        string sticky = mute.Sticky ? " --sticky" : "";
+        return $"health mute {mute.Code}{FormatDuration(mute.DurationMs)}{sticky}";
+    }
+
+    private static string FormatCrashArchive(CrashArchive archive) =>
+        archive.Ids.Count == 0 ? "crash archive --all" : $"crash archive {FormatList(archive.Ids)}";
+
+    private static string FormatConfigSet(ConfigSet set) =>
+        $"config set {set.Section} {set.Name} {UrlSecrets.Mask(set.Value)}";
+
+    private static string FormatMonAdd(MonAdd add)
+    {
+        string verb = add.IsMove ? "replace" : "add";
+        return $"mon {verb} {add.Name} {add.Address}";
+    }
 
     /// <returns>The formatted command, or null if it is not a namespace command.</returns>
     private static string? FormatNamespaceCommand(Command command, OsdMap? map) =>
         command.ActionCase switch
         {
-            Action.NamespaceAcquire when command.NamespaceAcquire is var acquire =>
-                $"namespace lock {FormatNamespace(map, acquire.Pool, acquire.Namespace)} for {acquire.Entity} on {acquire.Host}",
-            Action.NamespaceRelease when command.NamespaceRelease is var release =>
-                $"namespace unlock {FormatNamespace(map, release.Pool, release.Namespace)} (held by {release.Entity})",
-            Action.SnapshotCreate =>
-                $"snapshot create {FormatList(command.SnapshotCreate.Namespaces.Select(n => FormatNamespace(map, n)))}",
-            Action.SnapshotRemove =>
-                $"snapshot rm {FormatNamespace(map, command.SnapshotRemove.Namespace)} {FormatList(command.SnapshotRemove.Snapshots)}",
-            Action.SnapshotScheduleSet =>
-                $"snapshot schedule set {FormatNamespace(map, command.SnapshotScheduleSet.Namespace)} "
-                    + (
-                        command.SnapshotScheduleSet.Rules.Count == 0
-                            ? "none"
-                            : FormatList(command.SnapshotScheduleSet.Rules.Select(SnapshotScheduleCodec.FromWire))
-                    ),
-            Action.SnapshotDetach =>
-                $"snapshot schedule detach {FormatNamespace(map, command.SnapshotDetach.Namespace)} {command.SnapshotDetach.Snapshot}",
-            Action.Volume => "volume (no target)", // VolumeCommandFormatter formats every valid one.
+            Action.NamespaceAcquire => FormatLock(map, command.NamespaceAcquire),
+            Action.NamespaceRelease => FormatUnlock(map, command.NamespaceRelease),
+            Action.SnapshotCreate => FormatSnapshotCreate(map, command.SnapshotCreate),
+            Action.SnapshotRemove => FormatSnapshotRemove(map, command.SnapshotRemove),
+            Action.SnapshotScheduleSet => FormatScheduleSet(map, command.SnapshotScheduleSet),
+            Action.SnapshotDetach => FormatSnapshotDetach(map, command.SnapshotDetach),
+
+            // VolumeCommandFormatter formats every valid volume command.
+            Action.Volume => "volume (no target)",
             _ => null,
         };
 
-    private static string FormatEncryption(Command command) =>
-        command switch
-        {
-            { HostRevoke: { } revoke } => $"host revoke {revoke.Host}{FormatConfirmFlag(revoke.Confirm)}",
-            { SecretPut.Name: var name } => $"secret put {name}",
-            { SecretRemove.Name: var name } => $"secret rm {name}",
-            { EncryptionSet: { HasMode: true } set } =>
-                $"encryption set-mode {Secrets.EncryptionHandler.FormatMode(set.Mode)}",
-            { EncryptionSet: { HasEncryptNewOsds: true } set } =>
-                $"encryption set-default {(set.EncryptNewOsds ? "on" : "off")}",
-            { EncryptionSet: { HasRecoveryKey: true } set } =>
-                $"encryption recovery-key create{(set.ReplacedKey.IsEmpty ? "" : " --replace")}",
-            { EncryptionSet.HasConfirmedRecoveryKey: true } => "encryption recovery-key confirm",
-            { EncryptionSet: not null } => "encryption rotate",
-            _ => $"{command.ActionCase}",
-        };
+    private static string FormatLock(OsdMap? map, NamespaceAcquire acquire)
+    {
+        string name = FormatNamespace(map, acquire.Pool, acquire.Namespace);
+        return $"namespace lock {name} for {acquire.Entity} on {acquire.Host}";
+    }
 
-    private static string FormatFlags(ChangeFlags flags) =>
-        (flags.Set.Count > 0 ? $"osd set {FormatList(flags.Set)}" : "")
-        + (flags.Set.Count > 0 && flags.Unset.Count > 0 ? ", " : "")
-        + (flags.Unset.Count > 0 ? $"osd unset {FormatList(flags.Unset)}" : "");
+    private static string FormatUnlock(OsdMap? map, NamespaceRelease release) =>
+        $"namespace unlock {FormatNamespace(map, release.Pool, release.Namespace)} (held by {release.Entity})";
 
-    private static string FormatMaintenance(OsdMaintenance command) =>
-        (
-            command.Maintenance
-                ? $"host maintenance {(command.Release ? "exit" : "enter")}"
-                : $"osd {(command.Release ? "un" : "")}set-group noout"
-        )
-        + $" {(command.DisplayName.Length > 0 ? command.DisplayName : FormatList(command.Osds))}{FormatForceFlag(command.Force)}";
+    private static string FormatSnapshotCreate(OsdMap? map, SnapshotCreate create)
+    {
+        IEnumerable<string> names = create.Namespaces.Select(name => FormatNamespace(map, name));
+        return $"snapshot create {FormatList(names)}";
+    }
 
-    private static string FormatRedundancy(PoolCreate pool) =>
-        pool.Kind == PoolKind.Erasure
-            ? $"--erasure {pool.DataShards}+{pool.Size - pool.DataShards}"
-            : $"--size {pool.Size}";
+    private static string FormatSnapshotRemove(OsdMap? map, SnapshotRemove remove) =>
+        $"snapshot rm {FormatNamespace(map, remove.Namespace)} {FormatList(remove.Snapshots)}";
 
-    private static string FormatRatios(SetFullRatios ratios) =>
-        "osd set-ratios"
-        + (ratios.HasNearfull ? $" --nearfull {FormatNumber(ratios.Nearfull)}" : "")
-        + (ratios.HasBackfillfull ? $" --backfillfull {FormatNumber(ratios.Backfillfull)}" : "")
-        + (ratios.HasFull ? $" --full {FormatNumber(ratios.Full)}" : "");
+    private static string FormatScheduleSet(OsdMap? map, SnapshotScheduleSet set)
+    {
+        string name = FormatNamespace(map, set.Namespace);
+        string rules = set.Rules.Count == 0 ? "none" : FormatList(set.Rules.Select(SnapshotScheduleCodec.FromWire));
+        return $"snapshot schedule set {name} {rules}";
+    }
 
-    private static string FormatIssue(string? entity, bool keepsExisting, bool isConfirmed) =>
-        $"auth issue {entity}{(keepsExisting ? " --keep-old" : "")}{FormatConfirmFlag(isConfirmed)}";
-
-    private static string FormatCaps(Capabilities? caps) => $" mon '{caps?.Mon}' osd '{caps?.Osd}'";
+    private static string FormatSnapshotDetach(OsdMap? map, SnapshotDetach detach) =>
+        $"snapshot schedule detach {FormatNamespace(map, detach.Namespace)} {detach.Snapshot}";
 
     private static string FormatNamespace(OsdMap? map, NamespaceName? ns) =>
         ns is null ? "" : FormatNamespace(map, ns.Pool, ns.Namespace);
@@ -209,9 +170,9 @@ public static partial class CommandFormatter
     private static string FormatNamespace(OsdMap? map, long pool, string ns) =>
         map is null ? $"pool {pool}/{ns}" : NamespaceValidator.FormatName(map, new NamespaceId(pool, ns));
 
-    private static string FormatConfirmFlag(bool isConfirmed) => isConfirmed ? " --yes-i-really-mean-it" : "";
+    internal static string FormatConfirmFlag(bool isConfirmed) => isConfirmed ? " --yes-i-really-mean-it" : "";
 
-    private static string FormatDuration(ulong durationMs) =>
+    internal static string FormatDuration(ulong durationMs) =>
         durationMs == 0 ? "" : string.Create(CultureInfo.InvariantCulture, $" --ttl {durationMs / 1000.0}s");
 
     /// <summary>Returns " --force" if the command was forced.</summary>
@@ -222,11 +183,14 @@ public static partial class CommandFormatter
     internal static string FormatList<T>(IEnumerable<T> items)
     {
         T[] all = [.. items];
-        return string.Join(' ', all.Take(MaxListed))
-            + (all.Length > MaxListed ? $" and {all.Length - MaxListed} more" : "");
+        string listed = string.Join(' ', all.Take(MaxListed));
+        return all.Length > MaxListed ? $"{listed} and {all.Length - MaxListed} more" : listed;
     }
 
-    /// <summary>A join token that was pasted in place of a name. Anyone who can read the log could redeem it.</summary>
+    /// <summary>
+    /// Matches a join token that was pasted in place of a name. It is masked, because anyone who can read the log could
+    /// redeem it.
+    /// </summary>
     [GeneratedRegex(@"cairn1\.[\w-]{40,}")]
     private static partial Regex JoinTokenPattern();
 }

@@ -1,0 +1,110 @@
+using Cairn.Maps.Commands;
+using static Cairn.Monitor.State.Records.CommandFormatter;
+using Action = Cairn.Maps.Commands.Command.ActionOneofCase;
+using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
+
+namespace Cairn.Monitor.State.Records;
+
+/// <summary>Formats the commands for capabilities, certificates, join tokens, secrets and encryption.</summary>
+internal static class AuthCommandFormatter
+{
+    /// <returns>The formatted command, or null if it is not one of these commands.</returns>
+    public static string? Format(Command command) =>
+        command.ActionCase switch
+        {
+            Action.AuthAdd => $"auth add {command.AuthAdd.Entity}{FormatCaps(command.AuthAdd.Caps)}",
+            Action.AuthCaps => FormatSetCaps(command.AuthCaps),
+            Action.AuthRemove => $"auth rm {command.AuthRemove.Entity}{FormatConfirmFlag(command.AuthRemove.Confirm)}",
+            Action.HostGrant => FormatHostGrant(command.HostGrant),
+            Action.HostRevoke => FormatHostRevoke(command.HostRevoke),
+
+            Action.AuthIssue => FormatIssue(command.AuthIssue),
+            Action.AuthRenew => $"auth renew (as {command.AuthRenew.Certificate?.Entity})",
+            Action.AuthRevoke => FormatRevoke(command.AuthRevoke),
+            Action.AuthRevokeOne => FormatRevokeOne(command.AuthRevokeOne),
+            Action.AuthCreateToken => FormatCreateToken(command.AuthCreateToken),
+            Action.AuthRedeemToken => $"auth join (as {command.AuthRedeemToken.Entity})",
+            Action.AuthSetTrustedCas => FormatRotation(command.AuthSetTrustedCas),
+
+            Action.SecretPut => $"secret put {command.SecretPut.Name}",
+            Action.SecretRemove => $"secret rm {command.SecretRemove.Name}",
+            Action.EncryptionSet => FormatEncryption(command.EncryptionSet),
+            _ => null,
+        };
+
+    private static string FormatSetCaps(AuthCaps set) =>
+        $"auth caps {set.Entity}{FormatCaps(set.Caps)}{FormatConfirmFlag(set.Confirm)}";
+
+    private static string FormatHostGrant(HostGrant grant)
+    {
+        if (!grant.Add)
+        {
+            return $"host grant {string.Join(' ', grant.Hosts.Concat(grant.Pools))}";
+        }
+
+        // The pools come first, because a long list of hosts is truncated.
+        string pools = string.Concat(grant.Pools.Select(static pool => $"--pool {pool} "));
+        return $"host add {pools}{string.Join(' ', grant.Hosts)}";
+    }
+
+    private static string FormatHostRevoke(HostRevoke revoke) =>
+        $"host revoke {revoke.Host}{FormatConfirmFlag(revoke.Confirm)}";
+
+    private static string FormatIssue(AuthIssue issue)
+    {
+        string flags = FormatKeepOldFlag(issue.KeepExisting) + FormatConfirmFlag(issue.Confirm);
+        return $"auth issue {issue.Certificate?.Entity}{flags}";
+    }
+
+    private static string FormatRevoke(AuthRevoke revoke) =>
+        $"auth revoke {revoke.Entity}{FormatConfirmFlag(revoke.Confirm)}";
+
+    private static string FormatRevokeOne(AuthRevokeOne revoke)
+    {
+        string target = revoke.HasTokenId ? $"--token {revoke.TokenId:x16}" : $"--certificate {revoke.KeyId:x16}";
+        return $"auth revoke {revoke.Entity} {target}{FormatConfirmFlag(revoke.Confirm)}";
+    }
+
+    private static string FormatCreateToken(AuthCreateToken create)
+    {
+        JoinTokenEntry? token = create.Token;
+        string flags = FormatKeepOldFlag(token is { KeepExisting: true }) + FormatConfirmFlag(create.Confirm);
+        if (create.IsIssue && token is not null)
+        {
+            return $"auth issue {token.Entity}{flags}";
+        }
+
+        return $"auth token {token?.Entity}{FormatDuration(create.DurationMs)}{flags}";
+    }
+
+    private static string FormatRotation(AuthSetTrustedCas step)
+    {
+        string abort = step.Abort ? " --abort" : "";
+        return $"auth rotate-ca{abort}{FormatConfirmFlag(step.Confirm)}";
+    }
+
+    private static string FormatEncryption(EncryptionSet set)
+    {
+        if (set.HasMode)
+        {
+            return $"encryption set-mode {Secrets.EncryptionHandler.FormatMode(set.Mode)}";
+        }
+
+        if (set.HasEncryptNewOsds)
+        {
+            return set.EncryptNewOsds ? "encryption set-default on" : "encryption set-default off";
+        }
+
+        if (set.HasRecoveryKey)
+        {
+            string replace = set.ReplacedKey.IsEmpty ? "" : " --replace";
+            return $"encryption recovery-key create{replace}";
+        }
+
+        return set.HasConfirmedRecoveryKey ? "encryption recovery-key confirm" : "encryption rotate";
+    }
+
+    private static string FormatCaps(Capabilities? caps) => $" mon '{caps?.Mon}' osd '{caps?.Osd}'";
+
+    private static string FormatKeepOldFlag(bool keepsExisting) => keepsExisting ? " --keep-old" : "";
+}
