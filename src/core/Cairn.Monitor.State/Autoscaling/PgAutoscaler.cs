@@ -18,7 +18,7 @@ namespace Cairn.Monitor.State.Autoscaling;
 public static class PgAutoscaler
 {
     /// <summary>Creates a plan for every pool, including those that need no change. At most one plan is due.</summary>
-    /// <param name="pgs">Returns a view of every PG in the map.</param>
+    /// <param name="pgs">A view of every PG in the map.</param>
     /// <param name="fullest">
     /// The OSD with the highest utilization. See <see cref="ClusterStats.GetFullestOsd"/>.
     /// </param>
@@ -29,26 +29,34 @@ public static class PgAutoscaler
         AutoscaleOptions options
     )
     {
-        PgTargetCalculator budget = new(map, pgs, options);
-        PoolScalingPlan[] plans = [.. map.Pools.Values.Select(pool => CreatePlan(pool, budget, options))];
-        PoolScalingPlan? first = plans
-            .Where(static p => p.IsDue)
-            .OrderBy(static p => BitOperations.IsPow2(p.Pool.PgNum)) // Finish a doubling that is in progress first.
-            .ThenByDescending(static p => (double)p.TargetPgNum / p.Pool.PgNum)
-            .FirstOrDefault();
+        PgTargetCalculator calculator = new(map, pgs, options);
+        PoolScalingPlan[] plans = [.. map.Pools.Values.Select(pool => CreatePlan(pool, calculator, options))];
+        PoolScalingPlan? first = ChooseFirstPlan(plans);
         if (first is null)
         {
             return [.. plans];
         }
 
-        string? waitReason = GetWaitReason(map, pgs, fullest);
-        string queuedReason = $"waiting for pool '{first.Pool.Name}' to be scaled first";
-        return
-        [
-            .. plans.Select(p =>
-                p.IsDue ? p with { WaitReason = waitReason ?? (ReferenceEquals(p, first) ? null : queuedReason) } : p
-            ),
-        ];
+        string? clusterWaitReason = GetClusterWaitReason(map, pgs, fullest);
+        for (int i = 0; i < plans.Length; i++)
+        {
+            PoolScalingPlan plan = plans[i];
+            if (!plan.IsDue)
+            {
+                continue;
+            }
+
+            if (clusterWaitReason is not null)
+            {
+                plans[i] = plan with { WaitReason = clusterWaitReason };
+            }
+            else if (!ReferenceEquals(plan, first))
+            {
+                plans[i] = plan with { WaitReason = $"waiting for pool '{first.Pool.Name}' to be scaled first" };
+            }
+        }
+
+        return [.. plans];
     }
 
     /// <summary>Creates the command for the next step of a plan.</summary>
@@ -62,47 +70,85 @@ public static class PgAutoscaler
             AutoscalerReason = $"target is {poolPlan.TargetPgNum}; {poolPlan.Reason}",
         };
 
-    private static PoolScalingPlan CreatePlan(Pool pool, PgTargetCalculator budget, AutoscaleOptions options)
+    private static PoolScalingPlan CreatePlan(Pool pool, PgTargetCalculator calculator, AutoscaleOptions options)
     {
-        (uint target, string reason) = budget.GetTargetPgNum(pool);
+        (uint target, string reason) = calculator.GetTargetPgNum(pool);
 
         // Until the next power of two is reached, each new PG takes as much data as a PG will have then.
-        uint doubled = BitOperations.RoundUpToPowerOf2(pool.PgNum + 1);
-        uint step = Math.Max(1, (uint)(options.MaxMisplacedRatio * doubled));
-        return new PoolScalingPlan(
-            pool,
-            budget.GetStoredBytes(pool),
-            target,
-            Math.Min(Math.Min(target, doubled), pool.PgNum + step),
-            reason
-        )
+        uint nextPowerOf2 = BitOperations.RoundUpToPowerOf2(pool.PgNum + 1);
+        uint maxNewPgs = Math.Max(1, (uint)(options.MaxMisplacedRatio * nextPowerOf2));
+        uint maxNextPgNum = Math.Min(nextPowerOf2, pool.PgNum + maxNewPgs);
+        uint nextPgNum = Math.Min(target, maxNextPgNum);
+
+        return new PoolScalingPlan(pool, calculator.GetStoredBytes(pool), target, nextPgNum, reason)
         {
-            WaitReason =
-                target == pool.PgNum ? null
-                : !PoolOptions.IsAutoscaled(pool)
-                    ? $"autoscaling is off; enable it with 'cairn pool set {pool.Name} pg_autoscale_mode on'"
-                : pool.Flags.HasFlag(PoolFlags.NoPgChange) ? "the nopgchange flag is set"
-                : null,
+            WaitReason = GetPoolWaitReason(pool, target),
         };
     }
 
-    private static string? GetWaitReason(OsdMap map, IReadOnlyList<PgView> pgs, (OsdId Osd, double Used) fullest)
+    /// <summary>
+    /// Chooses the pool to scale first, or returns null if none is due. A doubling that is in progress is finished
+    /// first. After that, the pool that is furthest below its target has priority.
+    /// </summary>
+    private static PoolScalingPlan? ChooseFirstPlan(PoolScalingPlan[] plans) =>
+        plans
+            .Where(static plan => plan.IsDue)
+            .OrderBy(static plan => BitOperations.IsPow2(plan.Pool.PgNum))
+            .ThenByDescending(static plan => (double)plan.TargetPgNum / plan.Pool.PgNum)
+            .FirstOrDefault();
+
+    /// <summary>Returns the setting that keeps a pool from reaching its target, or null if there is none.</summary>
+    private static string? GetPoolWaitReason(Pool pool, uint target)
+    {
+        if (target == pool.PgNum)
+        {
+            return null;
+        }
+
+        if (!PoolOptions.IsAutoscaled(pool))
+        {
+            return $"autoscaling is off; enable it with 'cairn pool set {pool.Name} pg_autoscale_mode on'";
+        }
+
+        if (pool.Flags.HasFlag(PoolFlags.NoPgChange))
+        {
+            return "the nopgchange flag is set";
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns the reason why no pool can be scaled now, or null if one can.</summary>
+    private static string? GetClusterWaitReason(OsdMap map, IReadOnlyList<PgView> pgs, (OsdId Osd, double Used) fullest)
     {
         // Whatever stops the balancer from moving data stops the autoscaler too, except the balancer being switched
         // off.
-        return BalancerPolicy.GetIdleReason(map, pgs, new BalancerOptions())
-            ?? (
-                pgs.FirstOrDefault(IsUncleanOrRemapped) is { } pg ? $"pg {pg.Pg} is {pg.State}"
-                : map.Pools.Values.FirstOrDefault(IsSplitting) is { } pool
-                    ? $"the new PGs of pool '{pool.Name}' have not been migrated yet"
-                : fullest.Used >= map.NearfullRatio
-                    ? $"{fullest.Osd} is nearly full, and PG migration needs additional temporary space"
-                : null
-            );
+        string? balancerIdleReason = BalancerPolicy.GetIdleReason(map, pgs, new BalancerOptions());
+        if (balancerIdleReason is not null)
+        {
+            return balancerIdleReason;
+        }
+
+        PgView? unsettledPg = pgs.FirstOrDefault(IsUncleanOrRemapped);
+        if (unsettledPg is not null)
+        {
+            return $"pg {unsettledPg.Pg} is {unsettledPg.State}";
+        }
+
+        Pool? splittingPool = map.Pools.Values.FirstOrDefault(PgpNumPolicy.IsSplitting);
+        if (splittingPool is not null)
+        {
+            return $"the new PGs of pool '{splittingPool.Name}' have not been migrated yet";
+        }
+
+        if (fullest.Used >= map.NearfullRatio)
+        {
+            return $"{fullest.Osd} is nearly full, and PG migration needs additional temporary space";
+        }
+
+        return null;
     }
 
     private static bool IsUncleanOrRemapped(PgView pg) =>
         !pg.States.HasFlag(PgStates.Clean) || !pg.Mapping.Up.SequenceEqual(pg.Mapping.Acting);
-
-    private static bool IsSplitting(Pool pool) => pool.PgpNum < pool.PgNum && !pool.Flags.HasFlag(PoolFlags.NoPgChange);
 }

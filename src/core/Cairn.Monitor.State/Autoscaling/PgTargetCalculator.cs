@@ -24,78 +24,120 @@ internal sealed class PgTargetCalculator
     private readonly AutoscaleOptions _options;
     private readonly int[] _pgsPerOsd;
     private readonly double[] _bytesPerOsd;
-    private readonly Dictionary<long, (ulong Stored, double Counted)> _pools = [];
+    private readonly Dictionary<long, PoolUsage> _usageByPool = [];
     private readonly Dictionary<int, IReadOnlyDictionary<int, double>> _weightsByRule = [];
 
     public PgTargetCalculator(OsdMap map, IReadOnlyList<PgView> pgs, AutoscaleOptions options)
     {
-        (_map, _options) = (map, options);
+        _map = map;
+        _options = options;
         _pgsPerOsd = new int[map.Osds.Length];
         _bytesPerOsd = new double[map.Osds.Length];
         foreach (PgView view in pgs)
         {
-            ulong stored = view.Stat?.Bytes ?? 0;
-            double counted = Math.Max(stored, (view.Stat?.Objects ?? 0) * MinObjectBytes);
-            (ulong Stored, double Counted) pool = _pools.GetValueOrDefault(view.Pg.Pool);
-            _pools[view.Pg.Pool] = (pool.Stored + stored, pool.Counted + counted);
-            foreach (OsdId osd in view.Mapping.Up)
-            {
-                if (map.GetOsd(osd) is not null)
-                {
-                    _pgsPerOsd[osd.Value]++;
-                    _bytesPerOsd[osd.Value] += counted / Math.Max(1, map.Pools[view.Pg.Pool].DataShards);
-                }
-            }
+            AddUsage(view);
         }
     }
 
-    public ulong GetStoredBytes(Pool pool) => _pools.GetValueOrDefault(pool.Id).Stored;
+    public ulong GetStoredBytes(Pool pool) => _usageByPool.GetValueOrDefault(pool.Id).StoredBytes;
 
     /// <summary>Returns the pool's target PG count, and the reason why it is not higher.</summary>
     public (uint Goal, string Reason) GetTargetPgNum(Pool pool)
     {
-        if (!_weightsByRule.TryGetValue(pool.CrushRule, out IReadOnlyDictionary<int, double>? weights))
-        {
-            _weightsByRule[pool.CrushRule] = weights = UpmapBalancer.GetWeights(_map, pool);
-        }
-
+        IReadOnlyDictionary<int, double> weights = GetOsdWeights(pool);
         if (weights.Count == 0)
         {
             return (pool.PgNum, "the pool's CRUSH rule selects no OSDs");
         }
 
-        double bytes = _pools.GetValueOrDefault(pool.Id).Counted;
-        double all = weights.Keys.Sum(osd => _bytesPerOsd[osd]);
-        double share = all > 0 ? Math.Min(1, pool.EstimateRawBytes(bytes, objects: 0) / all) : 1;
-        uint bySize = RoundDownToPowerOf2(bytes / _options.MinPgBytes);
-        uint byShare = RoundDownToPowerOf2(share * weights.Count * _options.TargetPgsPerOsd / pool.Size);
-        (uint target, string reason) =
-            bySize <= byShare
-                ? (bySize, "the pool stores too little data to split its PGs (mon_pg_autoscale_min_pg_size)")
-                : (
-                    byShare,
-                    FormattableString.Invariant(
-                        $"the pool accounts for {100 * share:0}% of the data on its {weights.Count} OSDs"
-                    )
-                );
+        (uint target, string reason) = GetTargetForStoredData(pool, weights);
         if (target < pool.PgNum && !BitOperations.IsPow2(pool.PgNum))
         {
-            (target, reason) = (
-                BitOperations.RoundUpToPowerOf2(pool.PgNum),
-                "pg_num is rounded to a power of two so that PGs are equal in size"
-            );
+            target = BitOperations.RoundUpToPowerOf2(pool.PgNum);
+            reason = "pg_num is rounded to a power of two so that PGs are equal in size";
         }
 
-        while (target > pool.PgNum && GetOverloadReason(pool, target, weights) is { } overloadReason)
+        while (target > pool.PgNum)
         {
-            (target, reason) = (target / 2, overloadReason);
+            string? overloadReason = GetOverloadReason(pool, target, weights);
+            if (overloadReason is null)
+            {
+                break;
+            }
+
+            target /= 2;
+            reason = overloadReason;
         }
 
         return (Math.Max(target, pool.PgNum), reason);
     }
 
-    private static uint RoundDownToPowerOf2(double pgs) =>
-        1u << BitOperations.Log2((uint)Math.Clamp(Math.Round(pgs, 3), 1, PoolLimits.MaxPgNum));
+    /// <summary>Adds a PG to the totals of its pool and of the OSDs in its up set.</summary>
+    private void AddUsage(PgView view)
+    {
+        ulong storedBytes = view.Stat?.Bytes ?? 0;
+        ulong objects = view.Stat?.Objects ?? 0;
+        double countedBytes = Math.Max(storedBytes, objects * MinObjectBytes);
+
+        long poolId = view.Pg.Pool;
+        PoolUsage usage = _usageByPool.GetValueOrDefault(poolId);
+        _usageByPool[poolId] = new PoolUsage(usage.StoredBytes + storedBytes, usage.CountedBytes + countedBytes);
+
+        foreach (OsdId osd in view.Mapping.Up)
+        {
+            if (_map.GetOsd(osd) is not null)
+            {
+                _pgsPerOsd[osd.Value]++;
+                _bytesPerOsd[osd.Value] += countedBytes / Math.Max(1, _map.Pools[poolId].DataShards);
+            }
+        }
+    }
+
+    /// <summary>Returns the weights of the OSDs that the pool's CRUSH rule can select, by OSD ID.</summary>
+    private IReadOnlyDictionary<int, double> GetOsdWeights(Pool pool)
+    {
+        if (!_weightsByRule.TryGetValue(pool.CrushRule, out IReadOnlyDictionary<int, double>? weights))
+        {
+            weights = UpmapBalancer.GetWeights(_map, pool);
+            _weightsByRule[pool.CrushRule] = weights;
+        }
+
+        return weights;
+    }
+
+    /// <summary>
+    /// Returns the pool's share of its OSDs' PG budget, or fewer PGs if they would be below the minimum size.
+    /// </summary>
+    private (uint Goal, string Reason) GetTargetForStoredData(Pool pool, IReadOnlyDictionary<int, double> weights)
+    {
+        double poolBytes = _usageByPool.GetValueOrDefault(pool.Id).CountedBytes;
+        double bytesOnOsds = weights.Keys.Sum(osd => _bytesPerOsd[osd]);
+        double share = 1;
+        if (bytesOnOsds > 0)
+        {
+            double rawPoolBytes = pool.EstimateRawBytes(poolBytes, objects: 0);
+            share = Math.Min(1, rawPoolBytes / bytesOnOsds);
+        }
+
+        uint pgsBySize = RoundDownToPowerOf2(poolBytes / _options.MinPgBytes);
+        uint pgsByShare = RoundDownToPowerOf2(share * weights.Count * _options.TargetPgsPerOsd / pool.Size);
+        if (pgsBySize <= pgsByShare)
+        {
+            return (pgsBySize, "the pool stores too little data to split its PGs (mon_pg_autoscale_min_pg_size)");
+        }
+
+        string reason = FormattableString.Invariant(
+            $"the pool accounts for {100 * share:0}% of the data on its {weights.Count} OSDs"
+        );
+        return (pgsByShare, reason);
+    }
+
+    private static uint RoundDownToPowerOf2(double pgs)
+    {
+        double rounded = Math.Round(pgs, digits: 3);
+        uint wholePgs = (uint)Math.Clamp(rounded, 1, PoolLimits.MaxPgNum);
+        return 1u << BitOperations.Log2(wholePgs);
+    }
 
     /// <summary>
     /// Returns the reason why the target would overload an OSD, or null. Each OSD is checked separately, because a
@@ -103,16 +145,28 @@ internal sealed class PgTargetCalculator
     /// </summary>
     private string? GetOverloadReason(Pool pool, uint target, IReadOnlyDictionary<int, double> weights)
     {
-        double copiesPerWeight = (double)(target - pool.PgNum) * pool.Size / weights.Values.Sum();
-        (int osd, double pgs) = weights
-            .Select(w => (Osd: w.Key, Pgs: _pgsPerOsd[w.Key] + (copiesPerWeight * w.Value)))
-            .MaxBy(o => o.Pgs);
-        return pgs > _options.AutoscaleLimitPerOsd
-            ? string.Create(
+        double newCopies = (double)(target - pool.PgNum) * pool.Size;
+        double newCopiesPerWeight = newCopies / weights.Values.Sum();
+        double PredictPgs(int osd) => _pgsPerOsd[osd] + (newCopiesPerWeight * weights[osd]);
+
+        int busiestOsd = weights.Keys.MaxBy(PredictPgs);
+        double pgs = PredictPgs(busiestOsd);
+        if (pgs > _options.AutoscaleLimitPerOsd)
+        {
+            return string.Create(
                 CultureInfo.InvariantCulture,
-                $"with pg_num {target}, osd.{osd} would have {pgs:0} PGs, "
+                $"with pg_num {target}, osd.{busiestOsd} would have {pgs:0} PGs, "
                     + $"above the autoscaler's limit of {_options.AutoscaleLimitPerOsd:0}"
-            )
-            : null;
+            );
+        }
+
+        return null;
     }
+
+    /// <summary>The size of a pool before replication.</summary>
+    /// <param name="StoredBytes">The bytes that the pool's PGs have reported.</param>
+    /// <param name="CountedBytes">
+    /// The size that determines the PG count. Each PG counts as at least <see cref="MinObjectBytes"/> per object.
+    /// </param>
+    private readonly record struct PoolUsage(ulong StoredBytes, double CountedBytes);
 }

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
@@ -13,36 +14,44 @@ namespace Cairn.Monitor.State.Autoscaling;
 /// <remarks>Source: Ceph, <c>pgp_num</c> follows <c>pg_num</c> since Nautilus.</remarks>
 public static class PgpNumPolicy
 {
+    /// <summary>Finds the pools whose pgp_num can be raised now.</summary>
     /// <param name="getPgs">Lists the PGs. That is expensive, so it is only called while a pool is splitting.</param>
     /// <returns>The commands to propose. They have no IDs yet.</returns>
     public static ImmutableArray<PoolSet> Evaluate(OsdMap map, Func<IReadOnlyList<PgView>> getPgs)
     {
-        const PgStates Settled = PgStates.Active | PgStates.Clean;
         IReadOnlyList<PgView>? pgs = null;
-        var raised = ImmutableArray.CreateBuilder<PoolSet>();
+        var commands = ImmutableArray.CreateBuilder<PoolSet>();
         foreach (Pool pool in map.Pools.Values)
         {
-            if (pool.PgpNum >= pool.PgNum || pool.Flags.HasFlag(PoolFlags.NoPgChange))
+            if (!IsSplitting(pool))
             {
                 continue;
             }
 
             pgs ??= getPgs();
-            PgView[] own = [.. pgs.Where(v => v.Pg.Pool == pool.Id)];
-            if (own.Length == pool.PgNum && own.All(static v => (v.States & Settled) == Settled))
+            PgView[] poolPgs = [.. pgs.Where(view => view.Pg.Pool == pool.Id)];
+            if (poolPgs.Length == pool.PgNum && poolPgs.All(IsActiveAndClean))
             {
-                raised.Add(
-                    new PoolSet
-                    {
-                        Pool = pool.Name,
-                        ExpectedId = pool.Id,
-                        Variable = "pgp_num",
-                        Value = pool.PgNum.ToString(System.Globalization.CultureInfo.InvariantCulture),
-                    }
-                );
+                commands.Add(CreateRaiseCommand(pool));
             }
         }
 
-        return raised.ToImmutable();
+        return commands.ToImmutable();
     }
+
+    /// <summary>Whether the pool has new PGs that have not migrated yet and are allowed to.</summary>
+    internal static bool IsSplitting(Pool pool) =>
+        pool.PgpNum < pool.PgNum && !pool.Flags.HasFlag(PoolFlags.NoPgChange);
+
+    private static bool IsActiveAndClean(PgView view) =>
+        view.States.HasFlag(PgStates.Active) && view.States.HasFlag(PgStates.Clean);
+
+    private static PoolSet CreateRaiseCommand(Pool pool) =>
+        new()
+        {
+            Pool = pool.Name,
+            ExpectedId = pool.Id,
+            Variable = "pgp_num",
+            Value = pool.PgNum.ToString(CultureInfo.InvariantCulture),
+        };
 }

@@ -24,13 +24,12 @@ public sealed record BalancerPlan(
     public bool IsEmpty => Items.IsEmpty;
 
     /// <summary>Returns the map with the plan's entries applied. The caller must advance the epoch.</summary>
-    public OsdMap ApplyTo(OsdMap map) =>
-        map with
-        {
-            PgUpmapItems = map
-                .PgUpmapItems.RemoveRange(Items.Where(i => i.Value.IsEmpty).Select(i => i.Key))
-                .SetItems(Items.Where(i => !i.Value.IsEmpty)),
-        };
+    public OsdMap ApplyTo(OsdMap map)
+    {
+        var removedPgs = Items.Where(entry => entry.Value.IsEmpty).Select(entry => entry.Key);
+        var changedEntries = Items.Where(entry => !entry.Value.IsEmpty);
+        return map with { PgUpmapItems = map.PgUpmapItems.RemoveRange(removedPgs).SetItems(changedEntries) };
+    }
 
     /// <summary>
     /// Builds the command that applies the plan. It is valid only for the map that the plan was computed from.
@@ -40,13 +39,13 @@ public sealed record BalancerPlan(
         UpmapPlan command = new() { Epoch = map.Epoch.Value };
         foreach ((PgId pg, ImmutableArray<(OsdId From, OsdId To)> items) in Items)
         {
-            command.Changes.Add(
-                new UpmapItemsSet
-                {
-                    Pg = pg.ToString(),
-                    Items = { items.Select(i => new UpmapItem { From = i.From.Value, To = i.To.Value }) },
-                }
-            );
+            UpmapItemsSet change = new() { Pg = pg.ToString() };
+            foreach ((OsdId from, OsdId to) in items)
+            {
+                change.Items.Add(new UpmapItem { From = from.Value, To = to.Value });
+            }
+
+            command.Changes.Add(change);
         }
 
         return command;

@@ -30,10 +30,18 @@ public static class BalancerPolicy
     /// <param name="pgs">Every PG of the map, as the leader sees it.</param>
     public static BalancerPlan CreatePlan(OsdMap map, IReadOnlyCollection<PgView> pgs, BalancerOptions options)
     {
-        int moves = GetIdleReason(map, pgs, options) is null ? GetMaxMoves(map, pgs, options.MaxMisplacedRatio) : 0;
-        return moves == 0
-            ? BalancerPlan.Empty
-            : UpmapBalancer.ComputePlan(map, map.Pools.Keys, moves, options.MaxDeviation);
+        if (GetIdleReason(map, pgs, options) is not null)
+        {
+            return BalancerPlan.Empty;
+        }
+
+        int maxMoves = GetMaxMoves(map, pgs, options.MaxMisplacedRatio);
+        if (maxMoves == 0)
+        {
+            return BalancerPlan.Empty;
+        }
+
+        return UpmapBalancer.ComputePlan(map, map.Pools.Keys, maxMoves, options.MaxDeviation);
     }
 
     /// <summary>Returns the reason why no data can be moved now, or null.</summary>
@@ -44,9 +52,10 @@ public static class BalancerPolicy
             return "the balancer is off";
         }
 
-        if ((map.Flags & BlockingFlags) is not OsdMapFlags.None and var blocking)
+        OsdMapFlags blockingFlags = map.Flags & BlockingFlags;
+        if (blockingFlags != OsdMapFlags.None)
         {
-            return $"{OsdMapFlagNames.Format(blocking)} flag(s) set";
+            return $"{OsdMapFlagNames.Format(blockingFlags)} flag(s) set";
         }
 
         for (int i = 0; i < map.Osds.Length; i++)
@@ -59,18 +68,22 @@ public static class BalancerPolicy
 
         foreach (PgView view in pgs)
         {
-            if (!view.States.HasFlag(PgStates.Active) || (view.States & UnhealthyStates) != PgStates.None)
+            bool isHealthy = view.States.HasFlag(PgStates.Active) && (view.States & UnhealthyStates) == PgStates.None;
+            if (!isHealthy)
             {
                 return $"pg {view.Pg} is {view.State}";
             }
         }
 
         double ratio = GetMisplacedRatio(pgs);
-        return ratio >= options.MaxMisplacedRatio
-            ? FormattableString.Invariant(
+        if (ratio >= options.MaxMisplacedRatio)
+        {
+            return FormattableString.Invariant(
                 $"{ratio:P1} of the data is misplaced, and target_max_misplaced_ratio is {options.MaxMisplacedRatio:P1}"
-            )
-            : null;
+            );
+        }
+
+        return null;
     }
 
     /// <summary>
@@ -79,8 +92,9 @@ public static class BalancerPolicy
     /// </summary>
     public static int GetMaxMoves(OsdMap map, IReadOnlyCollection<PgView> pgs, double maxMisplacedRatio)
     {
-        long replicas = map.Pools.Values.Sum(p => (long)p.PgNum * p.Size);
-        return (int)Math.Clamp((maxMisplacedRatio - GetMisplacedRatio(pgs)) * replicas, 1, int.MaxValue);
+        long replicas = map.Pools.Values.Sum(pool => (long)pool.PgNum * pool.Size);
+        double remainingRatio = maxMisplacedRatio - GetMisplacedRatio(pgs);
+        return (int)Math.Clamp(remainingRatio * replicas, 1, int.MaxValue);
     }
 
     private static double GetMisplacedRatio(IEnumerable<PgView> pgs)

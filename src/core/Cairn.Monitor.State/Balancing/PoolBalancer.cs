@@ -5,21 +5,32 @@ using Cairn.Maps;
 namespace Cairn.Monitor.State.Balancing;
 
 /// <summary>Tracks how far each OSD is from its fair share of a pool's PGs, and moves one replica at a time.</summary>
+/// <remarks>
+/// An OSD's deviation is the number of PGs that it has, minus its fair share. A move lowers the deviation of its source
+/// by 1 and raises that of its target by 1, so it helps only if the two are more than 1 apart. Moves change only this
+/// object's copy of the pool's upmap entries; <see cref="GetChanges"/> returns the result. PGs are identified by their
+/// seeds.
+/// </remarks>
 internal sealed class PoolBalancer
 {
     private readonly OsdMap _map;
     private readonly Pool _pool;
     private readonly RuleTopology _topology;
+
+    // The OSDs of all PGs are stored in one array, in which each PG has _maxSetSize slots. See GetMembers.
     private readonly int[] _members;
     private readonly int[] _memberCounts;
     private readonly int _maxSetSize;
-    private readonly Dictionary<uint, List<(int From, int To)>> _items = [];
-    private readonly SortedSet<uint> _changed = [];
-    private readonly Dictionary<int, SortedSet<uint>> _pgsByOsd = [];
-    private readonly Dictionary<int, double> _deviation = [];
-    private readonly SortedSet<(double Deviation, int Osd)> _order = [];
 
-    // OSDs from which no replica can be moved. They are skipped until another move is made.
+    private readonly Dictionary<uint, List<UpmapPair>> _pairsByPg = [];
+    private readonly SortedSet<uint> _changedPgs = [];
+    private readonly Dictionary<int, SortedSet<uint>> _pgsByOsd = [];
+    private readonly Dictionary<int, double> _deviationByOsd = [];
+
+    // The emptiest OSD is first. OSDs with equal deviations are ordered by ID.
+    private readonly SortedSet<(double Deviation, int Osd)> _osdsByDeviation = [];
+
+    // No replica can be moved from these OSDs, so they are skipped until another move is made.
     private readonly HashSet<int> _unmovableOsds = [];
 
     public PoolBalancer(OsdMap map, Pool pool, RuleTopology topology)
@@ -38,87 +49,113 @@ internal sealed class PoolBalancer
             }
         }
 
-        CountPgs();
+        LoadMembers();
         ComputeDeviations();
     }
 
-    public double MaxDeviation => _order.Count == 0 ? 0 : Math.Max(_order.Max.Deviation, -_order.Min.Deviation);
+    /// <summary>The largest deviation of any OSD in either direction, in PGs.</summary>
+    public double MaxDeviation =>
+        _osdsByDeviation.Count == 0 ? 0 : Math.Max(_osdsByDeviation.Max.Deviation, -_osdsByDeviation.Min.Deviation);
 
     /// <summary>Performs the best available move, if an OSD deviates more than allowed and a move would help.</summary>
+    /// <returns>True if a replica was moved.</returns>
     public bool TryReduceDeviation(double maxDeviation)
     {
-        foreach ((double deviation, int osd) in _order.Reverse())
+        foreach ((double deviation, int osd) in _osdsByDeviation.Reverse())
         {
-            bool needed = deviation > maxDeviation || _order.Min.Deviation < -maxDeviation;
-            if (!needed || deviation - _order.Min.Deviation <= 1)
+            double lowestDeviation = _osdsByDeviation.Min.Deviation;
+            bool isMoveNeeded = deviation > maxDeviation || lowestDeviation < -maxDeviation;
+            if (!isMoveNeeded || IsMoveUseless(deviation, lowestDeviation))
             {
                 return false;
             }
 
-            if (!_unmovableOsds.Contains(osd) && TryMoveFrom(osd, deviation, maxDeviation))
+            if (_unmovableOsds.Contains(osd))
             {
-                _unmovableOsds.Clear();
-                return true;
+                continue;
             }
 
-            _unmovableOsds.Add(osd);
+            Move? move = FindBestMove(osd, deviation, maxDeviation);
+            if (move is null)
+            {
+                _unmovableOsds.Add(osd);
+                continue;
+            }
+
+            MoveReplica(move.Value.Seed, osd, move.Value.To);
+            _unmovableOsds.Clear();
+            return true;
         }
 
         return false;
     }
 
+    /// <summary>
+    /// Returns the PGs whose upmap entries have changed, each with all of its pairs. An empty list removes the entry.
+    /// </summary>
     public IEnumerable<KeyValuePair<PgId, ImmutableArray<(OsdId From, OsdId To)>>> GetChanges() =>
-        _changed.Select(seed =>
-            KeyValuePair.Create(
-                new PgId(_pool.Id, seed),
-                _items.TryGetValue(seed, out var items)
-                    ? items.Select(i => (new OsdId(i.From), new OsdId(i.To))).ToImmutableArray()
-                    : []
-            )
-        );
+        _changedPgs.Select(seed => KeyValuePair.Create(new PgId(_pool.Id, seed), GetUpmapItems(seed)));
 
-    // Drops pairs that have no effect: CRUSH no longer picks their source, or their target is out or already a member.
-    // A later move could otherwise reactivate them.
+    private static bool IsMoveUseless(double sourceDeviation, double targetDeviation) =>
+        sourceDeviation - targetDeviation <= 1;
+
+    private ImmutableArray<(OsdId From, OsdId To)> GetUpmapItems(uint seed)
+    {
+        if (!_pairsByPg.TryGetValue(seed, out List<UpmapPair>? pairs))
+        {
+            return [];
+        }
+
+        return [.. pairs.Select(pair => (new OsdId(pair.From), new OsdId(pair.To)))];
+    }
+
+    /// <summary>
+    /// Loads the upmap entry of a PG. A pair has no effect if CRUSH no longer picks its source, or if its target is out
+    /// or already a member. Such pairs are dropped, because a later move could otherwise reactivate them.
+    /// </summary>
     private void LoadUpmapItems(PgId pg, ImmutableArray<(OsdId From, OsdId To)> items)
     {
-        Span<int> raw = stackalloc int[_maxSetSize];
-        int count = _map.ComputeRawSet(_pool, pg, raw);
+        Span<int> buffer = stackalloc int[_maxSetSize];
+        int count = _map.ComputeRawSet(_pool, pg, buffer);
         if (_map.PgUpmap.ContainsKey(pg) || pg.Seed >= _pool.PgNum)
         {
             return;
         }
 
-        var effective = new List<(int From, int To)>();
+        Span<int> members = buffer[..count];
+        List<UpmapPair> effectivePairs = [];
         foreach ((OsdId from, OsdId to) in items)
         {
-            int at = raw[..count].IndexOf(from.Value);
-            if (at >= 0 && _map.GetOsd(to) is { In: true } && !raw[..count].Contains(to.Value))
+            int position = members.IndexOf(from.Value);
+            bool hasEffect = position >= 0 && _map.GetOsd(to) is { In: true } && !members.Contains(to.Value);
+            if (hasEffect)
             {
-                raw[at] = to.Value;
-                effective.Add((from.Value, to.Value));
+                members[position] = to.Value;
+                effectivePairs.Add(new UpmapPair(from.Value, to.Value));
             }
         }
 
-        if (effective.Count > 0)
+        if (effectivePairs.Count > 0)
         {
-            _items.Add(pg.Seed, effective);
+            _pairsByPg.Add(pg.Seed, effectivePairs);
         }
 
-        if (effective.Count < items.Length)
+        if (effectivePairs.Count < items.Length)
         {
-            _changed.Add(pg.Seed);
+            _changedPgs.Add(pg.Seed);
         }
     }
 
-    private void CountPgs()
+    /// <summary>Records the OSDs of each PG, and the PGs of each OSD.</summary>
+    private void LoadMembers()
     {
         PoolMapping mapping = PoolMapping.ComputeRaw(_map, _pool.Id);
         for (uint seed = 0; seed < _pool.PgNum; seed++)
         {
-            ReadOnlySpan<int> set = mapping.GetUpSet(seed);
-            set.CopyTo(_members.AsSpan((int)seed * _maxSetSize));
-            _memberCounts[seed] = set.Length;
-            foreach (int osd in set)
+            ReadOnlySpan<int> upSet = mapping.GetUpSet(seed);
+            upSet.CopyTo(_members.AsSpan((int)seed * _maxSetSize));
+            _memberCounts[seed] = upSet.Length;
+            foreach (int osd in upSet)
             {
                 if (osd != CrushMap.NoItem)
                 {
@@ -131,67 +168,73 @@ internal sealed class PoolBalancer
     private void ComputeDeviations()
     {
         SortedDictionary<int, double> weights = _topology.GetWeights();
-        double total = weights.Values.Sum();
-        double replicas = _pgsByOsd.Values.Sum(p => p.Count);
+        double totalWeight = weights.Values.Sum();
+        double totalReplicas = _pgsByOsd.Values.Sum(pgs => pgs.Count);
         foreach ((int osd, double weight) in weights)
         {
-            double deviation = GetPgs(osd).Count - (replicas * weight / total);
-            _deviation.Add(osd, deviation);
-            _order.Add((deviation, osd));
+            double fairShare = totalReplicas * weight / totalWeight;
+            double deviation = GetPgs(osd).Count - fairShare;
+            _deviationByOsd.Add(osd, deviation);
+            _osdsByDeviation.Add((deviation, osd));
         }
     }
 
-    // Moves one replica from an OSD to the emptiest OSD that can accept it. If the source is not overfull, only
-    // underfull targets qualify.
-    private bool TryMoveFrom(int from, double deviation, double maxDeviation)
+    /// <summary>
+    /// Finds the emptiest OSD that can accept one of the source's replicas. If the source is not overfull, only
+    /// underfull targets qualify.
+    /// </summary>
+    /// <returns>The move, or null if none is possible.</returns>
+    private Move? FindBestMove(int from, double sourceDeviation, double maxDeviation)
     {
-        bool tooFull = deviation > maxDeviation;
-        (double Deviation, uint Seed, int To) best = (double.MaxValue, 0, -1);
+        // A target must be below this deviation. The limit falls with each move that is found, so that only a better
+        // move can replace it.
+        bool isSourceOverfull = sourceDeviation > maxDeviation;
+        double targetLimit = isSourceOverfull ? double.MaxValue : -maxDeviation;
+
+        Move? best = null;
         foreach (uint seed in GetPgs(from))
         {
-            foreach ((double targetDeviation, int to) in _order)
+            foreach ((double targetDeviation, int to) in _osdsByDeviation)
             {
-                if (
-                    deviation - targetDeviation <= 1
-                    || targetDeviation >= best.Deviation
-                    || (!tooFull && targetDeviation >= -maxDeviation)
-                )
+                if (targetDeviation >= targetLimit || IsMoveUseless(sourceDeviation, targetDeviation))
                 {
                     break;
                 }
 
                 if (CanMove(seed, from, to))
                 {
-                    best = (targetDeviation, seed, to);
+                    best = new Move(seed, to);
+                    targetLimit = targetDeviation;
                     break;
                 }
             }
 
-            if (best.To == _order.Min.Osd)
+            // No move is better than one to the emptiest OSD.
+            if (best?.To == _osdsByDeviation.Min.Osd)
             {
                 break;
             }
         }
 
-        if (best.To < 0)
-        {
-            return false;
-        }
-
-        MoveReplica(best.Seed, from, best.To);
-        return true;
+        return best;
     }
 
     private bool CanMove(uint seed, int from, int to)
     {
-        // A pg_upmap entry for the entire PG was set by an administrator, so leave it alone.
-        if (!_map.IsUp(new OsdId(to)) || _map.PgUpmap.ContainsKey(new PgId(_pool.Id, seed)))
+        if (!_map.IsUp(new OsdId(to)))
+        {
+            return false;
+        }
+
+        // A pg_upmap entry for the entire PG was set by an administrator, so the balancer leaves that PG alone.
+        if (_map.PgUpmap.ContainsKey(new PgId(_pool.Id, seed)))
         {
             return false;
         }
 
         // An OSD that is already the source of one of this PG's pairs can only be added back by undoing that pair.
-        if (_items.TryGetValue(seed, out var items) && items.Any(i => i.From == to && i.To != from))
+        List<UpmapPair>? pairs = _pairsByPg.GetValueOrDefault(seed);
+        if (pairs is not null && pairs.Any(pair => pair.From == to && pair.To != from))
         {
             return false;
         }
@@ -203,43 +246,54 @@ internal sealed class PoolBalancer
     {
         Span<int> members = GetMembers(seed);
         members[members.IndexOf(from)] = to;
-        if (!_items.TryGetValue(seed, out var items))
-        {
-            _items.Add(seed, items = []);
-        }
+        UpdatePairs(seed, from, to);
+        _changedPgs.Add(seed);
 
-        int pair = items.FindIndex(i => i.To == from);
-        if (pair < 0)
-        {
-            items.Add((from, to));
-        }
-        else if (items[pair].From == to)
-        {
-            items.RemoveAt(pair);
-        }
-        else
-        {
-            items[pair] = (items[pair].From, to);
-        }
-
-        if (items.Count == 0)
-        {
-            _items.Remove(seed);
-        }
-
-        _changed.Add(seed);
         GetPgs(from).Remove(seed);
         GetPgs(to).Add(seed);
         AdjustDeviation(from, -1);
         AdjustDeviation(to, 1);
     }
 
-    private void AdjustDeviation(int osd, double by)
+    /// <summary>Updates the upmap pairs of a PG so that they include a move.</summary>
+    private void UpdatePairs(uint seed, int from, int to)
     {
-        double old = _deviation[osd];
-        _order.Remove((old, osd));
-        _deviation[osd] = old + by;
-        _order.Add((old + by, osd));
+        if (!_pairsByPg.TryGetValue(seed, out List<UpmapPair>? pairs))
+        {
+            pairs = [];
+            _pairsByPg.Add(seed, pairs);
+        }
+
+        int index = pairs.FindIndex(pair => pair.To == from);
+        if (index < 0)
+        {
+            // The replica leaves the OSD that CRUSH chose.
+            pairs.Add(new UpmapPair(from, to));
+        }
+        else if (pairs[index].From == to)
+        {
+            // The replica returns to the OSD that CRUSH chose.
+            pairs.RemoveAt(index);
+        }
+        else
+        {
+            // The replica has been moved before, so the existing pair gets a new target.
+            pairs[index] = pairs[index] with { To = to };
+        }
+
+        if (pairs.Count == 0)
+        {
+            _pairsByPg.Remove(seed);
+        }
+    }
+
+    private void AdjustDeviation(int osd, double change)
+    {
+        double oldDeviation = _deviationByOsd[osd];
+        double newDeviation = oldDeviation + change;
+        _osdsByDeviation.Remove((oldDeviation, osd));
+        _deviationByOsd[osd] = newDeviation;
+        _osdsByDeviation.Add((newDeviation, osd));
     }
 
     private Span<int> GetMembers(uint seed) => _members.AsSpan((int)seed * _maxSetSize, _memberCounts[seed]);
@@ -248,9 +302,16 @@ internal sealed class PoolBalancer
     {
         if (!_pgsByOsd.TryGetValue(osd, out SortedSet<uint>? pgs))
         {
-            _pgsByOsd.Add(osd, pgs = []);
+            pgs = [];
+            _pgsByOsd.Add(osd, pgs);
         }
 
         return pgs;
     }
+
+    /// <summary>One pair of an upmap entry: the OSD that CRUSH chose, and the OSD that replaces it.</summary>
+    private readonly record struct UpmapPair(int From, int To);
+
+    /// <summary>The PG whose replica moves, and the OSD that receives it.</summary>
+    private readonly record struct Move(uint Seed, int To);
 }

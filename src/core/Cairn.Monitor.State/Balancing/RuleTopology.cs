@@ -12,28 +12,27 @@ namespace Cairn.Monitor.State.Balancing;
 /// </remarks>
 internal sealed class RuleTopology
 {
-    private readonly List<RuleSubtree> _branches = [];
+    private readonly List<RuleSubtree> _subtrees = [];
 
     public RuleTopology(CrushMap crush, CrushRule rule, OsdMap map)
     {
-        int root = 0;
-        var types = new List<int>();
-        bool taken = false;
+        int? root = null;
+        List<int> chosenTypes = [];
         foreach (CrushStep step in rule.Steps)
         {
             if (step.Op == CrushOp.Take)
             {
-                (root, taken) = (step.Arg1, true);
-                types.Clear();
+                root = step.Arg1;
+                chosenTypes.Clear();
             }
             else if (step.IsChoose)
             {
-                types.Add(step.Arg2);
+                chosenTypes.Add(step.Arg2);
             }
-            else if (step.Op == CrushOp.Emit && taken && types.Count > 0)
+            else if (step.Op == CrushOp.Emit && root is not null && chosenTypes.Count > 0)
             {
-                _branches.Add(new RuleSubtree(crush, root, types, map));
-                taken = false;
+                _subtrees.Add(new RuleSubtree(crush, root.Value, chosenTypes, map));
+                root = null;
             }
         }
     }
@@ -45,13 +44,13 @@ internal sealed class RuleTopology
     public SortedDictionary<int, double> GetWeights()
     {
         var weights = new SortedDictionary<int, double>();
-        foreach (RuleSubtree ruleSubtree in _branches)
+        foreach (RuleSubtree subtree in _subtrees)
         {
-            foreach ((int osd, OsdLocation osdLocation) in ruleSubtree.Locations)
+            foreach ((int osd, OsdLocation location) in subtree.Locations)
             {
-                if (osdLocation.Weight > 0)
+                if (location.Weight > 0)
                 {
-                    weights[osd] = Math.Max(weights.GetValueOrDefault(osd), osdLocation.Weight);
+                    weights[osd] = Math.Max(weights.GetValueOrDefault(osd), location.Weight);
                 }
             }
         }
@@ -71,31 +70,38 @@ internal sealed class RuleTopology
 
     private bool IsValidSubstitute(ReadOnlySpan<int> members, int at, int from, int to)
     {
-        foreach (RuleSubtree ruleSubtree in _branches)
+        foreach (RuleSubtree subtree in _subtrees)
         {
-            if (
-                ruleSubtree.Locations.TryGetValue(from, out OsdLocation? old)
-                && ruleSubtree.Locations.TryGetValue(to, out OsdLocation? substitute)
-                && substitute.Weight > 0
-                && substitute.Ancestors.AsSpan().SequenceEqual(old.Ancestors)
-            )
+            if (!subtree.Locations.TryGetValue(from, out OsdLocation? original))
             {
-                return IsDomainUnused(ruleSubtree, members, at, substitute.Domain);
+                continue;
+            }
+
+            if (!subtree.Locations.TryGetValue(to, out OsdLocation? substitute))
+            {
+                continue;
+            }
+
+            if (substitute.Weight > 0 && substitute.Ancestors.AsSpan().SequenceEqual(original.Ancestors))
+            {
+                return IsDomainUnused(subtree, members, at, substitute.Domain);
             }
         }
 
         return false;
     }
 
-    private static bool IsDomainUnused(RuleSubtree ruleSubtree, ReadOnlySpan<int> members, int at, int domain)
+    /// <summary>Whether a failure domain contains none of the members, apart from the one being replaced.</summary>
+    private static bool IsDomainUnused(RuleSubtree subtree, ReadOnlySpan<int> members, int replacedIndex, int domain)
     {
         for (int i = 0; i < members.Length; i++)
         {
-            if (
-                i != at
-                && ruleSubtree.Locations.TryGetValue(members[i], out OsdLocation? other)
-                && other.Domain == domain
-            )
+            if (i == replacedIndex)
+            {
+                continue;
+            }
+
+            if (subtree.Locations.TryGetValue(members[i], out OsdLocation? other) && other.Domain == domain)
             {
                 return false;
             }
@@ -104,6 +110,10 @@ internal sealed class RuleTopology
         return true;
     }
 
+    /// <summary>The position of an OSD under a take step.</summary>
+    /// <param name="Ancestors">The OSD's buckets for all choose steps but the last.</param>
+    /// <param name="Domain">The OSD's bucket for the last choose step, which is its failure domain.</param>
+    /// <param name="Weight">The CRUSH weight times the reweight.</param>
     private sealed record OsdLocation(int[] Ancestors, int Domain, double Weight);
 
     /// <summary>
@@ -111,31 +121,46 @@ internal sealed class RuleTopology
     /// </summary>
     private sealed class RuleSubtree
     {
-        public RuleSubtree(CrushMap crush, int root, List<int> types, OsdMap map) =>
-            Walk(crush, root, types, new int[types.Count], 0, map);
+        private readonly CrushMap _crush;
+        private readonly List<int> _chosenTypes;
+        private readonly OsdMap _map;
+
+        public RuleSubtree(CrushMap crush, int root, List<int> chosenTypes, OsdMap map)
+        {
+            _crush = crush;
+            _chosenTypes = [.. chosenTypes];
+            _map = map;
+            Walk(root, crushWeight: 0, parentPath: new int[chosenTypes.Count]);
+        }
 
         public Dictionary<int, OsdLocation> Locations { get; } = [];
 
-        private void Walk(CrushMap crush, int id, List<int> types, int[] path, uint weight, OsdMap map)
+        /// <summary>Records the locations of all OSDs at or below a CRUSH item.</summary>
+        /// <param name="id">The item: an OSD, or a bucket if the ID is negative.</param>
+        /// <param name="crushWeight">The item's weight in its parent.</param>
+        /// <param name="parentPath">For each chosen type, the bucket of that type above the item.</param>
+        private void Walk(int id, uint crushWeight, int[] parentPath)
         {
-            int[] here = path;
-            int level = types.IndexOf(crush.Tree.GetTypeId(id));
+            int[] path = parentPath;
+            int level = _chosenTypes.IndexOf(_crush.Tree.GetTypeId(id));
             if (level >= 0)
             {
-                here = [.. path];
-                here[level] = id;
+                path = [.. parentPath];
+                path[level] = id;
             }
 
             if (id >= 0)
             {
-                double inWeight = map.GetOsd(new OsdId(id)) is { } osd ? osd.Weight / (double)OsdState.FullWeight : 0;
-                Locations.TryAdd(id, new OsdLocation(here[..^1], here[^1], weight * inWeight));
+                OsdState? osd = _map.GetOsd(new OsdId(id));
+                double reweight = osd is null ? 0 : osd.Weight / (double)OsdState.FullWeight;
+                OsdLocation location = new(Ancestors: path[..^1], Domain: path[^1], Weight: crushWeight * reweight);
+                Locations.TryAdd(id, location);
             }
-            else if (crush.Buckets.TryGetValue(id, out CrushBucket? bucket))
+            else if (_crush.Buckets.TryGetValue(id, out CrushBucket? bucket))
             {
                 foreach (CrushItem item in bucket.Items)
                 {
-                    Walk(crush, item.Id, types, here, item.Weight, map);
+                    Walk(item.Id, item.Weight, path);
                 }
             }
         }

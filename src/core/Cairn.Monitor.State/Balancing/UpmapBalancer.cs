@@ -9,10 +9,10 @@ namespace Cairn.Monitor.State.Balancing;
 /// third above their share.
 /// </summary>
 /// <remarks>
-/// A pure function. Each move takes a replica from the OSD that is furthest above its share to an OSD whose deviation
-/// is more than 1 PG lower, if the failure domains allow it. The sum of squared deviations therefore falls with each
-/// move, and the search terminates. Undoing an entry from an earlier run is preferred when it works equally well,
-/// because that does not grow the map. Source: Ceph documentation, "Using pg-upmap".
+/// The balancer is a pure function. Each move takes a replica from the OSD that is furthest above its share to an OSD
+/// whose deviation is more than 1 PG lower, if the failure domains allow it. The sum of squared deviations therefore
+/// falls with each move, and the search terminates. Undoing an entry from an earlier run is preferred when it works
+/// equally well, because that does not grow the map. Source: Ceph documentation, "Using pg-upmap".
 /// </remarks>
 public static class UpmapBalancer
 {
@@ -20,11 +20,17 @@ public static class UpmapBalancer
     /// Returns the OSDs that store a pool's data, with the weights that determine their shares. The result is empty if
     /// the pool's rule is missing.
     /// </summary>
-    public static IReadOnlyDictionary<int, double> GetWeights(OsdMap map, Pool pool) =>
-        map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule)
-            ? new RuleTopology(map.Crush, rule, map).GetWeights()
-            : [];
+    public static IReadOnlyDictionary<int, double> GetWeights(OsdMap map, Pool pool)
+    {
+        if (!map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule))
+        {
+            return new SortedDictionary<int, double>();
+        }
 
+        return new RuleTopology(map.Crush, rule, map).GetWeights();
+    }
+
+    /// <summary>Computes the upmap entries that bring the OSDs closer to their fair shares of the pools.</summary>
     /// <param name="map">
     /// The map. PGs are counted where CRUSH and upmaps put them, so an OSD that is down keeps its share.
     /// </param>
@@ -35,27 +41,33 @@ public static class UpmapBalancer
     {
         var items = ImmutableSortedDictionary.CreateBuilder<PgId, ImmutableArray<(OsdId From, OsdId To)>>();
         int moves = 0;
-        double before = 0;
-        double after = 0;
-        foreach (long id in pools.Order())
+        double deviationBefore = 0;
+        double deviationAfter = 0;
+        foreach (long poolId in pools.Order())
         {
-            Pool pool = map.Pools[id];
+            Pool pool = map.Pools[poolId];
             if (!map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule))
             {
                 continue;
             }
 
             var balancer = new PoolBalancer(map, pool, new RuleTopology(map.Crush, rule, map));
-            before = Math.Max(before, balancer.MaxDeviation);
-            while (moves < maxMoves && balancer.TryReduceDeviation(maxDeviation))
+            deviationBefore = Math.Max(deviationBefore, balancer.MaxDeviation);
+            while (moves < maxMoves)
             {
+                bool hasMoved = balancer.TryReduceDeviation(maxDeviation);
+                if (!hasMoved)
+                {
+                    break;
+                }
+
                 moves++;
             }
 
-            after = Math.Max(after, balancer.MaxDeviation);
+            deviationAfter = Math.Max(deviationAfter, balancer.MaxDeviation);
             items.AddRange(balancer.GetChanges());
         }
 
-        return new BalancerPlan(items.ToImmutable(), moves, before, after);
+        return new BalancerPlan(items.ToImmutable(), moves, deviationBefore, deviationAfter);
     }
 }

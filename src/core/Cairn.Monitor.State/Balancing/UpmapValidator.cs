@@ -35,7 +35,8 @@ public static class UpmapValidator
         return invalid;
     }
 
-    // Fast path: OSDs go down and come up far more often than the inputs of CRUSH change.
+    // This check usually avoids the validation, because OSDs go down and come up far more often than the inputs of
+    // CRUSH change.
     private static bool HasSamePlacement(OsdMap before, OsdMap map) =>
         ReferenceEquals(before.PgUpmapItems, map.PgUpmapItems) && map.HasSameCrushInputs(before);
 
@@ -46,14 +47,18 @@ public static class UpmapValidator
             return true; // A pg_upmap entry for the entire PG was set by an administrator.
         }
 
-        Span<int> set = stackalloc int[map.GetMaxSetSize(pool)];
-        set = set[..map.ComputeRawSet(pool, pg, set)];
-        Span<int> raw = stackalloc int[set.Length];
-        set.CopyTo(raw);
-        map.ApplyUpmap(pg, set, set.Length);
-        for (int i = 0; i < set.Length; i++)
+        Span<int> buffer = stackalloc int[map.GetMaxSetSize(pool)];
+        int count = map.ComputeRawSet(pool, pg, buffer);
+        Span<int> chosenByCrush = buffer[..count];
+
+        Span<int> members = stackalloc int[count];
+        chosenByCrush.CopyTo(members);
+        map.ApplyUpmap(pg, members, count);
+
+        for (int i = 0; i < count; i++)
         {
-            if (set[i] != raw[i] && !topology.IsValidSubstitute(set, i, raw[i]))
+            bool isReplaced = members[i] != chosenByCrush[i];
+            if (isReplaced && !topology.IsValidSubstitute(members, i, chosenByCrush[i]))
             {
                 return false;
             }

@@ -15,20 +15,28 @@ internal static class CrashHandler
         return ChangeResult.Ok();
     }
 
+    /// <summary>Archives the reports that the command names, or all reports if it names none.</summary>
     public static ChangeResult Archive(Draft draft, CrashArchive command)
     {
-        if (command.Ids.FirstOrDefault(id => !draft.Crashes.Reports.Exists(r => r.Id == id)) is { } unknown)
+        foreach (string id in command.Ids)
         {
-            return ChangeResult.NotFound(
-                ErrorCode.NotFound,
-                $"crash report '{unknown}' does not exist; run 'cairn crash ls' to list the reports"
-            );
+            if (!draft.Crashes.Reports.Exists(report => report.Id == id))
+            {
+                return ChangeResult.NotFound(
+                    ErrorCode.NotFound,
+                    $"crash report '{id}' does not exist; run 'cairn crash ls' to list the reports"
+                );
+            }
         }
 
-        int before = draft.Crashes.Reports.Count(static r => !r.Archived);
-        draft.Crashes = draft.Crashes.WithArchived(r => command.Ids.Count == 0 || command.Ids.Contains(r.Id));
-        return ChangeResult.Ok(
-            $"archived {before - draft.Crashes.Reports.Count(static r => !r.Archived)} crash report(s)"
-        );
+        int unarchivedBefore = CountUnarchived(draft.Crashes);
+        bool archivesAll = command.Ids.Count == 0;
+        draft.Crashes = draft.Crashes.WithArchived(report => archivesAll || command.Ids.Contains(report.Id));
+
+        int archived = unarchivedBefore - CountUnarchived(draft.Crashes);
+        return ChangeResult.Ok($"archived {archived} crash report(s)");
     }
+
+    private static int CountUnarchived(CrashReportStore store) =>
+        store.Reports.Count(static report => !report.Archived);
 }

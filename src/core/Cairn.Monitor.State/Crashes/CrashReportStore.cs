@@ -28,8 +28,13 @@ public sealed record CrashReportStore
         limited.Version = Truncate(report.Version, MaxReasonLength);
         limited.Reason = Truncate(report.Reason, MaxReasonLength);
         limited.Stack = Truncate(report.Stack, MaxStackLength);
+
         limited.Log.Clear();
-        limited.Log.AddRange(report.Log.TakeLast(MaxLines).Select(static line => Truncate(line, MaxLineLength)));
+        foreach (string line in report.Log.TakeLast(MaxLines))
+        {
+            limited.Log.Add(Truncate(line, MaxLineLength));
+        }
+
         return limited;
     }
 
@@ -45,16 +50,32 @@ public sealed record CrashReportStore
         ImmutableList<CrashReport> reports = Reports.Add(report);
         if (reports.Count > MaxReports)
         {
-            reports = reports.Remove(
-                reports.GroupBy(static r => r.Daemon, StringComparer.Ordinal).MaxBy(static g => g.Count())!.First()
-            );
+            reports = reports.Remove(ChooseReportToEvict(reports));
         }
 
         return new CrashReportStore { Reports = reports };
     }
 
-    internal CrashReportStore WithArchived(Func<CrashReport, bool> predicate) =>
-        new() { Reports = [.. Reports.Select(r => r.Archived || !predicate(r) ? r : Archive(r))] };
+    /// <summary>Returns a store in which the reports that match the predicate are archived.</summary>
+    internal CrashReportStore WithArchived(Func<CrashReport, bool> predicate)
+    {
+        List<CrashReport> reports = [];
+        foreach (CrashReport report in Reports)
+        {
+            bool mustArchive = !report.Archived && predicate(report);
+            reports.Add(mustArchive ? Archive(report) : report);
+        }
+
+        return Create(reports);
+    }
+
+    /// <summary>Returns the oldest report of the daemon that has the most reports.</summary>
+    private static CrashReport ChooseReportToEvict(ImmutableList<CrashReport> reports)
+    {
+        var reportsByDaemon = reports.GroupBy(static report => report.Daemon, StringComparer.Ordinal);
+        IEnumerable<CrashReport> largestGroup = reportsByDaemon.MaxBy(static group => group.Count())!;
+        return largestGroup.First();
+    }
 
     private static CrashReport Archive(CrashReport report)
     {
@@ -63,8 +84,15 @@ public sealed record CrashReportStore
         return archived;
     }
 
-    private static string Truncate(string text, int maxLength) =>
-        text.Length <= maxLength
-            ? text
-            : text[..(char.IsHighSurrogate(text[maxLength - 1]) ? maxLength - 1 : maxLength)];
+    private static string Truncate(string text, int maxLength)
+    {
+        if (text.Length <= maxLength)
+        {
+            return text;
+        }
+
+        bool wouldSplitSurrogatePair = char.IsHighSurrogate(text[maxLength - 1]);
+        int length = wouldSplitSurrogatePair ? maxLength - 1 : maxLength;
+        return text[..length];
+    }
 }

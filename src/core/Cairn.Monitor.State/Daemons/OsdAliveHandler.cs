@@ -13,7 +13,8 @@ internal static class OsdAliveHandler
     public static ChangeResult Apply(Draft draft, OsdAlive alive)
     {
         OsdId osd = new(alive.Osd);
-        if (draft.GetOsd(osd) is not { Up: true } state || state.UpFrom.Value != alive.UpFrom)
+        OsdState? state = draft.GetOsd(osd);
+        if (state is not { Up: true } || state.UpFrom.Value != alive.UpFrom)
         {
             return ChangeResult.Refused(
                 ErrorCode.OsdDown,

@@ -16,21 +16,31 @@ namespace Cairn.Monitor.State.Daemons;
 /// <summary>Handles the boot request of an OSD process that has started and asks to be marked up.</summary>
 internal static class OsdBootHandler
 {
+    private const long BootRetryMs = 1000;
+
     public static ChangeResult Apply(Draft draft, OsdBooted boot)
     {
         OsdId osd = new(boot.Osd);
-        if (draft.Map.GetOsd(osd) is not { } state)
+        OsdState? state = draft.Map.GetOsd(osd);
+        if (state is null)
         {
             return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{boot.Osd} does not exist; create it first");
         }
 
-        if (state.Destroyed || state.Uuid != WireGuid.Read(boot.Uuid))
+        if (state.Destroyed)
         {
             return ChangeResult.Refused(
                 ErrorCode.StoreMismatch,
-                state.Destroyed
-                    ? $"{osd} has been destroyed; recreate it on a new disk"
-                    : $"UUID mismatch for {osd}: the map has {state.Uuid}, but the disk has {WireGuid.Read(boot.Uuid)}"
+                $"{osd} has been destroyed; recreate it on a new disk"
+            );
+        }
+
+        Guid diskUuid = WireGuid.Read(boot.Uuid);
+        if (state.Uuid != diskUuid)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.StoreMismatch,
+                $"UUID mismatch for {osd}: the map has {state.Uuid}, but the disk has {diskUuid}"
             );
         }
 
@@ -54,87 +64,120 @@ internal static class OsdBootHandler
             );
         }
 
+        ChangeResult? refusal = CheckBootAllowed(draft, osd, record, boot);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        MarkUp(draft, osd, state, record, boot);
+        UpdateLocation(draft, osd, boot);
+        return ChangeResult.Ok($"{osd} is up") with { Epoch = draft.NextEpoch.Value };
+    }
+
+    /// <summary>Returns the reason why the OSD is not allowed to come up now, or null if it is.</summary>
+    private static ChangeResult? CheckBootAllowed(Draft draft, OsdId osd, OsdRecord record, OsdBooted boot)
+    {
         if (boot.FeatureLevel < draft.Map.RequiredOsdLevel)
         {
             return ChangeResult.RetryLater(
                 ErrorCode.UpgradeRequired,
-                $"{osd} supports feature level {boot.FeatureLevel}, but the cluster requires {draft.Map.RequiredOsdLevel}; upgrade it",
-                afterMs: 1000
+                $"{osd} supports feature level {boot.FeatureLevel}, "
+                    + $"but the cluster requires {draft.Map.RequiredOsdLevel}; upgrade it",
+                BootRetryMs
             );
         }
 
-        if (draft.Map.Revocations.GetRevocationMessage(osd.ToString(), boot.Generation) is { } revocation)
+        // The key may have been revoked while the boot request was waiting to be proposed.
+        string? revocation = draft.Map.Revocations.GetRevocationMessage(osd.ToString(), boot.Generation);
+        if (revocation is not null)
         {
-            // The key was revoked while the boot request was waiting to be proposed.
             return ChangeResult.Refused(ErrorCode.CertificateRejected, revocation);
         }
 
         if (draft.Map.Flags.HasFlag(OsdMapFlags.NoUp))
         {
-            return ChangeResult.RetryLater("the noup flag is set", afterMs: 1000);
+            return ChangeResult.RetryLater("the noup flag is set", BootRetryMs);
         }
 
-        if (record.BootDelayedUntilUnixMs > draft.ClockMs)
+        long remainingDelayMs = record.BootDelayedUntilUnixMs - draft.ClockMs;
+        if (remainingDelayMs > 0)
         {
-            return ChangeResult.RetryLater(
-                $"{osd} is flapping, so its boot is delayed",
-                record.BootDelayedUntilUnixMs - draft.ClockMs
-            );
+            return ChangeResult.RetryLater($"{osd} is flapping, so its boot is delayed", remainingDelayMs);
         }
 
-        MarkUp(draft, osd, state, record, boot);
-        return ChangeResult.Ok($"{osd} is up") with { Epoch = draft.NextEpoch.Value };
+        return null;
     }
 
     private static void MarkUp(Draft draft, OsdId osd, OsdState state, OsdRecord record, OsdBooted boot)
     {
         bool canMarkIn = !draft.Map.Flags.HasFlag(OsdMapFlags.NoIn);
-        uint weight =
-            !canMarkIn ? state.Weight
-            : state.New ? OsdState.FullWeight
-            : state.AutoOut ? Math.Max(record.WeightBeforeOut, 1)
-            : state.Weight;
-        bool clean = boot.CleanEnd >= boot.CleanBegin && boot.CleanBegin > 0;
-        draft.SetOsd(
-            osd,
-            state with
-            {
-                Up = true,
-                UpFrom = draft.NextEpoch,
-                New = false,
-                Weight = weight,
-                AutoOut = state.AutoOut && !canMarkIn,
-                DataAddress = boot.DataAddress,
-                HeartbeatAddress = boot.HeartbeatAddress,
-                AdminAddress = boot.AdminAddress,
-                LastCleanBegin = clean ? new Epoch(boot.CleanBegin) : state.LastCleanBegin,
-                LastCleanEnd = clean ? new Epoch(boot.CleanEnd) : state.LastCleanEnd,
-            }
-        );
-        draft.SetOsdRecord(
-            osd,
-            record with
-            {
-                DownSinceUnixMs = 0,
-                DownByCommand = false,
-                BootDelayedUntilUnixMs = 0,
-                WeightBeforeOut = canMarkIn && weight > 0 ? 0 : record.WeightBeforeOut,
-                Incarnation = boot.Incarnation,
-                Disk = boot.Disk,
-                FeatureLevel = boot.FeatureLevel,
-            }
-        );
-        draft.SetChangeReason(
-            osd,
-            state.New ? "first start"
-                : record.Incarnation == boot.Incarnation ? "the daemon is still running"
-                : "the daemon started"
-        );
-        UpdateLocation(draft, osd, boot);
+        uint weight = canMarkIn ? GetWeightAfterBoot(state, record) : state.Weight;
+        bool hasCleanInterval = boot.CleanEnd >= boot.CleanBegin && boot.CleanBegin > 0;
+
+        OsdState newState = state with
+        {
+            Up = true,
+            UpFrom = draft.NextEpoch,
+            New = false,
+            Weight = weight,
+            AutoOut = state.AutoOut && !canMarkIn,
+            DataAddress = boot.DataAddress,
+            HeartbeatAddress = boot.HeartbeatAddress,
+            AdminAddress = boot.AdminAddress,
+            LastCleanBegin = hasCleanInterval ? new Epoch(boot.CleanBegin) : state.LastCleanBegin,
+            LastCleanEnd = hasCleanInterval ? new Epoch(boot.CleanEnd) : state.LastCleanEnd,
+        };
+        draft.SetOsd(osd, newState);
+
+        OsdRecord newRecord = record with
+        {
+            DownSinceUnixMs = 0,
+            DownByCommand = false,
+            BootDelayedUntilUnixMs = 0,
+            WeightBeforeOut = canMarkIn && weight > 0 ? 0 : record.WeightBeforeOut,
+            Incarnation = boot.Incarnation,
+            Disk = boot.Disk,
+            FeatureLevel = boot.FeatureLevel,
+        };
+        draft.SetOsdRecord(osd, newRecord);
+
+        draft.SetChangeReason(osd, DescribeBoot(state, record, boot));
     }
 
-    // An invalid location must not make data unavailable. The OSD comes up at its current location, and the log reports
-    // the problem.
+    /// <summary>
+    /// Returns the weight of a booting OSD. A new OSD is marked in, and so is one that was marked out automatically.
+    /// Any other OSD keeps its weight.
+    /// </summary>
+    private static uint GetWeightAfterBoot(OsdState state, OsdRecord record)
+    {
+        if (state.New)
+        {
+            return OsdState.FullWeight;
+        }
+
+        if (state.AutoOut)
+        {
+            return Math.Max(record.WeightBeforeOut, 1);
+        }
+
+        return state.Weight;
+    }
+
+    private static string DescribeBoot(OsdState state, OsdRecord record, OsdBooted boot)
+    {
+        if (state.New)
+        {
+            return "first start";
+        }
+
+        return record.Incarnation == boot.Incarnation ? "the daemon is still running" : "the daemon started";
+    }
+
+    /// <summary>
+    /// Places the OSD at the CRUSH location that it requested. An invalid location must not make data unavailable, so
+    /// the OSD then comes up at its current location, and the log reports the problem.
+    /// </summary>
     private static void UpdateLocation(Draft draft, OsdId osd, OsdBooted boot)
     {
         if (boot.Location.Count == 0)
@@ -144,50 +187,59 @@ internal static class OsdBootHandler
 
         try
         {
-            CrushEditor editor = new(draft.Map.Crush);
-            ImmutableArray<CrushLocation> before = draft.Map.Crush.Tree.GetLocation(osd.Value);
-            bool moved = editor.CreateOrMoveDevice(
-                osd.Value,
-                FixedPoint.From(boot.CrushWeight),
-                [.. boot.Location.Select(l => new CrushLocation(l.Type, l.Name))]
-            );
-            if (boot.DeviceClass.Length > 0 && draft.Map.Crush.Devices.GetValueOrDefault(osd.Value)?.Class is null)
+            ImmutableArray<CrushLocation> oldLocation = draft.Map.Crush.Tree.GetLocation(osd.Value);
+            PlaceInCrushMap(draft, osd, boot);
+            if (oldLocation.Length > 0)
             {
-                editor.Classes.Set(osd.Value, boot.DeviceClass);
-                moved = true;
-            }
-
-            if (moved)
-            {
-                CrushMap crush = editor.ToMap();
-                CrushEditApplier.ValidateNames(draft, crush);
-                draft.Map = draft.Map with { Crush = crush };
-            }
-
-            // An administrator may have moved the OSD manually. Without this event, its data would move back with no
-            // explanation.
-            if (before.Length > 0 && draft.Map.Crush.Tree.GetLocation(osd.Value)[0] is var after && after != before[0])
-            {
-                string move = $"from {before[0]} to {after} to match its crush_location";
-                AddEvent(draft, osd, HealthSeverity.HealthOk, $"{osd} moved {move}");
-                ClusterLogRecorder.RecordOsdChange(draft, osd, OsdChange.Moved, move);
+                ReportIfMoved(draft, osd, oldParent: oldLocation[0]);
             }
         }
         catch (CrushException exception)
         {
-            AddEvent(
-                draft,
-                osd,
-                HealthSeverity.HealthWarn,
-                $"cannot place {osd} at its crush_location: {exception.Message}"
-            );
-            ClusterLogRecorder.RecordOsdChange(
-                draft,
-                osd,
-                OsdChange.NotPlaced,
-                $"invalid crush_location: {exception.Message}"
-            );
+            string problem = exception.Message;
+            AddEvent(draft, osd, HealthSeverity.HealthWarn, $"cannot place {osd} at its crush_location: {problem}");
+            ClusterLogRecorder.RecordOsdChange(draft, osd, OsdChange.NotPlaced, $"invalid crush_location: {problem}");
         }
+    }
+
+    /// <summary>Adds or moves the OSD in the CRUSH map, and sets its device class if it has none yet.</summary>
+    private static void PlaceInCrushMap(Draft draft, OsdId osd, OsdBooted boot)
+    {
+        CrushEditor editor = new(draft.Map.Crush);
+        uint crushWeight = FixedPoint.From(boot.CrushWeight);
+        CrushLocation[] location = [.. boot.Location.Select(level => new CrushLocation(level.Type, level.Name))];
+        bool isChanged = editor.CreateOrMoveDevice(osd.Value, crushWeight, location);
+
+        string? currentClass = draft.Map.Crush.Devices.GetValueOrDefault(osd.Value)?.Class;
+        if (currentClass is null && boot.DeviceClass.Length > 0)
+        {
+            editor.Classes.Set(osd.Value, boot.DeviceClass);
+            isChanged = true;
+        }
+
+        if (isChanged)
+        {
+            CrushMap crush = editor.ToMap();
+            CrushEditApplier.ValidateNames(draft, crush);
+            draft.Map = draft.Map with { Crush = crush };
+        }
+    }
+
+    /// <summary>
+    /// Reports that the OSD has a new parent bucket. An administrator may have moved the OSD manually, and without this
+    /// report, its data would move back with no explanation.
+    /// </summary>
+    private static void ReportIfMoved(Draft draft, OsdId osd, CrushLocation oldParent)
+    {
+        CrushLocation newParent = draft.Map.Crush.Tree.GetLocation(osd.Value)[0];
+        if (newParent == oldParent)
+        {
+            return;
+        }
+
+        string move = $"from {oldParent} to {newParent} to match its crush_location";
+        AddEvent(draft, osd, HealthSeverity.HealthOk, $"{osd} moved {move}");
+        ClusterLogRecorder.RecordOsdChange(draft, osd, OsdChange.Moved, move);
     }
 
     private static void AddEvent(Draft draft, OsdId osd, HealthSeverity severity, string message) =>

@@ -11,11 +11,8 @@ internal static class OsdDownHandler
     public static ChangeResult Apply(Draft draft, OsdMarkDown change)
     {
         OsdId osd = new(change.Osd);
-        if (
-            draft.GetOsd(osd) is not { Up: true } state
-            || state.UpFrom.Value != change.UpFrom
-            || state.UpFrom == draft.NextEpoch
-        )
+        OsdState? state = draft.GetOsd(osd);
+        if (state is not { Up: true } || HasRestarted(draft, state, change))
         {
             return ChangeResult.Ok($"{osd} is already down or has restarted");
         }
@@ -27,10 +24,22 @@ internal static class OsdDownHandler
     public static void MarkDown(Draft draft, OsdId osd, OsdState state, DownCause cause, string reason)
     {
         draft.SetOsd(osd, state with { Up = false, DownAt = draft.NextEpoch });
+
         OsdRecord record = draft.GetOsdRecord(osd) with { DownSinceUnixMs = draft.ClockMs };
-        draft.SetOsdRecord(osd, cause == DownCause.Unresponsive ? ApplyFlapDamping(draft, record) : record);
+        if (cause == DownCause.Unresponsive)
+        {
+            record = ApplyFlapDamping(draft, record);
+        }
+
+        draft.SetOsdRecord(osd, record);
         draft.SetChangeReason(osd, reason);
     }
+
+    /// <summary>
+    /// Whether the OSD is up in a different incarnation from the one that was reported, or has booted in this entry.
+    /// </summary>
+    private static bool HasRestarted(Draft draft, OsdState state, OsdMarkDown change) =>
+        state.UpFrom.Value != change.UpFrom || state.UpFrom == draft.NextEpoch;
 
     /// <summary>
     /// Delays the next boot of an OSD that has become unresponsive more often than allowed within the period. Each
@@ -44,16 +53,21 @@ internal static class OsdDownHandler
     {
         const int MaxDoublings = 5;
         Limits limits = draft.Limits;
-        long oldest = draft.ClockMs - (long)limits.FlapPeriodMs;
-        ImmutableArray<long> downs = record.FlapDownsUnixMs.RemoveAll(at => at < oldest).Add(draft.ClockMs);
-        int excess = downs.Length - (int)limits.FlapDownsMax;
+        long periodStartMs = draft.ClockMs - (long)limits.FlapPeriodMs;
+        ImmutableArray<long> downs = record.FlapDownsUnixMs.RemoveAll(atMs => atMs < periodStartMs).Add(draft.ClockMs);
+
+        long delayedUntilMs = 0;
+        int excessDowns = downs.Length - (int)limits.FlapDownsMax;
+        if (limits.FlapDownsMax > 0 && excessDowns > 0)
+        {
+            int doublings = Math.Min(excessDowns - 1, MaxDoublings);
+            delayedUntilMs = draft.ClockMs + ((long)limits.FlapDelayMs << doublings);
+        }
+
         return record with
         {
             FlapDownsUnixMs = downs,
-            BootDelayedUntilUnixMs =
-                limits.FlapDownsMax > 0 && excess > 0
-                    ? draft.ClockMs + ((long)limits.FlapDelayMs << Math.Min(excess - 1, MaxDoublings))
-                    : 0,
+            BootDelayedUntilUnixMs = delayedUntilMs,
         };
     }
 }

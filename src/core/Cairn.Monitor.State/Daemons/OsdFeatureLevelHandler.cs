@@ -11,7 +11,8 @@ internal static class OsdFeatureLevelHandler
     public static ChangeResult Apply(Draft draft, OsdFeatureLevel report)
     {
         OsdId osd = new(report.Osd);
-        if (draft.Map.GetOsd(osd) is not { Up: true } state || state.UpFrom.Value != report.UpFrom)
+        OsdState? state = draft.Map.GetOsd(osd);
+        if (state is not { Up: true } || state.UpFrom.Value != report.UpFrom)
         {
             return ChangeResult.Refused(
                 ErrorCode.OsdDown,

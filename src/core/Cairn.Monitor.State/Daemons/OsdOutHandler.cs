@@ -13,7 +13,8 @@ internal static class OsdOutHandler
     public static ChangeResult Apply(Draft draft, OsdMarkOut change)
     {
         OsdId osd = new(change.Osd);
-        if (draft.GetOsd(osd) is not { Up: false, In: true } state || state.DownAt.Value != change.DownAt)
+        OsdState? state = draft.GetOsd(osd);
+        if (state is not { Up: false, In: true } || state.DownAt.Value != change.DownAt)
         {
             return ChangeResult.Ok($"{osd} is already out, or is up again");
         }

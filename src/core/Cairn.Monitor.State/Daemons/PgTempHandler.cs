@@ -13,7 +13,8 @@ internal static class PgTempHandler
     public static ChangeResult Apply(Draft draft, PgTempRequest request)
     {
         OsdId osd = new(request.Osd);
-        if (draft.Map.GetOsd(osd) is not { Up: true } state || state.UpFrom.Value != request.UpFrom)
+        OsdState? state = draft.Map.GetOsd(osd);
+        if (state is not { Up: true } || state.UpFrom.Value != request.UpFrom)
         {
             return ChangeResult.Refused(
                 ErrorCode.OsdDown,
@@ -23,7 +24,8 @@ internal static class PgTempHandler
 
         foreach (PgTempRequest.Types.Entry entry in request.Entries)
         {
-            SetPgTemp(draft, osd, new PgId(entry.Pool, entry.Seed), [.. entry.Acting.Select(o => new OsdId(o))]);
+            ImmutableArray<OsdId> acting = [.. entry.Acting.Select(id => new OsdId(id))];
+            SetPgTemp(draft, osd, new PgId(entry.Pool, entry.Seed), acting);
         }
 
         return ChangeResult.Ok();
@@ -48,12 +50,16 @@ internal static class PgTempHandler
         if (acting.IsEmpty || acting.SequenceEqual(mapping.Up))
         {
             draft.Map = map with { PgTemp = map.PgTemp.Remove(pg) };
+            return;
         }
-        else if (
-            acting.All(o => !o.IsValid || map.IsUp(o))
-            && acting.Length <= pool.Size
-            && !HasSamePgTemp(map, pg, acting)
-        )
+
+        bool hasDownMember = acting.Any(member => member.IsValid && !map.IsUp(member));
+        if (hasDownMember || acting.Length > pool.Size)
+        {
+            return;
+        }
+
+        if (!HasSamePgTemp(map, pg, acting))
         {
             draft.Map = map with { PgTemp = map.PgTemp.SetItem(pg, acting) };
         }

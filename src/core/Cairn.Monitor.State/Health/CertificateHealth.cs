@@ -1,5 +1,5 @@
-using Cairn.Maps;
 using Cairn.Maps.Stats;
+using Cairn.Maps.Wire;
 
 namespace Cairn.Monitor.State.Health;
 
@@ -13,36 +13,46 @@ internal static class CertificateHealth
     private const long WarningMs = 30 * DayMs;
     private const long ErrorMs = 7 * DayMs;
 
+    private const string CaAdvice =
+        "run 'cairn auth renew-ca' on the host with the CA key, copy ca.crt to the TLS directory of every host, "
+        + "and restart the daemons one at a time";
+
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        List<(string Name, long Expiry, long CaExpiry)> certificates =
-        [
-            .. input
-                .MonitorStats.Where(m => input.Monitors.Contains(m.Key))
-                .Select(m => ($"mon.{m.Key}", m.Value.CertificateExpiryUnixMs, m.Value.CaExpiryUnixMs)),
-            .. input
-                .Stats.Osds.Where(s => input.Map.IsUp(new OsdId(s.Osd)))
-                .Select(s => ($"osd.{s.Osd}", s.CertificateExpiryUnixMs, s.CaExpiryUnixMs)),
-        ];
+        List<Certificate> daemonCertificates = [];
+        List<Certificate> caCertificates = [];
+        foreach ((string name, MonitorStat stat) in input.MonitorStats)
+        {
+            if (input.Monitors.Contains(name))
+            {
+                string daemon = $"mon.{name}";
+                daemonCertificates.Add(new Certificate(daemon, stat.CertificateExpiryUnixMs));
+                caCertificates.Add(new Certificate(daemon, stat.CaExpiryUnixMs));
+            }
+        }
+
+        foreach (OsdStat stat in input.GetUpOsdStats())
+        {
+            string daemon = $"osd.{stat.Osd}";
+            daemonCertificates.Add(new Certificate(daemon, stat.CertificateExpiryUnixMs));
+            caCertificates.Add(new Certificate(daemon, stat.CaExpiryUnixMs));
+        }
+
         AddExpiryCheck(
             checks,
             input.NowUnixMs,
             "DAEMON_CERTIFICATE_EXPIRING",
             "daemon certificate(s) need renewal",
-            [.. certificates.Select(k => (k.Name, k.Expiry))],
-            static name =>
-                $"automatic renewal has not succeeded. Give a monitor access to the CA key, or run 'cairn auth issue {name} --keep-old' on "
-                + $"the host with the CA key, copy {name}.crt and {name}.key to the daemon's TLS directory, and restart the daemon"
+            daemonCertificates,
+            GetDaemonAdvice
         );
         AddExpiryCheck(
             checks,
             input.NowUnixMs,
             "CA_CERTIFICATE_EXPIRING",
             "daemon(s) have a CA certificate that needs renewal",
-            [.. certificates.Select(k => (k.Name, k.CaExpiry))],
-            static _ =>
-                "run 'cairn auth renew-ca' on the host with the CA key, copy ca.crt to the TLS directory of every host, "
-                + "and restart the daemons one at a time"
+            caCertificates,
+            static _ => CaAdvice
         );
     }
 
@@ -52,22 +62,29 @@ internal static class CertificateHealth
     /// </summary>
     public static void CheckCaRotation(HealthInput input, HealthCheckCollector checks)
     {
-        if (
-            input.Map.Revocations.TrustedCas is { } trustedCas
-            && !(trustedCas.Next.IsEmpty && trustedCas.Previous.IsEmpty)
-        )
+        TrustedCaList? trustedCas = input.Map.Revocations.TrustedCas;
+        if (trustedCas is null)
         {
-            checks.Add(
-                "CA_ROTATION_INCOMPLETE",
-                HealthSeverity.HealthWarn,
-                $"CA rotation is incomplete ({(trustedCas.Next.IsEmpty ? 2 : 1)} of 3 steps completed); the old CA is still trusted",
-                1,
-                [
-                    "run 'cairn auth renew' for each client that does not run continuously, "
-                        + "then run 'cairn auth rotate-ca' to continue the rotation, or 'cairn auth rotate-ca --abort' to undo it",
-                ]
-            );
+            return;
         }
+
+        bool isRotating = !trustedCas.Next.IsEmpty || !trustedCas.Previous.IsEmpty;
+        if (!isRotating)
+        {
+            return;
+        }
+
+        int completedSteps = trustedCas.Next.IsEmpty ? 2 : 1;
+        string advice =
+            "run 'cairn auth renew' for each client that does not run continuously, "
+            + "then run 'cairn auth rotate-ca' to continue the rotation, or 'cairn auth rotate-ca --abort' to undo it";
+        checks.Add(
+            "CA_ROTATION_INCOMPLETE",
+            HealthSeverity.HealthWarn,
+            $"CA rotation is incomplete ({completedSteps} of 3 steps completed); the old CA is still trusted",
+            count: 1,
+            [advice]
+        );
     }
 
     /// <summary>
@@ -75,76 +92,95 @@ internal static class CertificateHealth
     /// </summary>
     public static void CheckCaKeys(HealthInput input, HealthCheckCollector checks)
     {
-        if (
-            input.MonitorsInQuorum.Count > 0
-            && input.MonitorsInQuorum.All(m => input.MonitorStats.GetValueOrDefault(m) is { LacksCaKey: true })
-        )
+        bool LacksCaKey(string monitor) => input.MonitorStats.GetValueOrDefault(monitor) is { LacksCaKey: true };
+
+        if (!input.MonitorsInQuorum.All(LacksCaKey))
         {
-            checks.Add(
-                "MON_CA_KEY_MISSING",
-                HealthSeverity.HealthWarn,
-                "no monitor in the quorum has the CA key; hosts cannot join and certificates cannot be renewed",
-                (ulong)input.MonitorsInQuorum.Count,
-                [
-                    .. input.MonitorsInQuorum.Select(static m =>
-                        $"mon.{m} cannot read the current CA key; restore ca.key to the TLS directory of its host, "
-                        + $"and run 'cairn-bootstrap-mon --id {m}' there"
-                    ),
-                ]
+            return;
+        }
+
+        List<string> detail = [];
+        foreach (string name in input.MonitorsInQuorum)
+        {
+            detail.Add(
+                $"mon.{name} cannot read the current CA key; restore ca.key to the TLS directory of its host, "
+                    + $"and run 'cairn-bootstrap-mon --id {name}' there"
             );
         }
+
+        checks.AddIfAny("MON_CA_KEY_MISSING", HealthSeverity.HealthWarn, detail, static _ =>
+            "no monitor in the quorum has the CA key; hosts cannot join and certificates cannot be renewed"
+        );
     }
 
     /// <summary>Checks the certificate of the client that requested the health report.</summary>
     public static void CheckClientCertificate(HealthInput input, HealthCheckCollector checks)
     {
-        if (input.Caller is { } caller)
+        if (input.Caller is null)
         {
-            AddExpiryCheck(
-                checks,
-                input.NowUnixMs,
-                "CLIENT_CERTIFICATE_EXPIRING",
-                "client certificate(s) need renewal",
-                [caller],
-                static name =>
-                    $"automatic renewal has not succeeded. Give a monitor access to the CA key, or run 'cairn auth issue {name} --keep-old' on "
-                    + $"the host with the CA key and copy {name}.crt and {name}.key to the hosts that use them"
-            );
+            return;
         }
+
+        (string name, long expiryUnixMs) = input.Caller.Value;
+        AddExpiryCheck(
+            checks,
+            input.NowUnixMs,
+            "CLIENT_CERTIFICATE_EXPIRING",
+            "client certificate(s) need renewal",
+            [new Certificate(name, expiryUnixMs)],
+            GetClientAdvice
+        );
     }
 
-    // An expiry time of 0 is unknown.
+    /// <summary>
+    /// Raises a check if any of the certificates expires soon. The earliest one decides the severity.
+    /// </summary>
     private static void AddExpiryCheck(
         HealthCheckCollector checks,
         long nowUnixMs,
         string code,
         string description,
-        IReadOnlyList<(string Name, long Expiry)> all,
-        Func<string, string> advice
+        IReadOnlyList<Certificate> certificates,
+        Func<string, string> getAdvice
     )
     {
-        (string Name, long Expiry)[] expiring =
-        [
-            .. all.Where(c => c.Expiry > 0 && c.Expiry - nowUnixMs < WarningMs).OrderBy(c => c.Expiry),
-        ];
-        if (expiring.Length > 0)
+        Certificate[] expiring = [.. certificates.Where(c => c.ExpiresSoon(nowUnixMs)).OrderBy(c => c.ExpiryUnixMs)];
+        if (expiring.Length == 0)
         {
-            checks.Add(
-                code,
-                expiring[0].Expiry - nowUnixMs < ErrorMs ? HealthSeverity.HealthErr : HealthSeverity.HealthWarn,
-                $"{expiring.Length} {description} (the earliest {FormatExpiry(expiring[0].Expiry - nowUnixMs)}): "
-                    + $"{string.Join(", ", expiring.Select(c => c.Name))}",
-                (ulong)expiring.Length,
-                [
-                    .. expiring.Select(c =>
-                        $"{c.Name}: certificate {FormatExpiry(c.Expiry - nowUnixMs)}; {advice(c.Name)}"
-                    ),
-                ],
-                expiring[0].Expiry - WarningMs
-            );
+            return;
         }
+
+        List<string> detail = [];
+        foreach ((string holder, long expiryUnixMs) in expiring)
+        {
+            detail.Add($"{holder}: certificate {FormatExpiry(expiryUnixMs - nowUnixMs)}; {getAdvice(holder)}");
+        }
+
+        long earliestUnixMs = expiring[0].ExpiryUnixMs;
+        long leftMs = earliestUnixMs - nowUnixMs;
+        HealthSeverity severity = leftMs < ErrorMs ? HealthSeverity.HealthErr : HealthSeverity.HealthWarn;
+        string holders = string.Join(", ", expiring.Select(c => c.Holder));
+        string summary = $"{expiring.Length} {description} (the earliest {FormatExpiry(leftMs)}): {holders}";
+        checks.Add(code, severity, summary, (ulong)expiring.Length, detail, sinceUnixMs: earliestUnixMs - WarningMs);
     }
+
+    private static string GetDaemonAdvice(string name) =>
+        "automatic renewal has not succeeded. Give a monitor access to the CA key, "
+        + $"or run 'cairn auth issue {name} --keep-old' on the host with the CA key, "
+        + $"copy {name}.crt and {name}.key to the daemon's TLS directory, and restart the daemon";
+
+    private static string GetClientAdvice(string name) =>
+        "automatic renewal has not succeeded. Give a monitor access to the CA key, "
+        + $"or run 'cairn auth issue {name} --keep-old' on the host with the CA key "
+        + $"and copy {name}.crt and {name}.key to the hosts that use them";
 
     private static string FormatExpiry(long leftMs) =>
         leftMs <= 0 ? "has expired" : $"expires in {leftMs / DayMs} day(s)";
+
+    /// <param name="Holder">The name of the daemon or client that uses the certificate.</param>
+    /// <param name="ExpiryUnixMs">The expiry time, or 0 if it is unknown.</param>
+    private readonly record struct Certificate(string Holder, long ExpiryUnixMs)
+    {
+        public bool ExpiresSoon(long nowUnixMs) => ExpiryUnixMs > 0 && ExpiryUnixMs - nowUnixMs < WarningMs;
+    }
 }

@@ -11,41 +11,20 @@ namespace Cairn.Monitor.State.Health;
 internal static class ClockHealth
 {
     private const string Advice =
-        "on the affected host, check time synchronization with 'timedatectl', enable it with 'timedatectl set-ntp true', "
-        + "and step the clock with 'chronyc makestep'";
+        "on the affected host, check time synchronization with 'timedatectl', "
+        + "enable it with 'timedatectl set-ntp true', and step the clock with 'chronyc makestep'";
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        List<ClockSkew> all =
-        [
-            .. input
-                .MonitorClockSkewMs.OrderBy(static m => m.Key, StringComparer.Ordinal)
-                .Select(static m => new ClockSkew($"mon.{m.Key}", "", m.Value)),
-        ];
-
-        // The OSDs of one host share a clock. The report with the lowest latency measures the offset best, and it is
-        // the one with the largest guaranteed difference.
-        all.AddRange(
-            input
-                .Stats.Osds.Where(s => input.Map.IsUp(new OsdId(s.Osd)))
-                .GroupBy(s => GetHostLabel(input.Map, s.Osd))
-                .Select(static host => new ClockSkew(
-                    host.Key,
-                    $" ({string.Join(", ", host.Select(static s => $"osd.{s.Osd}"))})",
-                    host.MaxBy(static s => Math.Abs(s.ClockAheadMs))!.ClockAheadMs
-                ))
-        );
-        ClockSkew[] skewed = [.. all.Where(c => Math.Abs(c.AheadMs) > input.ClockDriftAllowedMs)];
+        List<ClockSkew> clocks = GetClockSkews(input);
+        ClockSkew[] skewed = [.. clocks.Where(clock => Math.Abs(clock.AheadMs) > input.ClockDriftAllowedMs)];
         if (skewed.Length == 0)
         {
             return;
         }
 
-        List<string> detail =
-        [
-            .. skewed.Select(static c => $"{c.Name}{c.Members}: clock is {c.Difference} the leader's"),
-        ];
-        if (skewed.Length > 1 && skewed.Length == all.Count)
+        List<string> detail = [.. skewed.Select(static clock => clock.Describe())];
+        if (skewed.Length > 1 && skewed.Length == clocks.Count)
         {
             detail.Add(
                 "all other clocks differ from the leader's, so the leader's clock may be wrong; "
@@ -54,21 +33,56 @@ internal static class ClockHealth
         }
 
         detail.Add(Advice);
-        string summary = $"clock skew detected on {string.Join(", ", skewed.Select(static c => c.Name))}";
+        string names = string.Join(", ", skewed.Select(static clock => clock.Name));
+        string summary = $"clock skew detected on {names}";
         checks.Add("MON_CLOCK_SKEW", HealthSeverity.HealthWarn, summary, (ulong)skewed.Length, detail);
     }
 
-    private static string GetHostLabel(OsdMap map, int osd) =>
-        map.Crush.FindType("host") is int host && map.Crush.Tree.FindAncestorOfType(osd, host) is int bucket
-            ? $"host {map.Crush.Tree.GetName(bucket)}"
-            : $"osd.{osd}";
+    /// <summary>Returns the skew of each other monitor, and of each host that has an up OSD.</summary>
+    private static List<ClockSkew> GetClockSkews(HealthInput input)
+    {
+        List<ClockSkew> clocks = [];
+        foreach (
+            (string name, long aheadMs) in input.MonitorClockSkewMs.OrderBy(static m => m.Key, StringComparer.Ordinal)
+        )
+        {
+            clocks.Add(new ClockSkew($"mon.{name}", Members: "", aheadMs));
+        }
 
+        // The OSDs of one host share a clock. The report with the lowest latency measures the offset best, and it is
+        // the one with the largest guaranteed difference.
+        var hosts = input.GetUpOsdStats().GroupBy(stat => GetHostLabel(input.Map, stat.Osd));
+        foreach (IGrouping<string, OsdStat> host in hosts)
+        {
+            OsdStat bestReport = host.MaxBy(static stat => Math.Abs(stat.ClockAheadMs))!;
+            string osds = string.Join(", ", host.Select(static stat => $"osd.{stat.Osd}"));
+            clocks.Add(new ClockSkew(host.Key, Members: $" ({osds})", bestReport.ClockAheadMs));
+        }
+
+        return clocks;
+    }
+
+    /// <summary>Returns a label such as "host h1", or the OSD's own name if it is not under a host.</summary>
+    private static string GetHostLabel(OsdMap map, int osd)
+    {
+        int? hostType = map.Crush.FindType("host");
+        int? host = hostType is null ? null : map.Crush.Tree.FindAncestorOfType(osd, hostType.Value);
+        return host is null ? $"osd.{osd}" : $"host {map.Crush.Tree.GetName(host.Value)}";
+    }
+
+    /// <param name="Name">The monitor or host that has the clock.</param>
+    /// <param name="Members">For a host, a phrase that lists its OSDs. It is empty for a monitor.</param>
+    /// <param name="AheadMs">How far the clock is ahead of the leader's. It is negative if the clock is behind.</param>
     private readonly record struct ClockSkew(string Name, string Members, long AheadMs)
     {
-        public string Difference =>
-            string.Create(
+        public string Describe()
+        {
+            double seconds = Math.Abs(AheadMs) / 1000.0;
+            string direction = AheadMs > 0 ? "ahead of" : "behind";
+            return string.Create(
                 CultureInfo.InvariantCulture,
-                $"{Math.Abs(AheadMs) / 1000.0:0.###} s {(AheadMs > 0 ? "ahead of" : "behind")}"
+                $"{Name}{Members}: clock is {seconds:0.###} s {direction} the leader's"
             );
+        }
     }
 }

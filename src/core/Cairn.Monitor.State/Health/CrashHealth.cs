@@ -11,28 +11,33 @@ namespace Cairn.Monitor.State.Health;
 /// <remarks>Source: Ceph documentation, "Health checks", <c>RECENT_CRASH</c>, including its two-week window.</remarks>
 internal static class CrashHealth
 {
-    private const long RecentMs = 14L * 86_400_000;
+    private const long DayMs = 86_400_000;
+    private const long RecentMs = 14 * DayMs;
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        CrashReport[] recent =
-        [
-            .. input.State.Crashes.Reports.Where(r => !r.Archived && input.NowUnixMs - r.UnixMs < RecentMs),
-        ];
-        string daemons = string.Join(
-            ", ",
-            recent.Select(static r => r.Daemon).Distinct().Order(StringComparer.Ordinal)
-        );
-        checks.AddIfAny("RECENT_CRASH", HealthSeverity.HealthWarn, [.. recent.Select(FormatCrashDetail)], _ =>
-            $"{daemons} crashed recently"
+        List<string> detail = [];
+        SortedSet<string> daemons = new(StringComparer.Ordinal);
+        foreach (CrashReport report in input.State.Crashes.Reports)
+        {
+            if (!report.Archived && input.NowUnixMs - report.UnixMs < RecentMs)
+            {
+                detail.Add(FormatCrashDetail(report));
+                daemons.Add(report.Daemon);
+            }
+        }
+
+        checks.AddIfAny("RECENT_CRASH", HealthSeverity.HealthWarn, detail, _ =>
+            $"{string.Join(", ", daemons)} crashed recently"
         );
     }
 
     private static string FormatCrashDetail(CrashReport report)
     {
-        string at = Timestamp.FormatUtc(report.UnixMs);
+        string time = Timestamp.FormatUtc(report.UnixMs);
         string count = report.CrashCount > 1 ? $" ({report.CrashCount} times)" : "";
-        return $"{report.Daemon} crashed{count}, detected at {at}: {report.Reason}. Run 'cairn crash info {report.Id}' for details, "
+        return $"{report.Daemon} crashed{count}, detected at {time}: {report.Reason}. "
+            + $"Run 'cairn crash info {report.Id}' for details, "
             + $"and 'cairn crash archive {report.Id}' to clear this warning";
     }
 }

@@ -17,59 +17,73 @@ internal static class DiskHealth
     private const ulong MinCommitLatencyUs = 20_000;
 
     /// <summary>
-    /// Higher than the write threshold, because a restarted OSD reads from disk what others have cached, and large
-    /// objects take longer.
+    /// The threshold for reads is higher than that for writes, because a restarted OSD reads from disk what others have
+    /// cached, and large objects take longer.
     /// </summary>
     private const ulong MinReadLatencyUs = 200_000;
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> slow = [],
-            names = [];
-        IEnumerable<OsdStat> up = input.Stats.Osds.Where(s => input.Map.IsUp(new OsdId(s.Osd)));
-        foreach (IGrouping<string, OsdStat> deviceClass in up.GroupBy(s => GetDeviceClass(input.Map, s.Osd)))
+        List<string> detail = [];
+        List<string> slowOsds = [];
+        var deviceClasses = input.GetUpOsdStats().GroupBy(stat => GetDeviceClass(input.Map, stat.Osd));
+        foreach (IGrouping<string, OsdStat> deviceClass in deviceClasses)
         {
-            OsdStat[] all = [.. deviceClass];
-            ulong[] commits =
-            [
-                .. all.Select(static s => s.SustainedCommitLatencyUs).Where(static us => us > 0).Order(),
-            ];
-            ulong[] reads = [.. all.Select(static s => s.SustainedReadLatencyUs).Where(static us => us > 0).Order()];
-            foreach (OsdStat stat in all)
+            ulong[] commitsUs = SortKnownLatencies(deviceClass.Select(static stat => stat.SustainedCommitLatencyUs));
+            ulong[] readsUs = SortKnownLatencies(deviceClass.Select(static stat => stat.SustainedReadLatencyUs));
+            foreach (OsdStat stat in deviceClass)
             {
-                if (
-                    (
-                        DescribeHighLatency(stat.SustainedCommitLatencyUs, commits, "write", MinCommitLatencyUs)
-                        ?? DescribeHighLatency(stat.SustainedReadLatencyUs, reads, "read", MinReadLatencyUs)
-                    ) is
-                    { } comparison
-                )
+                string? comparison = DescribeHighLatency(
+                    stat.SustainedCommitLatencyUs,
+                    commitsUs,
+                    "write",
+                    MinCommitLatencyUs
+                ) ?? DescribeHighLatency(stat.SustainedReadLatencyUs, readsUs, "read", MinReadLatencyUs);
+                if (comparison is null)
                 {
-                    string peers = deviceClass.Key.Length > 0 ? $"other OSDs of class {deviceClass.Key}" : "other OSDs";
-                    names.Add($"osd.{stat.Osd}");
-                    slow.Add(
-                        $"osd.{stat.Osd} ({OsdLocationFormatter.Format(input.Map, stat.Osd)}): {comparison} for {peers}; "
-                            + $"check the disk with 'smartctl -a', or migrate its data with 'cairn osd out {stat.Osd}'"
-                    );
+                    continue;
                 }
+
+                string location = OsdLocationFormatter.Format(input.Map, stat.Osd);
+                string peers = deviceClass.Key.Length > 0 ? $"other OSDs of class {deviceClass.Key}" : "other OSDs";
+                slowOsds.Add($"osd.{stat.Osd}");
+                detail.Add(
+                    $"osd.{stat.Osd} ({location}): {comparison} for {peers}; "
+                        + $"check the disk with 'smartctl -a', or migrate its data with 'cairn osd out {stat.Osd}'"
+                );
             }
         }
 
-        checks.AddIfAny("OSD_SLOW_DISK", HealthSeverity.HealthWarn, slow, n =>
-            $"{n} OSD(s) have much higher disk latency than their peers: {string.Join(", ", names)}"
+        checks.AddIfAny("OSD_SLOW_DISK", HealthSeverity.HealthWarn, detail, count =>
+            $"{count} OSD(s) have much higher disk latency than their peers: {string.Join(", ", slowOsds)}"
         );
     }
 
-    /// <param name="all">The latencies of the OSD's device class in ascending order, including its own.</param>
-    private static string? DescribeHighLatency(ulong own, ulong[] all, string operation, ulong min)
+    /// <summary>Sorts latencies, and omits the zeros that OSDs report if they have too few samples.</summary>
+    private static ulong[] SortKnownLatencies(IEnumerable<ulong> latenciesUs) =>
+        [.. latenciesUs.Where(static us => us > 0).Order()];
+
+    /// <summary>Compares a disk's latency with that of its peers, and returns null unless it is much higher.</summary>
+    /// <param name="classUs">The latencies of the OSD's device class in ascending order, including its own.</param>
+    private static string? DescribeHighLatency(ulong ownUs, ulong[] classUs, string operation, ulong minUs)
     {
+        int peers = classUs.Length - 1;
+        if (ownUs < minUs || peers < 1)
+        {
+            return null;
+        }
+
         // A much slower disk sorts after the median of the others, so excluding it just shortens the list by one.
-        return own >= min && all.Length > 1 && all[(all.Length - 2) / 2] is var median && own >= SlowdownFactor * median
-            ? string.Create(
-                CultureInfo.InvariantCulture,
-                $"{operation} latency is {own / 1000.0:0.#} ms, compared with {median / 1000.0:0.#} ms"
-            )
-            : null;
+        ulong medianUs = classUs[(peers - 1) / 2];
+        if (ownUs < SlowdownFactor * medianUs)
+        {
+            return null;
+        }
+
+        return string.Create(
+            CultureInfo.InvariantCulture,
+            $"{operation} latency is {ownUs / 1000.0:0.#} ms, compared with {medianUs / 1000.0:0.#} ms"
+        );
     }
 
     private static string GetDeviceClass(OsdMap map, int osd) => map.Crush.Devices.GetValueOrDefault(osd)?.Class ?? "";

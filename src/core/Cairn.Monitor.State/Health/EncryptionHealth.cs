@@ -10,87 +10,135 @@ internal static class EncryptionHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        (OsdMap map, EncryptionPolicy policy, SecretStore secrets) = (
-            input.Map,
-            input.Map.Encryption,
-            input.State.Secrets
-        );
-        if (
-            (policy.Mode == ConnectionMode.Unspecified ? input.ConfiguredMode : policy.Mode) == ConnectionMode.Crc
-            && SpansHosts(map)
-        )
+        CheckNetwork(input, checks);
+        CheckRecoveryKey(input.Map.Encryption, checks);
+        CheckDiskKeys(input.Map, input.State.Secrets, checks);
+        CheckUnencryptedOsds(input.Map, checks);
+    }
+
+    private static void CheckNetwork(HealthInput input, HealthCheckCollector checks)
+    {
+        ConnectionMode mode = input.Map.Encryption.Mode;
+        if (mode == ConnectionMode.Unspecified)
         {
-            checks.Add(
-                "NETWORK_UNENCRYPTED",
-                HealthSeverity.HealthWarn,
-                "data is sent between hosts without encryption",
-                1,
-                [
-                    "run 'cairn encryption set-mode secure', or on a trusted network, 'cairn health mute NETWORK_UNENCRYPTED --sticky'",
-                ]
-            );
+            mode = input.ConfiguredMode;
         }
 
-        if (!policy.RecoveryKey.IsEmpty && !policy.RecoveryKeyConfirmed)
+        if (mode != ConnectionMode.Crc || !SpansHosts(input.Map))
         {
-            checks.Add(
-                "RECOVERY_KEY_UNCONFIRMED",
-                HealthSeverity.HealthWarn,
-                "the recovery key may not be stored outside the cluster",
-                1,
-                ["store it elsewhere, and run 'cairn encryption recovery-key confirm FILE' with that copy"]
-            );
+            return;
         }
 
-        bool canUnseal = !secrets.Of(SecretStore.Monitors).IsEmpty;
-        ILookup<bool, OsdId> isMissing = secrets
-            .GetOsdsWithOldKeys(map)
-            .ToLookup(osd => !canUnseal && secrets.Of($"{osd}").IsEmpty);
-        checks.AddIfAny(
-            "OSD_KEY_MISSING",
-            HealthSeverity.HealthErr,
-            [
-                .. isMissing[true]
-                    .Select(static osd =>
-                        $"on the host of {osd}, run 'cairn-osd unlock --id {osd.Value} --recovery-key FILE'"
-                    ),
-            ],
-            static n => $"the monitors lack the keys of {n} encrypted OSD(s), which cannot start after a reboot"
-        );
-        checks.AddIfAny(
-            "OSD_KEY_ROTATION_PENDING",
+        string advice =
+            "run 'cairn encryption set-mode secure', "
+            + "or on a trusted network, 'cairn health mute NETWORK_UNENCRYPTED --sticky'";
+        checks.Add(
+            "NETWORK_UNENCRYPTED",
             HealthSeverity.HealthWarn,
-            [
-                .. isMissing[false]
-                    .Select(o =>
-                        map.IsUp(o) ? $"{o}: if this persists, see its log" : $"{o} is down; see its host's log"
-                    ),
-            ],
-            n =>
-                $"{n} OSD(s) have not replaced their disk keys yet{(canUnseal ? ", so the monitors hold the recovery key" : "")}"
-        );
-        checks.AddIfAny(
-            "OSD_UNENCRYPTED",
-            HealthSeverity.HealthWarn,
-            [
-                .. Enumerable
-                    .Range(0, policy.EncryptNewOsds || policy.EncryptedOsds.Count > 0 ? map.Osds.Length : 0)
-                    .Except(policy.EncryptedOsds)
-                    .Where(id => map.Osds[id] is { Destroyed: false, New: false })
-                    .Select(static id => $"osd.{id}: replace it with 'cairn osd replace {id}'"),
-            ],
-            static n => $"{n} OSD(s) are not encrypted, although the cluster uses encrypted OSDs"
+            "data is sent between hosts without encryption",
+            count: 1,
+            [advice]
         );
     }
 
-    private static bool SpansHosts(OsdMap map) =>
-        map
-            .Osds.Where(static o => o is { Destroyed: false })
-            .Select(static o => o!.DataAddress)
-            .Concat(map.Monitors.Members.Select(static m => m.Address))
-            .Select(static address => address[..Math.Max(0, address.LastIndexOf(':'))])
-            .Where(static host => host is not ("" or "[::1]") && !host.StartsWith("127.", StringComparison.Ordinal))
-            .Distinct()
-            .Skip(1)
-            .Any();
+    private static void CheckRecoveryKey(EncryptionPolicy policy, HealthCheckCollector checks)
+    {
+        if (policy.RecoveryKey.IsEmpty || policy.RecoveryKeyConfirmed)
+        {
+            return;
+        }
+
+        checks.Add(
+            "RECOVERY_KEY_UNCONFIRMED",
+            HealthSeverity.HealthWarn,
+            "the recovery key may not be stored outside the cluster",
+            count: 1,
+            ["store it elsewhere, and run 'cairn encryption recovery-key confirm FILE' with that copy"]
+        );
+    }
+
+    /// <summary>Reports the encrypted OSDs whose disk keys are missing from the monitors or are out of date.</summary>
+    private static void CheckDiskKeys(OsdMap map, SecretStore secrets, HealthCheckCollector checks)
+    {
+        bool holdsRecoveryKey = !secrets.Of(SecretStore.Monitors).IsEmpty;
+        List<string> missing = [];
+        List<string> pending = [];
+        foreach (OsdId osd in secrets.GetOsdsWithOldKeys(map))
+        {
+            if (!holdsRecoveryKey && secrets.Of($"{osd}").IsEmpty)
+            {
+                missing.Add($"on the host of {osd}, run 'cairn-osd unlock --id {osd.Value} --recovery-key FILE'");
+            }
+            else if (map.IsUp(osd))
+            {
+                pending.Add($"{osd}: if this persists, see its log");
+            }
+            else
+            {
+                pending.Add($"{osd} is down; see its host's log");
+            }
+        }
+
+        checks.AddIfAny("OSD_KEY_MISSING", HealthSeverity.HealthErr, missing, static count =>
+            $"the monitors lack the keys of {count} encrypted OSD(s), which cannot start after a reboot"
+        );
+
+        string consequence = holdsRecoveryKey ? ", so the monitors hold the recovery key" : "";
+        checks.AddIfAny("OSD_KEY_ROTATION_PENDING", HealthSeverity.HealthWarn, pending, count =>
+            $"{count} OSD(s) have not replaced their disk keys yet{consequence}"
+        );
+    }
+
+    private static void CheckUnencryptedOsds(OsdMap map, HealthCheckCollector checks)
+    {
+        EncryptionPolicy policy = map.Encryption;
+        bool usesEncryptedOsds = policy.EncryptNewOsds || policy.EncryptedOsds.Count > 0;
+        if (!usesEncryptedOsds)
+        {
+            return;
+        }
+
+        List<string> detail = [];
+        foreach (int id in Enumerable.Range(0, map.Osds.Length).Except(policy.EncryptedOsds))
+        {
+            if (map.Osds[id] is { Destroyed: false, New: false })
+            {
+                detail.Add($"osd.{id}: replace it with 'cairn osd replace {id}'");
+            }
+        }
+
+        checks.AddIfAny("OSD_UNENCRYPTED", HealthSeverity.HealthWarn, detail, static count =>
+            $"{count} OSD(s) are not encrypted, although the cluster uses encrypted OSDs"
+        );
+    }
+
+    /// <summary>
+    /// Whether the OSDs and monitors have more than one host address, not counting loopback addresses.
+    /// </summary>
+    private static bool SpansHosts(OsdMap map)
+    {
+        var osdAddresses = map
+            .Osds.Where(static osd => osd is { Destroyed: false })
+            .Select(static osd => osd!.DataAddress);
+        var monitorAddresses = map.Monitors.Members.Select(static monitor => monitor.Address);
+
+        HashSet<string> hosts = [];
+        foreach (string address in osdAddresses.Concat(monitorAddresses))
+        {
+            string host = address[..Math.Max(0, address.LastIndexOf(':'))];
+            bool isLoopback = host == "[::1]" || host.StartsWith("127.", StringComparison.Ordinal);
+            if (host.Length == 0 || isLoopback)
+            {
+                continue;
+            }
+
+            hosts.Add(host);
+            if (hosts.Count > 1)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
 }

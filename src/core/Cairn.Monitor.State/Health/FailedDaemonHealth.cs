@@ -15,18 +15,11 @@ internal static class FailedDaemonHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        string[] failed =
-        [
-            .. input
-                .ExitReports.Where(w => IsStillDown(input, w.Key, w.Value))
-                .Select(w => w.Key)
-                .Order(StringComparer.Ordinal),
-        ];
-        checks.AddIfAny(
-            "FAILED_DAEMON",
-            HealthSeverity.HealthWarn,
-            [.. failed.Select(name => FormatExitDetail(name, input.ExitReports[name]))],
-            n => $"{n} failed daemon(s): {string.Join(", ", failed)}"
+        IEnumerable<string> stillDown = input.ExitReports.Keys.Where(name => IsStillDown(input, name));
+        string[] failed = [.. stillDown.Order(StringComparer.Ordinal)];
+        string[] detail = [.. failed.Select(name => FormatExitDetail(name, input.ExitReports[name]))];
+        checks.AddIfAny("FAILED_DAEMON", HealthSeverity.HealthWarn, detail, count =>
+            $"{count} failed daemon(s): {string.Join(", ", failed)}"
         );
     }
 
@@ -35,14 +28,16 @@ internal static class FailedDaemonHealth
 
     private static string FormatExitDetail(string name, ExitReport report)
     {
-        string at = Timestamp.FormatUtc(report.AtUnixMs);
-        string start = $"systemctl reset-failed {GetUnitName(name)}; systemctl start {GetUnitName(name)}";
-        return $"{name} exited at {at}: {report.Reason}. After fixing the cause, run this on its host: {start}";
+        string time = Timestamp.FormatUtc(report.AtUnixMs);
+        string unit = GetUnitName(name);
+        return $"{name} exited at {time}: {report.Reason}. After fixing the cause, run this on its host: "
+            + $"systemctl reset-failed {unit}; systemctl start {unit}";
     }
 
     private static string GetUnitName(string daemon) => $"cairn-{daemon.Replace('.', '@')}";
 
-    private static bool IsStillDown(HealthInput input, string name, ExitReport report)
+    /// <summary>Whether a daemon that reported its exit, such as "osd.3" or "mon.a", has not come back since.</summary>
+    private static bool IsStillDown(HealthInput input, string name)
     {
         string id = name[(name.IndexOf('.', StringComparison.Ordinal) + 1)..];
         if (name.StartsWith("mon.", StringComparison.Ordinal))
@@ -51,6 +46,7 @@ internal static class FailedDaemonHealth
         }
 
         OsdId osd = new(int.Parse(id, CultureInfo.InvariantCulture));
-        return input.Map.GetOsd(osd) is { Up: false, Destroyed: false } state && report.Epoch >= state.UpFrom;
+        OsdState? state = input.Map.GetOsd(osd);
+        return state is { Up: false, Destroyed: false } && input.ExitReports[name].Epoch >= state.UpFrom;
     }
 }

@@ -11,7 +11,8 @@ internal sealed class HealthCheckCollector
 
     public IReadOnlyList<HealthCheck> All => _all;
 
-    /// <summary>Adds a check if it has any detail lines.</summary>
+    /// <summary>Adds a check if it has any detail lines. Its count is the number of lines.</summary>
+    /// <param name="summary">Formats the summary from that count.</param>
     public void AddIfAny(string code, HealthSeverity severity, IReadOnlyList<string> detail, Func<int, string> summary)
     {
         if (detail.Count > 0)
@@ -20,6 +21,7 @@ internal sealed class HealthCheckCollector
         }
     }
 
+    /// <summary>Adds a check, and truncates its detail lines if there are too many.</summary>
     /// <param name="sinceUnixMs">
     /// When the problem began, if the check can determine that. If 0, the time at which it was first seen is used.
     /// </param>

@@ -35,14 +35,19 @@ public static class HealthEvaluator
         OverdueScrubHealth.Check(input, checks);
         MapHistoryHealth.Check(input, checks);
 
+        return CreateReport(checks.All, input.State);
+    }
+
+    /// <summary>Lists the checks, most severe first. The status is the highest severity that is not muted.</summary>
+    private static HealthReport CreateReport(IEnumerable<HealthCheck> checks, MonitorState state)
+    {
         HealthReport report = new();
-        foreach (
-            HealthCheck check in checks
-                .All.OrderByDescending(c => c.Severity)
-                .ThenBy(c => c.Code, StringComparer.Ordinal)
-        )
+        var sorted = checks
+            .OrderByDescending(check => check.Severity)
+            .ThenBy(check => check.Code, StringComparer.Ordinal);
+        foreach (HealthCheck check in sorted)
         {
-            check.Muted = input.State.Mutes.ContainsKey(check.Code);
+            check.Muted = state.Mutes.ContainsKey(check.Code);
             report.Checks.Add(check);
             if (!check.Muted && check.Severity > report.Status)
             {

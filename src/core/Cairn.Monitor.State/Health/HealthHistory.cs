@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Records;
 
@@ -17,6 +18,7 @@ public sealed class HealthHistory
     /// </summary>
     private ImmutableDictionary<string, long> _since = ImmutableDictionary<string, long>.Empty;
 
+    /// <summary>The checks that were raised as of the last call to <see cref="Record"/>, by code.</summary>
     private ImmutableSortedDictionary<string, HealthCheck> _raised = ImmutableSortedDictionary.Create<
         string,
         HealthCheck
@@ -32,14 +34,21 @@ public sealed class HealthHistory
     {
         if (report.IsProvisional)
         {
-            _since = log
-                .RaisedChecks.Where(h => !_since.ContainsKey(h.Code))
-                .Aggregate(_since, static (since, h) => since.SetItem(h.Code, h.SinceUnixMs));
+            foreach (HealthRecord logged in log.RaisedChecks)
+            {
+                if (!_since.ContainsKey(logged.Code))
+                {
+                    _since = _since.SetItem(logged.Code, logged.SinceUnixMs);
+                }
+            }
         }
 
-        foreach (HealthCheck check in report.Checks.Where(static c => c.SinceUnixMs == 0))
+        foreach (HealthCheck check in report.Checks)
         {
-            check.SinceUnixMs = _since.GetValueOrDefault(check.Code, nowUnixMs);
+            if (check.SinceUnixMs == 0)
+            {
+                check.SinceUnixMs = _since.GetValueOrDefault(check.Code, nowUnixMs);
+            }
         }
 
         UpdateStartTimes(report);
@@ -54,12 +63,14 @@ public sealed class HealthHistory
     {
         UpdateStartTimes(report);
         var raised = report.Checks.ToImmutableSortedDictionary(
-            static c => c.Code,
-            static c => c,
+            keySelector: static check => check.Code,
+            elementSelector: static check => check,
             StringComparer.Ordinal
         );
+
         var changes = ImmutableArray.CreateBuilder<HealthChange>();
-        foreach (string code in _raised.Keys.Union(raised.Keys, StringComparer.Ordinal).Order(StringComparer.Ordinal))
+        IEnumerable<string> codes = _raised.Keys.Union(raised.Keys, StringComparer.Ordinal);
+        foreach (string code in codes.Order(StringComparer.Ordinal))
         {
             HealthCheck? before = _raised.GetValueOrDefault(code);
             HealthCheck? after = raised.GetValueOrDefault(code);
@@ -69,8 +80,9 @@ public sealed class HealthHistory
             }
             else if (before is not null && after is not null && before.SinceUnixMs < after.SinceUnixMs)
             {
-                changes.Add(new HealthChange(before, null));
-                changes.Add(new HealthChange(null, after));
+                // The check was cleared and raised again between the two reports.
+                changes.Add(new HealthChange(before, After: null));
+                changes.Add(new HealthChange(Before: null, after));
             }
             else if (before?.Summary != after?.Summary || before?.Severity != after?.Severity)
             {
@@ -84,10 +96,13 @@ public sealed class HealthHistory
 
     public bool IsHealthy => _raised.IsEmpty;
 
-    private void UpdateStartTimes(HealthReport report) =>
-        _since = (report.IsProvisional ? _since : _since.Clear()).SetItems(
-            report.Checks.Select(static c => KeyValuePair.Create(c.Code, c.SinceUnixMs))
-        );
+    private void UpdateStartTimes(HealthReport report)
+    {
+        // A provisional report may lack checks that are still raised, so their start times are kept.
+        ImmutableDictionary<string, long> kept = report.IsProvisional ? _since : _since.Clear();
+        var reported = report.Checks.Select(static check => KeyValuePair.Create(check.Code, check.SinceUnixMs));
+        _since = kept.SetItems(reported);
+    }
 }
 
 /// <summary>

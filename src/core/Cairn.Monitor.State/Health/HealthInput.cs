@@ -8,7 +8,7 @@ namespace Cairn.Monitor.State.Health;
 
 /// <summary>The input to the health checks.</summary>
 /// <param name="Map">The newest map.</param>
-/// <param name="Pgs">Returns a view of every PG in the map.</param>
+/// <param name="Pgs">A view of every PG in the map.</param>
 /// <param name="Monitors">The names of all monitors.</param>
 /// <param name="MonitorsInQuorum">The names of the monitors that the leader can reach, including itself.</param>
 /// <param name="DefaultPoolSize">
@@ -84,4 +84,7 @@ public sealed record HealthInput(
 
     /// <summary>The maps that OSDs have but the monitors have lost, or null if there are none.</summary>
     public LostHistory? LostHistory { get; init; }
+
+    /// <summary>Returns the latest reports of the OSDs that are up, in order of OSD ID.</summary>
+    internal IEnumerable<OsdStat> GetUpOsdStats() => Stats.Osds.Where(stat => Map.IsUp(new OsdId(stat.Osd)));
 }

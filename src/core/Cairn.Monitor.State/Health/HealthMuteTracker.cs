@@ -13,6 +13,7 @@ namespace Cairn.Monitor.State.Health;
 /// </remarks>
 public sealed class HealthMuteTracker
 {
+    // This is the last count of each muted check, by code.
     private readonly SortedDictionary<string, ulong> _counts = new(StringComparer.Ordinal);
 
     public void Clear() => _counts.Clear();
@@ -20,16 +21,23 @@ public sealed class HealthMuteTracker
     /// <returns>The codes of the checks whose mutes should be cleared.</returns>
     public ImmutableArray<string> FindMutesToClear(MonitorState state, HealthReport report)
     {
-        foreach (string unmuted in _counts.Keys.Where(code => !state.Mutes.ContainsKey(code)).ToArray())
+        string[] unmutedCodes = [.. _counts.Keys.Where(code => !state.Mutes.ContainsKey(code))];
+        foreach (string code in unmutedCodes)
         {
-            _counts.Remove(unmuted);
+            _counts.Remove(code);
         }
 
         var cleared = ImmutableArray.CreateBuilder<string>();
-        foreach (string code in state.Mutes.Where(m => !m.Value.Sticky).Select(m => m.Key))
+        foreach ((string code, HealthMute mute) in state.Mutes)
         {
-            ulong count = report.Checks.FirstOrDefault(c => c.Code == code)?.Count ?? 0;
-            if (count == 0 || count > _counts.GetValueOrDefault(code, count))
+            if (mute.Sticky)
+            {
+                continue;
+            }
+
+            ulong count = report.Checks.FirstOrDefault(check => check.Code == code)?.Count ?? 0;
+            bool hasWorsened = _counts.TryGetValue(code, out ulong previousCount) && count > previousCount;
+            if (count == 0 || hasWorsened)
             {
                 cleared.Add(code);
             }

@@ -1,3 +1,5 @@
+using System.Collections.Immutable;
+using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 
@@ -11,49 +13,68 @@ internal static class MaintenanceHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        checks.AddIfAny(
-            "OSD_FLAGS",
-            HealthSeverity.HealthWarn,
-            [
-                .. input
-                    .State.Osds.Where(static o => o.Value.NoOut)
-                    .Select(static o => o.Key.Value)
-                    .Select(osd =>
-                        $"osd.{osd} ({OsdLocationFormatter.Format(input.Map, osd)}) has the noout flag set; "
-                        + $"unset it with 'cairn osd unset-group noout {osd}'"
-                    ),
-            ],
-            n => $"{n} OSD(s) have the noout flag set"
-        );
-        checks.AddIfAny(
-            "OPERATION_STALLED",
-            HealthSeverity.HealthWarn,
-            [
-                .. input.StalledOperations.Select(static o =>
-                    $"operation {o.Id}: {o.Blocker}; to undo it, run 'cairn operation cancel {o.Id}'"
-                ),
-            ],
-            n => $"{n} operation(s) are making no progress"
-        );
-        string[] hosts =
-        [
-            .. input
-                .State.InMaintenance.Select(osd => GetHostName(input.Map, osd))
-                .Distinct()
-                .Order(StringComparer.Ordinal),
-        ];
-        checks.AddIfAny(
-            "HOST_IN_MAINTENANCE",
-            HealthSeverity.HealthWarn,
-            [
-                .. hosts.Select(static host =>
-                    $"{host} is in maintenance mode; run 'cairn host maintenance exit {host}' when maintenance is complete"
-                ),
-            ],
-            n => $"{n} host(s) in maintenance mode: {string.Join(", ", hosts)}"
+        CheckNoOutFlags(input, checks);
+        CheckStalledOperations(input, checks);
+        CheckHostsInMaintenance(input, checks);
+    }
+
+    private static void CheckNoOutFlags(HealthInput input, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach ((OsdId osd, OsdRecord record) in input.State.Osds)
+        {
+            if (!record.NoOut)
+            {
+                continue;
+            }
+
+            string location = OsdLocationFormatter.Format(input.Map, osd.Value);
+            detail.Add(
+                $"osd.{osd.Value} ({location}) has the noout flag set; "
+                    + $"unset it with 'cairn osd unset-group noout {osd.Value}'"
+            );
+        }
+
+        checks.AddIfAny("OSD_FLAGS", HealthSeverity.HealthWarn, detail, count =>
+            $"{count} OSD(s) have the noout flag set"
         );
     }
 
-    private static string GetHostName(OsdMap map, OsdId osd) =>
-        map.Crush.Tree.GetLocation(osd.Value) is [var parent, ..] ? parent.Name : osd.ToString();
+    private static void CheckStalledOperations(HealthInput input, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach ((ulong id, string blocker) in input.StalledOperations)
+        {
+            detail.Add($"operation {id}: {blocker}; to undo it, run 'cairn operation cancel {id}'");
+        }
+
+        checks.AddIfAny("OPERATION_STALLED", HealthSeverity.HealthWarn, detail, count =>
+            $"{count} operation(s) are making no progress"
+        );
+    }
+
+    private static void CheckHostsInMaintenance(HealthInput input, HealthCheckCollector checks)
+    {
+        IEnumerable<string> hostOfEachOsd = input.State.InMaintenance.Select(osd => GetHostName(input.Map, osd));
+        SortedSet<string> hosts = new(hostOfEachOsd, StringComparer.Ordinal);
+
+        List<string> detail = [];
+        foreach (string host in hosts)
+        {
+            detail.Add(
+                $"{host} is in maintenance mode; run 'cairn host maintenance exit {host}' when maintenance is complete"
+            );
+        }
+
+        checks.AddIfAny("HOST_IN_MAINTENANCE", HealthSeverity.HealthWarn, detail, count =>
+            $"{count} host(s) in maintenance mode: {string.Join(", ", hosts)}"
+        );
+    }
+
+    /// <summary>Returns the name of the OSD's parent bucket, or its own name if it has no parent.</summary>
+    private static string GetHostName(OsdMap map, OsdId osd)
+    {
+        ImmutableArray<CrushLocation> location = map.Crush.Tree.GetLocation(osd.Value);
+        return location.IsEmpty ? osd.ToString() : location[0].Name;
+    }
 }

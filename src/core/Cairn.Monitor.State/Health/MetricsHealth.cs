@@ -1,4 +1,3 @@
-using Cairn.Maps;
 using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
@@ -8,25 +7,31 @@ namespace Cairn.Monitor.State.Health;
 /// </summary>
 internal static class MetricsHealth
 {
-    public static void Check(HealthInput input, HealthCheckCollector checks) =>
-        checks.AddIfAny(
-            "DAEMON_METRICS_UNAVAILABLE",
-            HealthSeverity.HealthWarn,
-            [
-                .. input
-                    .MonitorsInQuorum.Select(m =>
-                        (Name: $"mon.{m}", Why: input.MonitorStats.GetValueOrDefault(m)?.MetricsProblem ?? "")
-                    )
-                    .Concat(
-                        input
-                            .Stats.Osds.Where(s => input.Map.IsUp(new OsdId(s.Osd)))
-                            .Select(static s => (Name: $"osd.{s.Osd}", Why: s.MetricsProblem))
-                    )
-                    .Where(static d => d.Why.Length > 0)
-                    .Select(static d =>
-                        $"{d.Name}: {d.Why}; choose another address with 'cairn config set {d.Name} metrics_addr HOST:PORT'"
-                    ),
-            ],
-            static n => $"{n} daemon(s) cannot serve metrics"
+    public static void Check(HealthInput input, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach (string name in input.MonitorsInQuorum)
+        {
+            MonitorStat? stat = input.MonitorStats.GetValueOrDefault(name);
+            if (stat is not null && stat.MetricsProblem.Length > 0)
+            {
+                detail.Add(FormatDetail($"mon.{name}", stat.MetricsProblem));
+            }
+        }
+
+        foreach (OsdStat stat in input.GetUpOsdStats())
+        {
+            if (stat.MetricsProblem.Length > 0)
+            {
+                detail.Add(FormatDetail($"osd.{stat.Osd}", stat.MetricsProblem));
+            }
+        }
+
+        checks.AddIfAny("DAEMON_METRICS_UNAVAILABLE", HealthSeverity.HealthWarn, detail, static count =>
+            $"{count} daemon(s) cannot serve metrics"
         );
+    }
+
+    private static string FormatDetail(string daemon, string problem) =>
+        $"{daemon}: {problem}; choose another address with 'cairn config set {daemon} metrics_addr HOST:PORT'";
 }

@@ -20,55 +20,79 @@ internal static class MonitorHealth
     /// </summary>
     private const double LowRatio = 0.3;
 
+    private const ulong MiB = 1 << 20;
+
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        string[] down = [.. input.Monitors.Where(m => !input.MonitorsInQuorum.Contains(m))];
-        checks.AddIfAny("MON_DOWN", HealthSeverity.HealthWarn, [.. down.Select(m => FormatDownMonitor(input, m))], n =>
-            $"{n}/{input.Monitors.Count} mons down, quorum {string.Join(",", input.MonitorsInQuorum)}"
-        );
+        CheckQuorum(input, checks);
         CheckDisks(input, checks);
     }
 
-    private static string FormatDownMonitor(HealthInput input, string name) =>
-        input.MonitorStats.GetValueOrDefault(name) is { DivergedEpoch: > 0 and var epoch }
-            ? $"mon.{name} has map e{epoch} and refuses to follow the leader, which lacks changes that it acknowledged; "
+    private static void CheckQuorum(HealthInput input, HealthCheckCollector checks)
+    {
+        IEnumerable<string> down = input.Monitors.Where(name => !input.MonitorsInQuorum.Contains(name));
+        string[] detail = [.. down.Select(name => FormatDownMonitor(input, name))];
+        checks.AddIfAny("MON_DOWN", HealthSeverity.HealthWarn, detail, count =>
+            $"{count}/{input.Monitors.Count} mons down, quorum {string.Join(",", input.MonitorsInQuorum)}"
+        );
+    }
+
+    private static string FormatDownMonitor(HealthInput input, string name)
+    {
+        MonitorStat? stat = input.MonitorStats.GetValueOrDefault(name);
+        if (stat is { DivergedEpoch: > 0 })
+        {
+            return $"mon.{name} has map e{stat.DivergedEpoch} and refuses to follow the leader, "
+                + "which lacks changes that it acknowledged; "
                 + $"if the other monitors were restored from an older copy, mon.{name} has the newest data: "
-                + $"stop all monitors and run 'cairn-mon promote --id {name}' on its host"
-            : $"mon.{name} is down (out of quorum); check '{FailedDaemonHealth.GetJournalCommand($"mon.{name}")}' on its host";
+                + $"stop all monitors and run 'cairn-mon promote --id {name}' on its host";
+        }
+
+        string journalCommand = FailedDaemonHealth.GetJournalCommand($"mon.{name}");
+        return $"mon.{name} is down (out of quorum); check '{journalCommand}' on its host";
+    }
 
     private static void CheckDisks(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> low = [],
-            critical = [];
+        List<string> low = [];
+        List<string> critical = [];
         foreach (string name in input.MonitorsInQuorum)
         {
-            if (input.MonitorStats.GetValueOrDefault(name) is not { DataTotalBytes: > 0 } stat)
+            MonitorStat? stat = input.MonitorStats.GetValueOrDefault(name);
+            if (stat is null || stat.DataTotalBytes == 0)
             {
                 continue;
             }
 
-            ulong left = stat.DataAvailableBytes,
-                min = stat.DataAvailableMinBytes;
-            List<string>? list =
-                left < CriticalSpaceFactor * min ? critical
-                : left < LowSpaceFactor * min && left < LowRatio * stat.DataTotalBytes ? low
-                : null;
-            list?.Add(
-                string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"mon.{name} on {stat.Host} has {left >> 20} MiB available in {stat.DataDirectory} "
-                )
-                    + string.Create(
-                        CultureInfo.InvariantCulture,
-                        $"and will shut down if available space falls below {min >> 20} MiB (mon_data_avail_min); "
-                            + $"free up space on that file system"
-                    )
-            );
+            ulong available = stat.DataAvailableBytes;
+            ulong limit = stat.DataAvailableMinBytes;
+            if (available < CriticalSpaceFactor * limit)
+            {
+                critical.Add(FormatDiskDetail(name, stat));
+            }
+            else if (available < LowSpaceFactor * limit && available < LowRatio * stat.DataTotalBytes)
+            {
+                low.Add(FormatDiskDetail(name, stat));
+            }
         }
 
-        checks.AddIfAny("MON_DISK_CRIT", HealthSeverity.HealthErr, critical, n =>
-            $"{n} mon(s) very low on available space"
+        checks.AddIfAny("MON_DISK_CRIT", HealthSeverity.HealthErr, critical, count =>
+            $"{count} mon(s) very low on available space"
         );
-        checks.AddIfAny("MON_DISK_LOW", HealthSeverity.HealthWarn, low, n => $"{n} mon(s) low on available space");
+        checks.AddIfAny("MON_DISK_LOW", HealthSeverity.HealthWarn, low, count =>
+            $"{count} mon(s) low on available space"
+        );
+    }
+
+    private static string FormatDiskDetail(string name, MonitorStat stat)
+    {
+        ulong availableMiB = stat.DataAvailableBytes / MiB;
+        ulong limitMiB = stat.DataAvailableMinBytes / MiB;
+        return string.Create(
+            CultureInfo.InvariantCulture,
+            $"mon.{name} on {stat.Host} has {availableMiB} MiB available in {stat.DataDirectory} "
+                + $"and will shut down if available space falls below {limitMiB} MiB (mon_data_avail_min); "
+                + $"free up space on that file system"
+        );
     }
 }

@@ -13,56 +13,81 @@ internal static class NetworkHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        checks.AddIfAny("OSD_HOST_DOWN", HealthSeverity.HealthWarn, [.. DescribeDownHosts(input.Map)], n =>
-            $"{n} host(s) with all OSDs down"
-        );
-        Check(input, checks, "OSD_SLOW_PING_TIME_FRONT", onClusterNetwork: false);
-        Check(input, checks, "OSD_SLOW_PING_TIME_BACK", onClusterNetwork: true);
+        CheckDownHosts(input.Map, checks);
+        CheckSlowHeartbeats(input, checks);
     }
 
     /// <summary>
-    /// Describes the hosts whose OSDs are all down. With a single OSD, a host failure is indistinguishable from an OSD
+    /// Reports the hosts whose OSDs are all down. With a single OSD, a host failure is indistinguishable from an OSD
     /// failure, which OSD_DOWN already covers.
     /// </summary>
-    private static IEnumerable<string> DescribeDownHosts(OsdMap map)
+    private static void CheckDownHosts(OsdMap map, HealthCheckCollector checks)
     {
-        int? type = map.Crush.FindType("host");
-        foreach (
-            CrushBucket host in map.Crush.Tree.RegularBuckets.Where(b =>
-                b.Type == type && !FailureDomainResolver.HasUpOsd(map, b.Id)
-            )
-        )
+        List<string> detail = [];
+        int? hostType = map.Crush.FindType("host");
+        foreach (CrushBucket bucket in map.Crush.Tree.RegularBuckets)
         {
-            if (
-                map.Crush.Tree.GetDevicesUnder(host.Id).Count(osd => map.GetOsd(new OsdId(osd)) is { In: true })
-                is > 1
-                    and var osds
-            )
+            if (bucket.Type != hostType || FailureDomainResolver.HasUpOsd(map, bucket.Id))
             {
-                yield return $"host {host.Name} ({osds} OSDs) is down; check its power and network, "
-                    + "and list its OSDs with 'cairn osd tree'";
+                continue;
+            }
+
+            IEnumerable<int> devices = map.Crush.Tree.GetDevicesUnder(bucket.Id);
+            int inOsds = devices.Count(id => map.GetOsd(new OsdId(id)) is { In: true });
+            if (inOsds > 1)
+            {
+                detail.Add(
+                    $"host {bucket.Name} ({inOsds} OSDs) is down; check its power and network, "
+                        + "and list its OSDs with 'cairn osd tree'"
+                );
+            }
+        }
+
+        checks.AddIfAny("OSD_HOST_DOWN", HealthSeverity.HealthWarn, detail, count =>
+            $"{count} host(s) with all OSDs down"
+        );
+    }
+
+    private static void CheckSlowHeartbeats(HealthInput input, HealthCheckCollector checks)
+    {
+        List<string> onPublicNetwork = [];
+        List<string> onClusterNetwork = [];
+        foreach (SlowLink link in GetSlowLinks(input).OrderByDescending(static link => link.To.RoundTripMs))
+        {
+            List<string> detail = link.To.OnClusterNetwork ? onClusterNetwork : onPublicNetwork;
+            detail.Add(FormatSlowLink(input.Map, link));
+        }
+
+        checks.AddIfAny("OSD_SLOW_PING_TIME_FRONT", HealthSeverity.HealthWarn, onPublicNetwork, count =>
+            $"slow OSD heartbeats on the public network between {count} pair(s) of OSDs"
+        );
+        checks.AddIfAny("OSD_SLOW_PING_TIME_BACK", HealthSeverity.HealthWarn, onClusterNetwork, count =>
+            $"slow OSD heartbeats on the cluster network between {count} pair(s) of OSDs"
+        );
+    }
+
+    /// <summary>Returns the slow heartbeats between OSDs that are both up.</summary>
+    private static IEnumerable<SlowLink> GetSlowLinks(HealthInput input)
+    {
+        foreach (OsdStat stat in input.GetUpOsdStats())
+        {
+            foreach (SlowPeer peer in stat.SlowPeers)
+            {
+                if (input.Map.IsUp(new OsdId(peer.Osd)))
+                {
+                    yield return new SlowLink(stat.Osd, peer);
+                }
             }
         }
     }
 
-    private static void Check(HealthInput input, HealthCheckCollector checks, string code, bool onClusterNetwork)
+    private static string FormatSlowLink(OsdMap map, SlowLink link)
     {
-        OsdMap map = input.Map;
-        string[] slow =
-        [
-            .. input
-                .Stats.Osds.Where(from => map.IsUp(new OsdId(from.Osd)))
-                .SelectMany(from => from.SlowPeers.Select(to => (From: from.Osd, To: to)))
-                .Where(pair => pair.To.OnClusterNetwork == onClusterNetwork && map.IsUp(new OsdId(pair.To.Osd)))
-                .OrderByDescending(static pair => pair.To.RoundTripMs)
-                .Select(pair =>
-                    $"heartbeats from osd.{pair.From} ({OsdLocationFormatter.Format(map, pair.From)}) to osd.{pair.To.Osd} "
-                    + $"({OsdLocationFormatter.Format(map, pair.To.Osd)}) take at least {pair.To.RoundTripMs} ms; "
-                    + "check 'ip -s link' on both hosts"
-                ),
-        ];
-        checks.AddIfAny(code, HealthSeverity.HealthWarn, slow, n =>
-            $"slow OSD heartbeats on the {(onClusterNetwork ? "cluster" : "public")} network between {n} pair(s) of OSDs"
-        );
+        string fromLocation = OsdLocationFormatter.Format(map, link.FromOsd);
+        string toLocation = OsdLocationFormatter.Format(map, link.To.Osd);
+        return $"heartbeats from osd.{link.FromOsd} ({fromLocation}) to osd.{link.To.Osd} ({toLocation}) "
+            + $"take at least {link.To.RoundTripMs} ms; check 'ip -s link' on both hosts";
     }
+
+    private readonly record struct SlowLink(int FromOsd, SlowPeer To);
 }

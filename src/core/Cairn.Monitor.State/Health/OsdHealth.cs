@@ -31,125 +31,92 @@ internal static class OsdHealth
         CheckDownOsds(input.Map, checks);
         CheckPlacement(input.Map, checks);
         CheckFullOsds(input, checks);
-        CheckSlowOpsAndRepairs(input, checks);
-        OsdMapFlags flags = input.Map.Flags & WarningFlags;
-        checks.AddIfAny("OSDMAP_FLAGS", HealthSeverity.HealthWarn, [.. OsdMapFlagNames.GetNames(flags)], _ =>
-            $"{OsdMapFlagNames.Format(flags)} flag(s) set"
-        );
+        CheckSlowOps(input, checks);
+        CheckRepairs(input, checks);
+        CheckFlags(input.Map, checks);
         CheckOsdCount(input, checks);
     }
 
-    private static void CheckOsdCount(HealthInput input, HealthCheckCollector checks)
-    {
-        int osds = input.Map.Osds.Count(o => o is { Destroyed: false });
-        if (osds < input.DefaultPoolSize)
-        {
-            checks.Add(
-                "TOO_FEW_OSDS",
-                HealthSeverity.HealthWarn,
-                $"OSD count {osds} < osd_pool_default_size {input.DefaultPoolSize}",
-                1,
-                []
-            );
-        }
-        else if (!input.Map.Osds.Any(static o => o is { Up: false, In: true }))
-        {
-            // These PGs keep their data on the OSDs that are out, so they are not degraded, but they stay remapped
-            // forever.
-            var pools = input
-                .Pgs.Where(v =>
-                    v.Mapping.Up.Count(IsValid)
-                    < Math.Min(v.Mapping.Acting.Count(IsValid), input.Map.Pools[v.Pg.Pool].Size)
-                )
-                .GroupBy(static v => v.Pg.Pool);
-            checks.AddIfAny(
-                "TOO_FEW_OSDS",
-                HealthSeverity.HealthWarn,
-                [.. pools.Select(pgs => DescribeUnplacedPgs(input.Map, input.Map.Pools[pgs.Key], pgs))],
-                n => $"too few OSDs are in to place the data of {n} pool(s)"
-            );
-        }
-
-        static bool IsValid(OsdId osd) => osd.IsValid;
-    }
-
-    private static string DescribeUnplacedPgs(OsdMap map, Pool pool, IEnumerable<PgView> pgs)
-    {
-        int[] osds =
-        [
-            .. pgs.SelectMany(static v => v.Mapping.Acting)
-                .Where(o => map.GetOsd(o) is { In: false })
-                .Select(o => o.Value),
-        ];
-        return $"CRUSH cannot find {pool.Size} OSDs for {pgs.Count()} PG(s) of pool '{pool.Name}'; add OSDs in another failure domain"
-            + (osds.Length > 0 ? $", or run 'cairn osd in {string.Join(' ', osds.Distinct().Order())}'" : "");
-    }
-
     /// <summary>Returns the fraction of an OSD's capacity that is not available.</summary>
-    public static double GetUsedRatio(OsdStat stat) =>
-        (double)(stat.CapacityBytes - Math.Min(stat.AvailableBytes, stat.CapacityBytes)) / stat.CapacityBytes;
+    public static double GetUsedRatio(OsdStat stat)
+    {
+        ulong availableBytes = Math.Min(stat.AvailableBytes, stat.CapacityBytes);
+        return (double)(stat.CapacityBytes - availableBytes) / stat.CapacityBytes;
+    }
 
     // As in Ceph, an OSD that is out is not reported, because the cluster no longer depends on it.
     private static void CheckDownOsds(OsdMap map, HealthCheckCollector checks)
     {
-        List<string> down = [];
-        for (int i = 0; i < map.Osds.Length; i++)
+        List<string> detail = [];
+        for (int id = 0; id < map.Osds.Length; id++)
         {
-            if (map.Osds[i] is { Up: false, In: true } osd)
+            OsdState? osd = map.Osds[id];
+            if (osd is { Up: false, In: true })
             {
-                down.Add(
-                    $"osd.{i} ({OsdLocationFormatter.Format(map, i)}) "
-                        + (
-                            osd.Destroyed
-                                ? $"has been destroyed; give it a new disk, or run 'cairn osd out {i}' to recover its data on other OSDs"
-                                : $"is down; check '{FailedDaemonHealth.GetJournalCommand($"osd.{i}")}' on its host"
-                        )
+                detail.Add(DescribeDownOsd(map, id, osd));
+            }
+        }
+
+        checks.AddIfAny("OSD_DOWN", HealthSeverity.HealthWarn, detail, count => $"{count} osds down");
+    }
+
+    private static string DescribeDownOsd(OsdMap map, int id, OsdState osd)
+    {
+        string location = OsdLocationFormatter.Format(map, id);
+        if (osd.Destroyed)
+        {
+            return $"osd.{id} ({location}) has been destroyed; "
+                + $"give it a new disk, or run 'cairn osd out {id}' to recover its data on other OSDs";
+        }
+
+        string journalCommand = FailedDaemonHealth.GetJournalCommand($"osd.{id}");
+        return $"osd.{id} ({location}) is down; check '{journalCommand}' on its host";
+    }
+
+    private static void CheckPlacement(OsdMap map, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        for (int id = 0; id < map.Osds.Length; id++)
+        {
+            if (map.Osds[id] is { Up: true, In: true } && map.Crush.Tree.GetLocation(id).IsEmpty)
+            {
+                detail.Add(
+                    $"osd.{id} stores no data because it is not in the CRUSH map; "
+                        + $"see 'cairn log osd.{id}' for the reason, correct its crush_location, and restart it"
                 );
             }
         }
 
-        checks.AddIfAny("OSD_DOWN", HealthSeverity.HealthWarn, down, n => $"{n} osds down");
-    }
-
-    private static void CheckPlacement(OsdMap map, HealthCheckCollector checks) =>
-        checks.AddIfAny(
-            "OSD_NOT_IN_CRUSH_MAP",
-            HealthSeverity.HealthWarn,
-            [
-                .. Enumerable
-                    .Range(0, map.Osds.Length)
-                    .Where(i => map.Osds[i] is { Up: true, In: true } && map.Crush.Tree.GetLocation(i).IsEmpty)
-                    .Select(static i =>
-                        $"osd.{i} stores no data because it is not in the CRUSH map; see 'cairn log osd.{i}' for the reason, "
-                        + "correct its crush_location, and restart it"
-                    ),
-            ],
-            n => $"{n} osd(s) not in the CRUSH map"
+        checks.AddIfAny("OSD_NOT_IN_CRUSH_MAP", HealthSeverity.HealthWarn, detail, count =>
+            $"{count} osd(s) not in the CRUSH map"
         );
+    }
 
     private static void CheckFullOsds(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> nearfull = [],
-            backfillfull = [],
-            full = [];
-        foreach (OsdStat stat in input.Stats.Osds)
+        List<string> nearfull = [];
+        List<string> backfillfull = [];
+        List<string> full = [];
+        foreach (OsdStat stat in input.GetUpOsdStats())
         {
-            if (stat is { CapacityBytes: 0, Full: false } || !input.Map.IsUp(new OsdId(stat.Osd)))
+            if (stat.CapacityBytes == 0 && !stat.Full)
             {
                 continue;
             }
 
-            double used = GetUsedRatio(stat);
-            List<string>? list =
-                stat.Full || used >= input.Map.FullRatio ? full
-                : used >= input.Map.BackfillfullRatio ? backfillfull
-                : used >= input.Map.NearfullRatio ? nearfull
-                : null;
-            list?.Add(
-                stat.CapacityBytes == 0
-                    ? $"osd.{stat.Osd} has no capacity; free space in the file system of its store, or create it with a smaller osd_store_size"
-                    : string.Create(CultureInfo.InvariantCulture, $"osd.{stat.Osd} is {used:P0} full")
-            );
+            double usedRatio = GetUsedRatio(stat);
+            if (stat.Full || usedRatio >= input.Map.FullRatio)
+            {
+                full.Add(DescribeUsage(stat));
+            }
+            else if (usedRatio >= input.Map.BackfillfullRatio)
+            {
+                backfillfull.Add(DescribeUsage(stat));
+            }
+            else if (usedRatio >= input.Map.NearfullRatio)
+            {
+                nearfull.Add(DescribeUsage(stat));
+            }
         }
 
         checks.AddIfAny("OSD_FULL", HealthSeverity.HealthErr, full, n => $"{n} full osd(s)");
@@ -157,31 +124,119 @@ internal static class OsdHealth
         checks.AddIfAny("OSD_NEARFULL", HealthSeverity.HealthWarn, nearfull, n => $"{n} nearfull osd(s)");
     }
 
-    private static void CheckSlowOpsAndRepairs(HealthInput input, HealthCheckCollector checks)
+    private static string DescribeUsage(OsdStat stat)
     {
-        OsdStat[] up = [.. input.Stats.Osds.Where(s => input.Map.IsUp(new OsdId(s.Osd)))];
-        OsdStat[] slow = [.. up.Where(s => s.SlowOps > 0)];
-        if (slow.Length > 0)
+        if (stat.CapacityBytes == 0)
         {
-            ulong oldest = slow.Max(s => s.OldestOpMs) / 1000;
-            long ops = slow.Sum(s => (long)s.SlowOps);
-            checks.Add(
-                "SLOW_OPS",
-                HealthSeverity.HealthWarn,
-                $"{ops} slow ops, oldest one blocked for {oldest} sec, {string.Join(",", slow.Select(s => $"osd.{s.Osd}"))} have slow ops",
-                (ulong)ops,
-                [.. slow.Select(s => $"osd.{s.Osd}: {s.SlowOps} slow ops, oldest {s.OldestOpMs / 1000} sec")]
-            );
+            return $"osd.{stat.Osd} has no capacity; "
+                + "free space in the file system of its store, or create it with a smaller osd_store_size";
         }
 
-        checks.AddIfAny(
-            "OSD_TOO_MANY_REPAIRS",
-            HealthSeverity.HealthWarn,
-            [
-                .. up.Where(s => s.ReadErrors > ReadErrorWarningThreshold)
-                    .Select(s => $"osd.{s.Osd} had {s.ReadErrors} reads repaired"),
-            ],
-            n => $"too many repaired reads on {n} OSD(s)"
+        return string.Create(CultureInfo.InvariantCulture, $"osd.{stat.Osd} is {GetUsedRatio(stat):P0} full");
+    }
+
+    private static void CheckSlowOps(HealthInput input, HealthCheckCollector checks)
+    {
+        OsdStat[] slow = [.. input.GetUpOsdStats().Where(stat => stat.SlowOps > 0)];
+        if (slow.Length == 0)
+        {
+            return;
+        }
+
+        List<string> detail = [];
+        foreach (OsdStat stat in slow)
+        {
+            detail.Add($"osd.{stat.Osd}: {stat.SlowOps} slow ops, oldest {stat.OldestOpMs / 1000} sec");
+        }
+
+        long ops = slow.Sum(stat => (long)stat.SlowOps);
+        ulong oldestSeconds = slow.Max(stat => stat.OldestOpMs) / 1000;
+        string names = string.Join(",", slow.Select(stat => $"osd.{stat.Osd}"));
+        string summary = $"{ops} slow ops, oldest one blocked for {oldestSeconds} sec, {names} have slow ops";
+        checks.Add("SLOW_OPS", HealthSeverity.HealthWarn, summary, (ulong)ops, detail);
+    }
+
+    private static void CheckRepairs(HealthInput input, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach (OsdStat stat in input.GetUpOsdStats())
+        {
+            if (stat.ReadErrors > ReadErrorWarningThreshold)
+            {
+                detail.Add($"osd.{stat.Osd} had {stat.ReadErrors} reads repaired");
+            }
+        }
+
+        checks.AddIfAny("OSD_TOO_MANY_REPAIRS", HealthSeverity.HealthWarn, detail, count =>
+            $"too many repaired reads on {count} OSD(s)"
         );
+    }
+
+    private static void CheckFlags(OsdMap map, HealthCheckCollector checks)
+    {
+        OsdMapFlags flags = map.Flags & WarningFlags;
+        string[] names = [.. OsdMapFlagNames.GetNames(flags)];
+        checks.AddIfAny("OSDMAP_FLAGS", HealthSeverity.HealthWarn, names, _ =>
+            $"{OsdMapFlagNames.Format(flags)} flag(s) set"
+        );
+    }
+
+    /// <summary>Reports that there are too few OSDs for a default pool, or for the pools that exist.</summary>
+    private static void CheckOsdCount(HealthInput input, HealthCheckCollector checks)
+    {
+        OsdMap map = input.Map;
+        int osds = map.Osds.Count(osd => osd is { Destroyed: false });
+        if (osds < input.DefaultPoolSize)
+        {
+            string summary = $"OSD count {osds} < osd_pool_default_size {input.DefaultPoolSize}";
+            checks.Add("TOO_FEW_OSDS", HealthSeverity.HealthWarn, summary, count: 1, detail: []);
+            return;
+        }
+
+        if (map.Osds.Any(static osd => osd is { Up: false, In: true }))
+        {
+            return;
+        }
+
+        List<string> detail = [];
+        IEnumerable<PgView> unplaced = input.Pgs.Where(view => IsUnplaced(map, view));
+        foreach (IGrouping<long, PgView> poolPgs in unplaced.GroupBy(static view => view.Pg.Pool))
+        {
+            detail.Add(DescribeUnplacedPgs(map, map.Pools[poolPgs.Key], poolPgs));
+        }
+
+        checks.AddIfAny("TOO_FEW_OSDS", HealthSeverity.HealthWarn, detail, count =>
+            $"too few OSDs are in to place the data of {count} pool(s)"
+        );
+    }
+
+    /// <summary>
+    /// Whether CRUSH finds fewer OSDs for a PG than it has and needs. Such a PG keeps its data on the OSDs that are
+    /// out, so it is not degraded, but it stays remapped forever.
+    /// </summary>
+    private static bool IsUnplaced(OsdMap map, PgView view)
+    {
+        int upCount = view.Mapping.Up.Count(static osd => osd.IsValid);
+        int actingCount = view.Mapping.Acting.Count(static osd => osd.IsValid);
+        return upCount < Math.Min(actingCount, map.Pools[view.Pg.Pool].Size);
+    }
+
+    private static string DescribeUnplacedPgs(OsdMap map, Pool pool, IEnumerable<PgView> pgs)
+    {
+        string line =
+            $"CRUSH cannot find {pool.Size} OSDs for {pgs.Count()} PG(s) of pool '{pool.Name}'; "
+            + "add OSDs in another failure domain";
+
+        IEnumerable<OsdId> actingOsds = pgs.SelectMany(static view => view.Mapping.Acting);
+        SortedSet<int> outOsds =
+        [
+            .. actingOsds.Where(osd => map.GetOsd(osd) is { In: false }).Select(osd => osd.Value),
+        ];
+        if (outOsds.Count > 0)
+        {
+            line += $", or run 'cairn osd in {string.Join(' ', outOsds)}'";
+        }
+
+        return line;
     }
 }

@@ -1,3 +1,4 @@
+using Cairn.Crush;
 using Cairn.Maps;
 
 namespace Cairn.Monitor.State.Health;
@@ -8,7 +9,8 @@ internal static class OsdLocationFormatter
     /// <summary>Returns a location such as "root=default,host=h1".</summary>
     public static string Format(OsdMap map, int osd)
     {
-        string location = string.Join(",", map.Crush.Tree.GetLocation(osd).Reverse().Select(l => l.ToString()));
+        IEnumerable<CrushLocation> fromRoot = map.Crush.Tree.GetLocation(osd).Reverse();
+        string location = string.Join(",", fromRoot);
         return location.Length > 0 ? location : "not in the CRUSH map";
     }
 }

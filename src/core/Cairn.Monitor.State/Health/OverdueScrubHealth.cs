@@ -13,57 +13,78 @@ internal static class OverdueScrubHealth
 {
     private const long DayMs = 86_400_000;
     private const long GraceMs = 7 * DayMs;
+    private const long DefaultScrubIntervalMs = DayMs;
+    private const long DefaultDeepScrubIntervalMs = 7 * DayMs;
     private const ulong YearSeconds = 365 * 86_400;
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> late = [],
-            deepLate = [];
+        List<string> notScrubbed = [];
+        List<string> notDeepScrubbed = [];
         foreach (PgView view in input.Pgs)
         {
-            if (
-                view.Stat is not { LastDeepScrubUnixMs: > 0 } stat
-                || !input.Map.Pools.TryGetValue(view.Pg.Pool, out Pool? pool)
-            )
+            PgStat? stat = view.Stat;
+            if (stat is not { LastDeepScrubUnixMs: > 0 } || !input.Map.Pools.TryGetValue(view.Pg.Pool, out Pool? pool))
             {
                 continue; // The PG is new, or has not reported.
             }
 
+            // A deep scrub also counts as a regular one.
             long deepAgeMs = input.NowUnixMs - stat.LastDeepScrubUnixMs;
             long ageMs = Math.Min(deepAgeMs, input.NowUnixMs - stat.LastScrubUnixMs);
+
+            // Within the grace period, no scrub is overdue, so the primary's intervals need not be looked up.
             OsdStat? primary = deepAgeMs > GraceMs ? input.Stats.GetOsdStat(view.Mapping.ActingPrimary) : null;
-            if (IsOverdue(ageMs, PoolOptions.ScrubInterval.GetNumericValue(pool), primary?.ScrubIntervalMs, DayMs))
+
+            ulong poolSeconds = PoolOptions.ScrubInterval.GetNumericValue(pool);
+            long intervalMs = GetIntervalMs(poolSeconds, primary?.ScrubIntervalMs, DefaultScrubIntervalMs);
+            if (IsOverdue(ageMs, intervalMs))
             {
-                late.Add($"pg {view.Pg} was last scrubbed {ageMs / DayMs} days ago; run 'cairn scrub {view.Pg}'");
+                notScrubbed.Add(
+                    $"pg {view.Pg} was last scrubbed {ageMs / DayMs} days ago; run 'cairn scrub {view.Pg}'"
+                );
             }
 
-            if (
-                IsOverdue(
-                    deepAgeMs,
-                    PoolOptions.DeepScrubInterval.GetNumericValue(pool),
-                    primary?.DeepScrubIntervalMs,
-                    7 * DayMs
-                )
-            )
+            ulong deepPoolSeconds = PoolOptions.DeepScrubInterval.GetNumericValue(pool);
+            long deepIntervalMs = GetIntervalMs(
+                deepPoolSeconds,
+                primary?.DeepScrubIntervalMs,
+                DefaultDeepScrubIntervalMs
+            );
+            if (IsOverdue(deepAgeMs, deepIntervalMs))
             {
-                deepLate.Add(
-                    $"pg {view.Pg} was last deep-scrubbed {deepAgeMs / DayMs} days ago; run 'cairn scrub --deep {view.Pg}'"
+                notDeepScrubbed.Add(
+                    $"pg {view.Pg} was last deep-scrubbed {deepAgeMs / DayMs} days ago; "
+                        + $"run 'cairn scrub --deep {view.Pg}'"
                 );
             }
         }
 
-        checks.AddIfAny("PG_NOT_SCRUBBED", HealthSeverity.HealthWarn, late, n => $"{n} pgs not scrubbed in time");
-        checks.AddIfAny("PG_NOT_DEEP_SCRUBBED", HealthSeverity.HealthWarn, deepLate, n =>
-            $"{n} pgs not deep-scrubbed in time"
+        checks.AddIfAny("PG_NOT_SCRUBBED", HealthSeverity.HealthWarn, notScrubbed, count =>
+            $"{count} pgs not scrubbed in time"
+        );
+        checks.AddIfAny("PG_NOT_DEEP_SCRUBBED", HealthSeverity.HealthWarn, notDeepScrubbed, count =>
+            $"{count} pgs not deep-scrubbed in time"
         );
     }
 
-    private static bool IsOverdue(long ageMs, ulong poolSeconds, ulong? primaryMs, long defaultMs)
+    /// <summary>
+    /// Returns the pool's interval if it sets one, otherwise the primary's, and otherwise the default.
+    /// </summary>
+    private static long GetIntervalMs(ulong poolSeconds, ulong? primaryMs, long defaultMs)
     {
-        long intervalMs =
-            poolSeconds > 0 ? (long)Math.Min(poolSeconds, YearSeconds) * 1000
-            : primaryMs > 0 ? (long)primaryMs
-            : defaultMs;
-        return ageMs > intervalMs + (intervalMs / 2) + GraceMs;
+        if (poolSeconds > 0)
+        {
+            return (long)Math.Min(poolSeconds, YearSeconds) * 1000;
+        }
+
+        if (primaryMs > 0)
+        {
+            return (long)primaryMs.Value;
+        }
+
+        return defaultMs;
     }
+
+    private static bool IsOverdue(long ageMs, long intervalMs) => ageMs > intervalMs + (intervalMs / 2) + GraceMs;
 }

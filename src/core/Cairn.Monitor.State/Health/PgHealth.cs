@@ -16,56 +16,47 @@ internal static class PgHealth
         PgSummary summary = PgSummary.Compute(input.Pgs);
         CheckAvailability(input, checks);
         CheckRedundancy(input, summary, checks);
-        CheckDamage(input, summary, checks);
-        checks.AddIfAny(
-            "PG_BACKFILL_FULL",
-            HealthSeverity.HealthWarn,
-            [.. input.Pgs.Where(v => v.States.HasFlag(PgStates.BackfillTooFull)).Select(FormatPgDetail)],
-            n => $"Low space hindering backfill: {n} pgs backfill_toofull"
-        );
-        checks.AddIfAny(
-            "PG_RECOVERY_FULL",
-            HealthSeverity.HealthErr,
-            [.. input.Pgs.Where(v => v.States.HasFlag(PgStates.RecoveryTooFull)).Select(FormatPgDetail)],
-            n => $"Full OSDs blocking recovery: {n} pgs recovery_toofull"
-        );
+        ScrubHealth.Check(input, checks);
+        CheckDamage(input, checks);
+        CheckUnfoundObjects(input, summary, checks);
+        CheckTooFull(input, checks);
     }
 
     private static void CheckAvailability(HealthInput input, HealthCheckCollector checks)
     {
-        bool hasAllReports = input.LeaderForMs >= ReportGraceMs;
-        PgView[] bad =
-        [
-            .. input.Pgs.Where(v =>
-                (!v.States.HasFlag(PgStates.Active) || v.States.HasFlag(PgStates.Stale))
-                && (hasAllReports || v.Stat is not null)
-            ),
-        ];
-        if (bad.Length == 0)
+        IEnumerable<PgView> candidates = input.Pgs.Where(IsInactiveOrStale);
+        if (input.LeaderForMs < ReportGraceMs)
+        {
+            // A PG that has not reported to a new leader yet may well be active.
+            candidates = candidates.Where(view => view.Stat is not null);
+        }
+
+        PgView[] unavailable = [.. candidates];
+        if (unavailable.Length == 0)
         {
             return;
         }
 
         List<string> parts = [];
-        AddStateCount(parts, bad, "inactive", s => !s.HasFlag(PgStates.Active));
-        AddStateCount(parts, bad, "peering", s => s.HasFlag(PgStates.Peering));
-        AddStateCount(parts, bad, "down", s => s.HasFlag(PgStates.Down));
-        AddStateCount(parts, bad, "incomplete", s => s.HasFlag(PgStates.Incomplete));
-        AddStateCount(parts, bad, "stale", s => s.HasFlag(PgStates.Stale));
-        AddStateCount(parts, bad, "unknown", s => s.HasFlag(PgStates.Unknown));
+        AddStateCount(parts, unavailable, "inactive", s => !s.HasFlag(PgStates.Active));
+        AddStateCount(parts, unavailable, "peering", s => s.HasFlag(PgStates.Peering));
+        AddStateCount(parts, unavailable, "down", s => s.HasFlag(PgStates.Down));
+        AddStateCount(parts, unavailable, "incomplete", s => s.HasFlag(PgStates.Incomplete));
+        AddStateCount(parts, unavailable, "stale", s => s.HasFlag(PgStates.Stale));
+        AddStateCount(parts, unavailable, "unknown", s => s.HasFlag(PgStates.Unknown));
         checks.Add(
             "PG_AVAILABILITY",
             HealthSeverity.HealthWarn,
             $"Reduced data availability: {string.Join(", ", parts)}",
-            (ulong)bad.Length,
-            new LazyDetailList<PgView>(bad, FormatPgDetail)
+            (ulong)unavailable.Length,
+            new LazyDetailList<PgView>(unavailable, FormatPgDetail)
         );
     }
 
     private static void CheckRedundancy(HealthInput input, PgSummary summary, HealthCheckCollector checks)
     {
-        PgView[] bad = [.. input.Pgs.Where(v => (v.States & (PgStates.Degraded | PgStates.Undersized)) != 0)];
-        if (bad.Length == 0 && summary.Degraded == 0)
+        PgView[] degraded = GetPgsInAnyState(input, PgStates.Degraded | PgStates.Undersized);
+        if (degraded.Length == 0 && summary.Degraded == 0)
         {
             return;
         }
@@ -73,55 +64,71 @@ internal static class PgHealth
         List<string> parts = [];
         if (summary.Degraded > 0)
         {
-            double share = summary.Copies > 0 ? 100.0 * summary.Degraded / summary.Copies : 0;
-            parts.Add(
-                string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"{summary.Degraded}/{summary.Copies} objects degraded ({share:0.000}%)"
-                )
-            );
+            parts.Add(FormatDegradedObjects(summary));
         }
 
-        AddStateCount(parts, bad, "degraded", s => s.HasFlag(PgStates.Degraded));
-        AddStateCount(parts, bad, "undersized", s => s.HasFlag(PgStates.Undersized));
+        AddStateCount(parts, degraded, "degraded", s => s.HasFlag(PgStates.Degraded));
+        AddStateCount(parts, degraded, "undersized", s => s.HasFlag(PgStates.Undersized));
         checks.Add(
             "PG_DEGRADED",
             HealthSeverity.HealthWarn,
             $"Degraded data redundancy: {string.Join(", ", parts)}",
-            Math.Max((ulong)bad.Length, 1),
-            new LazyDetailList<PgView>(bad, FormatPgDetail)
+            count: Math.Max((ulong)degraded.Length, 1),
+            new LazyDetailList<PgView>(degraded, FormatPgDetail)
         );
     }
 
-    private static void CheckDamage(HealthInput input, PgSummary summary, HealthCheckCollector checks)
+    private static void CheckDamage(HealthInput input, HealthCheckCollector checks)
     {
-        ScrubHealth.Check(input, checks);
-        PgView[] damaged =
-        [
-            .. input.Pgs.Where(v => (v.States & (PgStates.Inconsistent | PgStates.RecoveryUnfound)) != 0),
-        ];
+        PgView[] damaged = GetPgsInAnyState(input, PgStates.Inconsistent | PgStates.RecoveryUnfound);
         List<string> parts = [];
         AddStateCount(parts, damaged, "inconsistent", s => s.HasFlag(PgStates.Inconsistent));
         AddStateCount(parts, damaged, "recovery_unfound", s => s.HasFlag(PgStates.RecoveryUnfound));
-        checks.AddIfAny("PG_DAMAGED", HealthSeverity.HealthErr, [.. damaged.Select(FormatPgDetail)], _ =>
+        checks.AddIfAny("PG_DAMAGED", HealthSeverity.HealthErr, FormatPgDetails(damaged), _ =>
             $"Possible data damage: {string.Join(", ", parts)}"
         );
-        if (summary.Unfound > 0)
-        {
-            checks.Add(
-                "OBJECT_UNFOUND",
-                HealthSeverity.HealthWarn,
-                $"{summary.Unfound} object(s) unfound",
-                summary.Unfound,
-                [
-                    .. input
-                        .Pgs.Where(v => v.Stat is { ObjectsUnfound: > 0 })
-                        .Select(v => $"pg {v.Pg} has {v.Stat!.ObjectsUnfound} unfound object(s)"),
-                ]
-            );
-        }
     }
 
+    private static void CheckUnfoundObjects(HealthInput input, PgSummary summary, HealthCheckCollector checks)
+    {
+        ulong unfound = summary.Unfound;
+        if (unfound == 0)
+        {
+            return;
+        }
+
+        List<string> detail = [];
+        foreach (PgView view in input.Pgs)
+        {
+            if (view.Stat is { ObjectsUnfound: > 0 })
+            {
+                detail.Add($"pg {view.Pg} has {view.Stat.ObjectsUnfound} unfound object(s)");
+            }
+        }
+
+        checks.Add("OBJECT_UNFOUND", HealthSeverity.HealthWarn, $"{unfound} object(s) unfound", unfound, detail);
+    }
+
+    private static void CheckTooFull(HealthInput input, HealthCheckCollector checks)
+    {
+        PgView[] cannotBackfill = GetPgsInAnyState(input, PgStates.BackfillTooFull);
+        checks.AddIfAny("PG_BACKFILL_FULL", HealthSeverity.HealthWarn, FormatPgDetails(cannotBackfill), count =>
+            $"Low space hindering backfill: {count} pgs backfill_toofull"
+        );
+
+        PgView[] cannotRecover = GetPgsInAnyState(input, PgStates.RecoveryTooFull);
+        checks.AddIfAny("PG_RECOVERY_FULL", HealthSeverity.HealthErr, FormatPgDetails(cannotRecover), count =>
+            $"Full OSDs blocking recovery: {count} pgs recovery_toofull"
+        );
+    }
+
+    private static bool IsInactiveOrStale(PgView view) =>
+        !view.States.HasFlag(PgStates.Active) || view.States.HasFlag(PgStates.Stale);
+
+    private static PgView[] GetPgsInAnyState(HealthInput input, PgStates states) =>
+        [.. input.Pgs.Where(view => (view.States & states) != PgStates.None)];
+
+    /// <summary>Adds a phrase such as "3 pgs peering" to the parts of a summary, if any PG matches.</summary>
     private static void AddStateCount(
         List<string> parts,
         IReadOnlyList<PgView> pgs,
@@ -129,34 +136,79 @@ internal static class PgHealth
         Func<PgStates, bool> match
     )
     {
-        int matching = pgs.Count(v => match(v.States));
+        int matching = pgs.Count(view => match(view.States));
         if (matching > 0)
         {
-            parts.Add($"{matching} pg{(matching == 1 ? "" : "s")} {name}");
+            string noun = matching == 1 ? "pg" : "pgs";
+            parts.Add($"{matching} {noun} {name}");
         }
     }
 
+    private static string FormatDegradedObjects(PgSummary summary)
+    {
+        double percent = summary.Copies > 0 ? 100.0 * summary.Degraded / summary.Copies : 0;
+        return string.Create(
+            CultureInfo.InvariantCulture,
+            $"{summary.Degraded}/{summary.Copies} objects degraded ({percent:0.000}%)"
+        );
+    }
+
+    private static string[] FormatPgDetails(PgView[] pgs) => [.. pgs.Select(FormatPgDetail)];
+
     private static string FormatPgDetail(PgView view)
     {
-        string acting = string.Join(
-            ",",
-            view.Mapping.Acting.Select(o => o.IsValid ? o.Value.ToString(CultureInfo.InvariantCulture) : "-")
-        );
-        string blocked = view.Stat is { BlockedBy.Count: > 0 } stat
-            ? $", blocked by {string.Join(",", stat.BlockedBy.Select(o => $"osd.{o}"))}"
-            : "";
-        string missing = string.Join(
-            ", ",
-            view.Stat is { MissingShards.Count: > 0 } inactive
-                ? inactive
-                    .MissingShards.OrderBy(static s => s.Key)
-                    .Select(static s =>
-                        new OsdId(s.Value) is { IsValid: true } osd ? $"{s.Key} (last on {osd})" : $"{s.Key}"
-                    )
-                : view.Mapping.Acting.Index().Where(static o => !o.Item.IsValid).Select(static o => $"{o.Index}")
-        );
-        bool needsOsds = (view.States & (PgStates.Down | PgStates.Incomplete)) != 0;
-        return $"pg {view.Pg} is {view.State}, acting [{acting}]{(missing.Length > 0 ? $", missing shard(s) {missing}" : "")}{blocked}"
-            + (needsOsds ? $"; start the OSDs that had it, which 'cairn pg query {view.Pg}' lists" : "");
+        string acting = string.Join(",", view.Mapping.Acting.Select(FormatActingMember));
+        string line = $"pg {view.Pg} is {view.State}, acting [{acting}]";
+
+        List<string> missingShards = DescribeMissingShards(view);
+        if (missingShards.Count > 0)
+        {
+            line += $", missing shard(s) {string.Join(", ", missingShards)}";
+        }
+
+        if (view.Stat is not null && view.Stat.BlockedBy.Count > 0)
+        {
+            string blockers = string.Join(",", view.Stat.BlockedBy.Select(id => $"osd.{id}"));
+            line += $", blocked by {blockers}";
+        }
+
+        if (view.States.HasFlag(PgStates.Down) || view.States.HasFlag(PgStates.Incomplete))
+        {
+            line += $"; start the OSDs that had it, which 'cairn pg query {view.Pg}' lists";
+        }
+
+        return line;
+    }
+
+    private static string FormatActingMember(OsdId osd) =>
+        osd.IsValid ? osd.Value.ToString(CultureInfo.InvariantCulture) : "-";
+
+    /// <summary>
+    /// Lists the shards that the primary has reported as missing, each with its last OSD if that is known. If it has
+    /// reported none, the positions of the acting set that have no OSD are listed instead.
+    /// </summary>
+    private static List<string> DescribeMissingShards(PgView view)
+    {
+        List<string> shards = [];
+        if (view.Stat is not null && view.Stat.MissingShards.Count > 0)
+        {
+            foreach ((int shard, int lastOsdId) in view.Stat.MissingShards.OrderBy(static entry => entry.Key))
+            {
+                OsdId lastOsd = new(lastOsdId);
+                shards.Add(lastOsd.IsValid ? $"{shard} (last on {lastOsd})" : $"{shard}");
+            }
+
+            return shards;
+        }
+
+        for (int shard = 0; shard < view.Mapping.Acting.Length; shard++)
+        {
+            if (!view.Mapping.Acting[shard].IsValid)
+            {
+                shards.Add($"{shard}");
+            }
+        }
+
+        return shards;
     }
 }

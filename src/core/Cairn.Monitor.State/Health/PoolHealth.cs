@@ -5,73 +5,103 @@ using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
+/// <summary>Reports pools that have no redundancy, are running out of space or quota, or have too many PGs.</summary>
 internal static class PoolHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        checks.AddIfAny(
-            "POOL_NO_REDUNDANCY",
-            HealthSeverity.HealthWarn,
-            [
-                .. input
-                    .Map.Pools.Values.Where(p => p is { Size: 1, Type: PoolType.Replicated })
-                    .Select(p => $"pool '{p.Name}' has no replicas configured"),
-            ],
-            n => $"{n} pool(s) have no replicas configured"
-        );
-        checks.AddIfAny("POOL_FULL", HealthSeverity.HealthWarn, DescribeFullPools(input), n => $"{n} pool(s) full");
-        checks.AddIfAny("POOL_NEAR_FULL", HealthSeverity.HealthWarn, [.. DescribePoolsNearQuota(input)], n =>
-            $"{n} pool(s) nearing quota"
-        );
-        checks.AddIfAny("POOL_BACKFILLFULL", HealthSeverity.HealthWarn, DescribeBackfillfullPools(input), n =>
-            $"{n} pool(s) backfillfull"
-        );
+        CheckRedundancy(input.Map, checks);
+        CheckQuotas(input, checks);
+        CheckBackfillfull(input, checks);
         CheckPgCount(input, checks);
     }
 
-    private static IEnumerable<string> DescribePoolsNearQuota(HealthInput input)
+    private static void CheckRedundancy(OsdMap map, HealthCheckCollector checks)
     {
-        foreach (Pool pool in input.Map.Pools.Values.Where(PoolQuota.IsSet))
+        List<string> detail = [];
+        foreach (Pool pool in map.Pools.Values)
         {
-            PgSummary sum = PgSummary.Compute(input.Pgs.Where(v => v.Pg.Pool == pool.Id));
-            (double used, string quota) = new[]
+            if (pool is { Size: 1, Type: PoolType.Replicated })
             {
-                (Used: pool.QuotaMaxBytes > 0 ? (double)sum.Bytes / pool.QuotaMaxBytes : 0, "quota_max_bytes"),
-                (Used: pool.QuotaMaxObjects > 0 ? (double)sum.Objects / pool.QuotaMaxObjects : 0, "quota_max_objects"),
-            }.MaxBy(static q => q.Used);
-            if (used >= input.Map.NearfullRatio && used < 1)
-            {
-                yield return $"pool '{pool.Name}' has used {(int)(100 * used)}% of its quota; "
-                    + $"raise the quota with 'cairn pool set {pool.Name} {quota} VALUE'";
+                detail.Add($"pool '{pool.Name}' has no replicas configured");
             }
         }
+
+        checks.AddIfAny("POOL_NO_REDUNDANCY", HealthSeverity.HealthWarn, detail, count =>
+            $"{count} pool(s) have no replicas configured"
+        );
     }
 
-    private static string[] DescribeBackfillfullPools(HealthInput input)
+    private static void CheckQuotas(HealthInput input, HealthCheckCollector checks)
     {
-        HashSet<OsdId> osds =
-        [
-            .. input
-                .Stats.Osds.Where(s =>
-                    s is { CapacityBytes: > 0, Full: false }
-                    && OsdHealth.GetUsedRatio(s) is var used
-                    && used >= input.Map.BackfillfullRatio
-                    && used < input.Map.FullRatio
-                )
-                .Select(static s => new OsdId(s.Osd)),
-        ];
-        return osds.Count == 0
-            ? []
-            :
-            [
-                .. input
-                    .Pgs.Where(v => v.Mapping.Up.Any(osds.Contains))
-                    .Select(static v => v.Pg.Pool)
-                    .Distinct()
-                    .Select(id =>
-                        $"pool '{input.Map.Pools[id].Name}' has PGs on backfillfull OSDs; see 'cairn osd df'"
-                    ),
-            ];
+        List<string> full = [];
+        List<string> nearFull = [];
+        foreach (Pool pool in input.Map.Pools.Values.Where(PoolQuota.IsSet))
+        {
+            PgSummary usage = PgSummary.Compute(input.Pgs.Where(view => view.Pg.Pool == pool.Id));
+            string? fullReason = PoolQuota.GetFullReason(pool, usage);
+            if (fullReason is not null)
+            {
+                full.Add(fullReason);
+            }
+
+            (string quota, double usedRatio) = GetMostUsedQuota(pool, usage);
+            if (usedRatio >= input.Map.NearfullRatio && usedRatio < 1)
+            {
+                nearFull.Add(
+                    $"pool '{pool.Name}' has used {(int)(100 * usedRatio)}% of its quota; "
+                        + $"raise the quota with 'cairn pool set {pool.Name} {quota} VALUE'"
+                );
+            }
+        }
+
+        checks.AddIfAny("POOL_FULL", HealthSeverity.HealthWarn, full, count => $"{count} pool(s) full");
+        checks.AddIfAny("POOL_NEAR_FULL", HealthSeverity.HealthWarn, nearFull, count =>
+            $"{count} pool(s) nearing quota"
+        );
+    }
+
+    /// <summary>
+    /// Returns the name of the quota that the pool is closest to, and the fraction of it that is used.
+    /// </summary>
+    private static (string Name, double UsedRatio) GetMostUsedQuota(Pool pool, PgSummary usage)
+    {
+        double bytesRatio = pool.QuotaMaxBytes > 0 ? (double)usage.Bytes / pool.QuotaMaxBytes : 0;
+        double objectsRatio = pool.QuotaMaxObjects > 0 ? (double)usage.Objects / pool.QuotaMaxObjects : 0;
+        return bytesRatio >= objectsRatio ? ("quota_max_bytes", bytesRatio) : ("quota_max_objects", objectsRatio);
+    }
+
+    private static void CheckBackfillfull(HealthInput input, HealthCheckCollector checks)
+    {
+        IEnumerable<OsdStat> backfillfull = input.Stats.Osds.Where(stat => IsBackfillfull(input.Map, stat));
+        HashSet<OsdId> osds = [.. backfillfull.Select(static stat => new OsdId(stat.Osd))];
+        if (osds.Count == 0)
+        {
+            return;
+        }
+
+        List<string> detail = [];
+        IEnumerable<PgView> affectedPgs = input.Pgs.Where(view => view.Mapping.Up.Any(osds.Contains));
+        foreach (long poolId in affectedPgs.Select(static view => view.Pg.Pool).Distinct())
+        {
+            detail.Add($"pool '{input.Map.Pools[poolId].Name}' has PGs on backfillfull OSDs; see 'cairn osd df'");
+        }
+
+        checks.AddIfAny("POOL_BACKFILLFULL", HealthSeverity.HealthWarn, detail, count =>
+            $"{count} pool(s) backfillfull"
+        );
+    }
+
+    /// <summary>Whether an OSD has reached backfillfull_ratio, but is not full.</summary>
+    private static bool IsBackfillfull(OsdMap map, OsdStat stat)
+    {
+        if (stat.CapacityBytes == 0 || stat.Full)
+        {
+            return false;
+        }
+
+        double usedRatio = OsdHealth.GetUsedRatio(stat);
+        return usedRatio >= map.BackfillfullRatio && usedRatio < map.FullRatio;
     }
 
     /// <summary>
@@ -80,28 +110,18 @@ internal static class PoolHealth
     /// </summary>
     private static void CheckPgCount(HealthInput input, HealthCheckCollector checks)
     {
-        long osds = input.Map.Osds.Count(static o => o is { Destroyed: false });
-        long copies = input.Map.Pools.Values.Sum(static p => p.PgNum * p.Size);
-        if (input.MaxPgsPerOsd > 0 && osds > 0 && copies > input.MaxPgsPerOsd * osds)
+        long osds = input.Map.Osds.Count(static osd => osd is { Destroyed: false });
+        long copies = input.Map.Pools.Values.Sum(static pool => pool.PgNum * pool.Size);
+        if (input.MaxPgsPerOsd == 0 || osds == 0 || copies <= input.MaxPgsPerOsd * osds)
         {
-            checks.Add(
-                "TOO_MANY_PGS",
-                HealthSeverity.HealthWarn,
-                $"too many PGs per OSD ({(copies + osds - 1) / osds} > max {input.MaxPgsPerOsd})",
-                (ulong)(copies / osds),
-                [
-                    "add OSDs or remove pools; if the OSDs have enough memory, "
-                        + "raise the limit with 'cairn config set mon mon_max_pg_per_osd VALUE'",
-                ]
-            );
+            return;
         }
-    }
 
-    private static string[] DescribeFullPools(HealthInput input) =>
-        [
-            .. input
-                .Map.Pools.Values.Where(PoolQuota.IsSet)
-                .Select(p => PoolQuota.GetFullReason(p, PgSummary.Compute(input.Pgs.Where(v => v.Pg.Pool == p.Id))))
-                .OfType<string>(),
-        ];
+        long pgsPerOsdRoundedUp = (copies + osds - 1) / osds;
+        string summary = $"too many PGs per OSD ({pgsPerOsdRoundedUp} > max {input.MaxPgsPerOsd})";
+        string advice =
+            "add OSDs or remove pools; if the OSDs have enough memory, "
+            + "raise the limit with 'cairn config set mon mon_max_pg_per_osd VALUE'";
+        checks.Add("TOO_MANY_PGS", HealthSeverity.HealthWarn, summary, count: (ulong)(copies / osds), [advice]);
+    }
 }

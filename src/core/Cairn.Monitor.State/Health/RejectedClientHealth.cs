@@ -1,4 +1,3 @@
-using Cairn.Maps;
 using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
@@ -11,28 +10,36 @@ internal static class RejectedClientHealth
     private const int MaxReasons = 8;
     private const int MaxReasonLength = 200;
 
-    public static void Check(HealthInput input, HealthCheckCollector checks) =>
-        checks.AddIfAny(
-            "CLIENT_CONNECTIONS_REJECTED",
-            HealthSeverity.HealthWarn,
-            [
-                .. input
-                    .MonitorsInQuorum.Select(m =>
-                        (Name: $"mon.{m}", Why: input.MonitorStats.GetValueOrDefault(m)?.RejectionReasons ?? [])
-                    )
-                    .Concat(
-                        input
-                            .Stats.Osds.Where(s => input.Map.IsUp(new OsdId(s.Osd)))
-                            .Select(static s => (Name: $"osd.{s.Osd}", Why: s.RejectionReasons))
-                    )
-                    .Where(static d => d.Why.Count > 0)
-                    .Select(static d =>
-                        $"{d.Name}: {string.Join("; ", d.Why.Take(MaxReasons).Select(Truncate))}; if a client is misbehaving, "
-                        + "block it with 'cairn auth revoke NAME'"
-                    ),
-            ],
-            static n => $"{n} daemon(s) are rejecting or throttling clients"
+    public static void Check(HealthInput input, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach (string name in input.MonitorsInQuorum)
+        {
+            MonitorStat? stat = input.MonitorStats.GetValueOrDefault(name);
+            if (stat is not null && stat.RejectionReasons.Count > 0)
+            {
+                detail.Add(FormatDetail($"mon.{name}", stat.RejectionReasons));
+            }
+        }
+
+        foreach (OsdStat stat in input.GetUpOsdStats())
+        {
+            if (stat.RejectionReasons.Count > 0)
+            {
+                detail.Add(FormatDetail($"osd.{stat.Osd}", stat.RejectionReasons));
+            }
+        }
+
+        checks.AddIfAny("CLIENT_CONNECTIONS_REJECTED", HealthSeverity.HealthWarn, detail, static count =>
+            $"{count} daemon(s) are rejecting or throttling clients"
         );
+    }
+
+    private static string FormatDetail(string daemon, IEnumerable<string> reasons)
+    {
+        string listedReasons = string.Join("; ", reasons.Take(MaxReasons).Select(Truncate));
+        return $"{daemon}: {listedReasons}; if a client is misbehaving, block it with 'cairn auth revoke NAME'";
+    }
 
     private static string Truncate(string reason) =>
         reason.Length <= MaxReasonLength ? reason : reason[..MaxReasonLength];

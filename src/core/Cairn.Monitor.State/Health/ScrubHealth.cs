@@ -11,42 +11,87 @@ internal static class ScrubHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        PgView[] bad = [.. input.Pgs.Where(v => v.Stat is { ScrubErrors: > 0 })];
-        ulong errors = bad.Aggregate(0UL, (total, v) => total + v.Stat!.ScrubErrors);
+        PgView[] inconsistent = [.. input.Pgs.Where(view => view.Stat is { ScrubErrors: > 0 })];
+        ulong errors = inconsistent.Aggregate(0UL, (total, view) => total + view.Stat!.ScrubErrors);
         if (errors == 0)
         {
             return;
         }
 
-        var byOsd = bad.SelectMany(v => v.Stat!.ScrubErrorsByOsd.Select(c => (View: v, Copies: c)))
-            .GroupBy(c => c.Copies.Osd)
-            .Select(all =>
-                (Osd: all.Key, Errors: (ulong)all.Sum(c => c.Copies.Errors), Pgs: all.Select(c => c.View.Pg).ToArray())
-            )
-            .OrderByDescending(o => o.Errors)
-            .ThenBy(o => o.Osd)
-            .ToArray();
-        ulong attributed = byOsd.Aggregate(0UL, (total, o) => total + o.Errors);
-        string breakdown =
-            attributed < errors ? ""
-            : byOsd.Length == 1 ? $", all on osd.{byOsd[0].Osd}"
-            : $": {string.Join(", ", byOsd.Select(o => $"{o.Errors} on osd.{o.Osd}"))}";
-        List<string> detail = [.. byOsd.Select(o => FormatOsdDetail(input.Map, o.Osd, o.Errors, o.Pgs))];
+        OsdErrors[] byOsd = GroupErrorsByOsd(inconsistent);
+        List<string> detail = [.. byOsd.Select(osd => FormatOsdDetail(input.Map, osd))];
+        string summary = $"{errors} scrub errors";
+
+        ulong attributed = byOsd.Aggregate(0UL, (total, osd) => total + osd.Errors);
         if (attributed < errors)
         {
-            IEnumerable<string> pending = bad.Where(v => v.Stat!.ScrubErrorsByOsd.Count == 0).Select(v => $"pg {v.Pg}");
-            detail.Add(
-                $"{errors - attributed} error(s) not yet traced to an OSD; a deep scrub is pending for: "
-                    + $"{string.Join(", ", pending)}"
-            );
+            detail.Add(FormatUnattributed(inconsistent, errors - attributed));
+        }
+        else
+        {
+            summary += FormatBreakdown(byOsd);
         }
 
-        checks.Add("OSD_SCRUB_ERRORS", HealthSeverity.HealthErr, $"{errors} scrub errors{breakdown}", errors, detail);
+        checks.Add("OSD_SCRUB_ERRORS", HealthSeverity.HealthErr, summary, errors, detail);
     }
 
-    private static string FormatOsdDetail(OsdMap map, int osd, ulong errors, PgId[] pgs) =>
-        $"osd.{osd} ({OsdLocationFormatter.Format(map, osd)}) has {errors} bad replica(s) in {pgs.Length} PG(s), including "
-        + $"{pgs[0]}. Run "
-        + $"'cairn scrub --repair {pgs[0]}' to repair that PG. If errors are numerous or recurring, "
-        + $"replace the disk with 'cairn osd replace {osd}' and 'cairn-bootstrap-osd --id {osd}'";
+    /// <summary>Returns the errors that have been traced to each OSD. The OSD with the most errors is first.</summary>
+    private static OsdErrors[] GroupErrorsByOsd(PgView[] inconsistent)
+    {
+        Dictionary<int, OsdErrors> byOsd = [];
+        foreach (PgView view in inconsistent)
+        {
+            foreach (ScrubErrorCount count in view.Stat!.ScrubErrorsByOsd)
+            {
+                if (!byOsd.TryGetValue(count.Osd, out OsdErrors? osdErrors))
+                {
+                    osdErrors = new OsdErrors(count.Osd);
+                    byOsd.Add(count.Osd, osdErrors);
+                }
+
+                osdErrors.Errors += count.Errors;
+                osdErrors.Pgs.Add(view.Pg);
+            }
+        }
+
+        return [.. byOsd.Values.OrderByDescending(osd => osd.Errors).ThenBy(osd => osd.Id)];
+    }
+
+    private static string FormatBreakdown(OsdErrors[] byOsd)
+    {
+        if (byOsd.Length == 1)
+        {
+            return $", all on osd.{byOsd[0].Id}";
+        }
+
+        string counts = string.Join(", ", byOsd.Select(osd => $"{osd.Errors} on osd.{osd.Id}"));
+        return $": {counts}";
+    }
+
+    private static string FormatUnattributed(PgView[] inconsistent, ulong errors)
+    {
+        IEnumerable<PgView> pending = inconsistent.Where(view => view.Stat!.ScrubErrorsByOsd.Count == 0);
+        string pgs = string.Join(", ", pending.Select(view => $"pg {view.Pg}"));
+        return $"{errors} error(s) not yet traced to an OSD; a deep scrub is pending for: {pgs}";
+    }
+
+    private static string FormatOsdDetail(OsdMap map, OsdErrors osd)
+    {
+        string location = OsdLocationFormatter.Format(map, osd.Id);
+        PgId example = osd.Pgs[0];
+        return $"osd.{osd.Id} ({location}) has {osd.Errors} bad replica(s) in {osd.Pgs.Count} PG(s), "
+            + $"including {example}. Run 'cairn scrub --repair {example}' to repair that PG. "
+            + "If errors are numerous or recurring, "
+            + $"replace the disk with 'cairn osd replace {osd.Id}' and 'cairn-bootstrap-osd --id {osd.Id}'";
+    }
+
+    /// <summary>The number of bad replicas on one OSD, and the PGs that they belong to.</summary>
+    private sealed class OsdErrors(int id)
+    {
+        public int Id => id;
+
+        public ulong Errors { get; set; }
+
+        public List<PgId> Pgs { get; } = [];
+    }
 }

@@ -16,35 +16,57 @@ internal static class ServiceHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        ILookup<bool, ServiceReport> isBackup = input.ServiceReports.ToLookup(static report =>
-            report.Client == ClientCaps.BackupService
-        );
-        checks.AddIfAny(
-            "GATEWAY_ERROR",
-            HealthSeverity.HealthWarn,
-            [
-                .. isBackup[false]
-                    .SelectMany(static r => r.Problems.Select(problem => $"{r.Client} on {r.Instance}: {problem}")),
-            ],
-            static n => $"S3 gateways report {n} problem(s); see 'journalctl -u cairn-s3' on their hosts"
-        );
+        CheckGateways(input, checks);
+        CheckBackups(input, checks);
+        CheckBackupServiceRunning(input, checks);
+    }
 
-        // Every process reports on all policies.
-        checks.AddIfAny(
-            "BACKUP_FAILING",
-            HealthSeverity.HealthWarn,
-            [.. isBackup[true].SelectMany(static report => report.Problems).Distinct()],
-            static _ => "backups are late or have failed; see 'cairn backup status'"
+    private static void CheckGateways(HealthInput input, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach (ServiceReport report in input.ServiceReports.Where(static report => !IsFromBackupService(report)))
+        {
+            foreach (string problem in report.Problems)
+            {
+                detail.Add($"{report.Client} on {report.Instance}: {problem}");
+            }
+        }
+
+        checks.AddIfAny("GATEWAY_ERROR", HealthSeverity.HealthWarn, detail, static count =>
+            $"S3 gateways report {count} problem(s); see 'journalctl -u cairn-s3' on their hosts"
         );
-        bool isSilent =
-            input.Map.Auth.ContainsKey(ClientCaps.BackupService)
-            && !isBackup[true].Any()
-            && input.LeaderForMs > ServiceReport.LifetimeMs;
+    }
+
+    private static void CheckBackups(HealthInput input, HealthCheckCollector checks)
+    {
+        // Every process of the backup service reports on all policies, so the same problem can appear several times.
+        IEnumerable<ServiceReport> reports = input.ServiceReports.Where(IsFromBackupService);
+        string[] problems = [.. reports.SelectMany(static report => report.Problems).Distinct()];
+        checks.AddIfAny("BACKUP_FAILING", HealthSeverity.HealthWarn, problems, static _ =>
+            "backups are late or have failed; see 'cairn backup status'"
+        );
+    }
+
+    private static void CheckBackupServiceRunning(HealthInput input, HealthCheckCollector checks)
+    {
+        bool isSetUp = input.Map.Auth.ContainsKey(ClientCaps.BackupService);
+        bool hasHadTimeToReport = input.LeaderForMs > ServiceReport.LifetimeMs;
+        if (!isSetUp || !hasHadTimeToReport || input.ServiceReports.Any(IsFromBackupService))
+        {
+            return;
+        }
+
         string advice =
             "on a host with the administrator's key, run 'cairn backup setup --output-dir /var/lib/cairn-backup' and "
             + "'systemctl enable --now cairn-backup'; if it is running, see 'journalctl -u cairn-backup'";
-        checks.AddIfAny("BACKUP_SERVICE_DOWN", HealthSeverity.HealthWarn, isSilent ? [advice] : [], static _ =>
-            "no backup service has reported in the last minute"
+        checks.Add(
+            "BACKUP_SERVICE_DOWN",
+            HealthSeverity.HealthWarn,
+            "no backup service has reported in the last minute",
+            count: 1,
+            [advice]
         );
     }
+
+    private static bool IsFromBackupService(ServiceReport report) => report.Client == ClientCaps.BackupService;
 }

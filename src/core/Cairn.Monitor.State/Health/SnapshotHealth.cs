@@ -5,6 +5,7 @@ using Cairn.Monitor.State.Namespaces;
 
 namespace Cairn.Monitor.State.Health;
 
+/// <summary>Reports that the cluster has too many snapshots, and lists the namespaces that have the most.</summary>
 internal static class SnapshotHealth
 {
     /// <summary>
@@ -16,23 +17,20 @@ internal static class SnapshotHealth
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        long count = input.Map.Snapshots.Values.Sum(static s => (long)s.Count);
-        if (count > WarningThreshold)
+        long count = input.Map.Snapshots.Values.Sum(static snapshots => (long)snapshots.Count);
+        if (count <= WarningThreshold)
         {
-            IEnumerable<KeyValuePair<NamespaceId, SnapshotSet>> most = input
-                .Map.Snapshots.OrderByDescending(static s => s.Value.Count)
-                .Take(MaxListed);
-            checks.Add(
-                "TOO_MANY_SNAPSHOTS",
-                HealthSeverity.HealthWarn,
-                $"too many snapshots ({count}); remove those that are no longer needed",
-                (ulong)count,
-                [
-                    .. most.Select(s =>
-                        $"{NamespaceValidator.FormatName(input.Map, s.Key)} has {s.Value.Count} snapshot(s)"
-                    ),
-                ]
-            );
+            return;
         }
+
+        List<string> detail = [];
+        var largestFirst = input.Map.Snapshots.OrderByDescending(static entry => entry.Value.Count);
+        foreach ((NamespaceId id, SnapshotSet snapshots) in largestFirst.Take(MaxListed))
+        {
+            detail.Add($"{NamespaceValidator.FormatName(input.Map, id)} has {snapshots.Count} snapshot(s)");
+        }
+
+        string summary = $"too many snapshots ({count}); remove those that are no longer needed";
+        checks.Add("TOO_MANY_SNAPSHOTS", HealthSeverity.HealthWarn, summary, (ulong)count, detail);
     }
 }

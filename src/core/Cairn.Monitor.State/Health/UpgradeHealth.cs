@@ -8,25 +8,31 @@ internal static class UpgradeHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        MonitorMap monitors = input.Map.Monitors;
-        string GetPendingReason(MonitorEntry joiner) =>
-            input.JoinPendingReasons.GetValueOrDefault(joiner.Name, "the leader has not contacted the monitor yet");
-        checks.AddIfAny(
-            "MON_NOT_JOINED",
-            HealthSeverity.HealthWarn,
-            [
-                .. monitors.Joining.Select(m =>
-                    monitors.FindMember(m.Name) is { } old
-                        ? $"mon.{m.Name} has not yet moved from {old.Address} to {m.Address}: {GetPendingReason(m)}; "
-                            + $"to keep the old address, run 'cairn mon replace {m.Name} {old.Address}'"
-                        : $"mon.{m.Name} has not yet joined at {m.Address}: {GetPendingReason(m)}; "
-                            + $"to cancel, run 'cairn mon rm {m.Name}'"
-                ),
-            ],
-            n => $"{n} mon(s) have not joined yet"
+        string[] joining = [.. input.Map.Monitors.Joining.Select(monitor => DescribeJoiningMonitor(input, monitor))];
+        checks.AddIfAny("MON_NOT_JOINED", HealthSeverity.HealthWarn, joining, count =>
+            $"{count} mon(s) have not joined yet"
         );
-        checks.AddIfAny("DAEMON_OLD_VERSION", HealthSeverity.HealthWarn, input.Versions, n =>
-            $"daemons are running {n} different versions; finish the upgrade (see 'cairn versions')"
+        checks.AddIfAny("DAEMON_OLD_VERSION", HealthSeverity.HealthWarn, input.Versions, count =>
+            $"daemons are running {count} different versions; finish the upgrade (see 'cairn versions')"
         );
+    }
+
+    private static string DescribeJoiningMonitor(HealthInput input, MonitorEntry joining)
+    {
+        string name = joining.Name;
+        string reason = input.JoinPendingReasons.GetValueOrDefault(
+            name,
+            "the leader has not contacted the monitor yet"
+        );
+
+        // A joining monitor that is already a member is moving to a new address.
+        MonitorEntry? member = input.Map.Monitors.FindMember(name);
+        if (member is not null)
+        {
+            return $"mon.{name} has not yet moved from {member.Address} to {joining.Address}: {reason}; "
+                + $"to keep the old address, run 'cairn mon replace {name} {member.Address}'";
+        }
+
+        return $"mon.{name} has not yet joined at {joining.Address}: {reason}; to cancel, run 'cairn mon rm {name}'";
     }
 }

@@ -1,90 +1,162 @@
+using System.Collections.Immutable;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Health;
 
+/// <summary>
+/// Reports volumes that are damaged, blocked or left with an interrupted operation, and pools whose volume catalog is
+/// unavailable or whose metadata is near its limits.
+/// </summary>
 internal static class VolumeHealth
 {
     private const double WarningRatio = 0.8;
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        VolumeCatalog catalog = input.State.Volumes;
-        CatalogView view = new(input.Map, catalog);
-        CatalogVolume[] unsettled =
-        [
-            .. catalog.Pools.Values.SelectMany(static p => p.Unsettled.Select(id => p.Volumes[id])),
-        ];
-        checks.AddIfAny(
-            "VOLUME_OPERATION_INTERRUPTED",
-            HealthSeverity.HealthWarn,
-            [.. unsettled.Where(IsInterrupted).Select(view.DescribeJob)],
-            static count => $"{count} volume(s) have an interrupted operation"
-        );
+        CatalogView view = new(input.Map, input.State.Volumes);
+        List<CatalogVolume> unsettled = [];
+        foreach (PoolCatalog pool in view.Catalog.Pools.Values)
+        {
+            unsettled.AddRange(pool.Unsettled.Select(id => pool.Volumes[id]));
+        }
 
-        bool IsReadable((VolumeKey Volume, ulong Snapshot) link) =>
-            catalog.Find(link.Volume) is { Record.Damage.Length: 0 } parent
-            && view.GetSnapshots(parent).Contains(link.Snapshot)
-            && view.GetAncestors(parent, link.Snapshot).Damage.Length == 0;
-        IEnumerable<CatalogVolume> orphans = catalog.GetPendingPools(input.Map).Any()
-            ? []
-            : catalog
-                .Children.Where(c => !IsReadable(c.Key))
-                .SelectMany(static c => c.Value)
-                .Select(key => catalog.Find(key)!);
-        checks.AddIfAny(
-            "VOLUME_DAMAGED",
-            HealthSeverity.HealthWarn,
-            [
-                .. from volume in unsettled.Concat(orphans).DistinctBy(static v => v.Key)
-                let damage = view.GetAncestors(volume).Damage
-                where damage.Length > 0 && volume.Record.Trash is null
-                select $"volume '{view.GetPath(volume)}' cannot be read: {damage}; "
-                    + $"remove it with 'cairn volume rm {view.GetPath(volume)}'",
-            ],
-            static count => $"{count} volume(s) are damaged"
-        );
-        checks.AddIfAny(
-            "VOLUME_IO_BLOCKED",
-            HealthSeverity.HealthWarn,
-            [
-                .. from blocked in input.BlockedVolumes
-                let volume = catalog.Find(blocked.Volume)
-                where volume is not null
-                select $"I/O on volume '{view.GetPath(volume)}' is blocked for {blocked.Reason}",
-            ],
-            static count => $"I/O is blocked on {count} volume(s)"
-        );
+        CheckInterrupted(view, unsettled, checks);
+        CheckDamaged(view, unsettled, checks);
+        CheckBlocked(input, view, checks);
         checks.AddIfAny("VOLUME_CATALOG_UNAVAILABLE", HealthSeverity.HealthWarn, input.CatalogProblems, static count =>
             $"the monitors cannot load or back up the volume catalog of {count} pool(s)"
         );
+        CheckMetadataLimits(view, checks);
+    }
 
-        Dictionary<long, long> snapshots = MapBudget.GetSnapshotBytes(input.Map);
-        IEnumerable<(long Pool, string What, double Ratio)> usage = input
-            .Map.Namespaces.Values.AggregateBy(static n => n.Id.Pool, 0.0, static (sum, n) => sum + n.GetEncodedSize())
-            .Select(static p => (p.Key, "locks", p.Value / MapBudget.MaxLockBytes))
-            .Concat(snapshots.Select(static p => (p.Key, "snapshots", (double)p.Value / MapBudget.MaxSnapshotBytes)))
-            .Concat(
-                view.Catalog.Pools.Select(static p =>
-                    (p.Key, "volume records", (double)p.Value.Bytes / VolumeCommandHandler.MaxCatalogBytes)
-                )
-            );
-        checks.AddIfAny(
-            "POOL_NEAR_MAP_LIMIT",
-            HealthSeverity.HealthWarn,
-            [
-                .. usage
-                    .Where(static u => u.Ratio >= WarningRatio)
-                    .Select(u =>
-                        $"the {u.What} of pool '{view.GetPoolName(u.Pool)}' use {(int)(u.Ratio * 100)}% of the space allowed for them; "
-                        + "remove volumes or snapshots, or use another pool"
-                    ),
-            ],
-            static count => $"{count} per-pool limit(s) on metadata have almost been reached"
+    private static void CheckInterrupted(CatalogView view, List<CatalogVolume> unsettled, HealthCheckCollector checks)
+    {
+        string[] detail = [.. unsettled.Where(IsInterrupted).Select(view.DescribeJob)];
+        checks.AddIfAny("VOLUME_OPERATION_INTERRUPTED", HealthSeverity.HealthWarn, detail, static count =>
+            $"{count} volume(s) have an interrupted operation"
         );
     }
 
+    /// <summary>Whether a volume has an unfinished job that no client is running.</summary>
     private static bool IsInterrupted(CatalogVolume volume) =>
-        volume.Record.Job is not null && !volume.LiveHandles.Any(static h => h.RunsJob);
+        volume.Record.Job is not null && !volume.LiveHandles.Any(static handle => handle.RunsJob);
+
+    private static void CheckDamaged(CatalogView view, List<CatalogVolume> unsettled, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        IEnumerable<CatalogVolume> candidates = unsettled.Concat(FindOrphanedClones(view));
+        foreach (CatalogVolume volume in candidates.DistinctBy(static volume => volume.Key))
+        {
+            string damage = view.GetAncestors(volume).Damage;
+            if (damage.Length > 0 && volume.Record.Trash is null)
+            {
+                string path = view.GetPath(volume);
+                detail.Add($"volume '{path}' cannot be read: {damage}; remove it with 'cairn volume rm {path}'");
+            }
+        }
+
+        checks.AddIfAny("VOLUME_DAMAGED", HealthSeverity.HealthWarn, detail, static count =>
+            $"{count} volume(s) are damaged"
+        );
+    }
+
+    /// <summary>
+    /// Finds the clones whose parent snapshot cannot be read. It finds none while the catalog of any pool has yet to be
+    /// loaded.
+    /// </summary>
+    private static List<CatalogVolume> FindOrphanedClones(CatalogView view)
+    {
+        List<CatalogVolume> orphans = [];
+        if (view.Catalog.GetPendingPools(view.Map).Any())
+        {
+            return orphans;
+        }
+
+        foreach (((VolumeKey parent, ulong snapshot), ImmutableSortedSet<VolumeKey> clones) in view.Catalog.Children)
+        {
+            if (!IsSnapshotReadable(view, parent, snapshot))
+            {
+                orphans.AddRange(clones.Select(clone => view.Catalog.Find(clone)!));
+            }
+        }
+
+        return orphans;
+    }
+
+    private static bool IsSnapshotReadable(CatalogView view, VolumeKey key, ulong snapshot)
+    {
+        CatalogVolume? volume = view.Catalog.Find(key);
+        if (volume is null || volume.Record.Damage.Length > 0)
+        {
+            return false;
+        }
+
+        return view.GetSnapshots(volume).Contains(snapshot) && view.GetAncestors(volume, snapshot).Damage.Length == 0;
+    }
+
+    private static void CheckBlocked(HealthInput input, CatalogView view, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach ((VolumeKey key, string reason) in input.BlockedVolumes)
+        {
+            CatalogVolume? volume = view.Catalog.Find(key);
+            if (volume is not null)
+            {
+                detail.Add($"I/O on volume '{view.GetPath(volume)}' is blocked for {reason}");
+            }
+        }
+
+        checks.AddIfAny("VOLUME_IO_BLOCKED", HealthSeverity.HealthWarn, detail, static count =>
+            $"I/O is blocked on {count} volume(s)"
+        );
+    }
+
+    private static void CheckMetadataLimits(CatalogView view, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach (MetadataUsage usage in GetMetadataUsage(view))
+        {
+            if (usage.UsedRatio >= WarningRatio)
+            {
+                int percent = (int)(usage.UsedRatio * 100);
+                detail.Add(
+                    $"the {usage.Kind} of pool '{view.GetPoolName(usage.Pool)}' use {percent}% "
+                        + "of the space allowed for them; remove volumes or snapshots, or use another pool"
+                );
+            }
+        }
+
+        checks.AddIfAny("POOL_NEAR_MAP_LIMIT", HealthSeverity.HealthWarn, detail, static count =>
+            $"{count} per-pool limit(s) on metadata have almost been reached"
+        );
+    }
+
+    private static IEnumerable<MetadataUsage> GetMetadataUsage(CatalogView view)
+    {
+        var lockBytesByPool = view.Map.Namespaces.Values.AggregateBy(
+            keySelector: static state => state.Id.Pool,
+            seed: 0.0,
+            func: static (bytes, state) => bytes + state.GetEncodedSize()
+        );
+        foreach ((long pool, double bytes) in lockBytesByPool)
+        {
+            yield return new MetadataUsage(pool, "locks", bytes / MapBudget.MaxLockBytes);
+        }
+
+        foreach ((long pool, long bytes) in MapBudget.GetSnapshotBytes(view.Map))
+        {
+            yield return new MetadataUsage(pool, "snapshots", (double)bytes / MapBudget.MaxSnapshotBytes);
+        }
+
+        foreach ((long pool, PoolCatalog catalog) in view.Catalog.Pools)
+        {
+            double usedRatio = (double)catalog.Bytes / VolumeCommandHandler.MaxCatalogBytes;
+            yield return new MetadataUsage(pool, "volume records", usedRatio);
+        }
+    }
+
+    /// <summary>The fraction of its limit that one kind of metadata takes in a pool.</summary>
+    private readonly record struct MetadataUsage(long Pool, string Kind, double UsedRatio);
 }

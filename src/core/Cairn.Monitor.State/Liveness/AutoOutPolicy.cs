@@ -7,6 +7,7 @@ namespace Cairn.Monitor.State.Liveness;
 /// <summary>Decides which OSDs have been down for so long that their data must be recovered elsewhere.</summary>
 public static class AutoOutPolicy
 {
+    /// <summary>Returns the OSDs to mark out now.</summary>
     /// <param name="nowMs">The current cluster time.</param>
     /// <param name="leaderForMs">
     /// How long this monitor has been the leader. After a power failure the monitors start first, and the OSDs then get
@@ -19,46 +20,36 @@ public static class AutoOutPolicy
         long leaderForMs
     )
     {
-        if (
-            state.Map is not { } map
-            || options.DownOutIntervalMs == 0
-            || map.Flags.HasFlag(OsdMapFlags.NoOut)
-            || leaderForMs < options.DownOutIntervalMs
-        )
+        OsdMap? map = state.Map;
+        if (map is null || IsDisabled(map, options) || leaderForMs < options.DownOutIntervalMs)
         {
             return [];
         }
 
         var changes = ImmutableArray.CreateBuilder<OsdMarkOut>();
-        int total = map.Osds.Count(o => o is { Destroyed: false });
-        int remainingIn = map.Osds.Count(o => o is { In: true });
-        Dictionary<int, bool> inDownSubtree = [];
+        int totalOsds = map.Osds.Count(osd => osd is { Destroyed: false });
+        int remainingIn = map.Osds.Count(osd => osd is { In: true });
         HashSet<OsdId> inMaintenance = [.. state.InMaintenance];
+        Dictionary<int, bool> isSubtreeDownByHost = [];
         for (int i = 0; i < map.Osds.Length; i++)
         {
+            OsdState? osdState = map.Osds[i];
+            if (osdState is not { Up: false, In: true })
+            {
+                continue;
+            }
+
             OsdId osd = new(i);
-            if (
-                map.Osds[i] is not { Up: false, In: true } down
-                || GetDownTimeMs(state, osd, nowMs) < options.DownOutIntervalMs
-            )
+            OsdRecord record = state.GetOsdRecord(osd);
+            long downForMs = GetDownTimeMs(record, nowMs);
+            bool isKeptIn = record.NoOut || inMaintenance.Contains(osd);
+            if (downForMs < options.DownOutIntervalMs || isKeptIn)
             {
                 continue;
             }
 
-            if (state.GetOsdRecord(osd).NoOut || inMaintenance.Contains(osd))
-            {
-                continue;
-            }
-
-            // Computing this requires walking a rack, and the result is the same for all down OSDs of a host.
-            int host = map.Crush.Tree.GetParents(i) is [int parent, ..] ? parent : i;
-            if (!inDownSubtree.TryGetValue(host, out bool isSubtreeDown))
-            {
-                inDownSubtree[host] = isSubtreeDown =
-                    FailureDomainResolver.FindDownSubtree(map, osd, options.DownOutSubtreeLimit) is not null;
-            }
-
-            if (isSubtreeDown || remainingIn - 1 < options.MinInRatio * total)
+            bool wouldLeaveTooFewIn = remainingIn - 1 < options.MinInRatio * totalOsds;
+            if (IsInDownSubtree(map, osd, options, isSubtreeDownByHost) || wouldLeaveTooFewIn)
             {
                 continue;
             }
@@ -68,8 +59,8 @@ public static class AutoOutPolicy
                 new OsdMarkOut
                 {
                     Osd = i,
-                    DownAt = down.DownAt.Value,
-                    Reason = $"down for {GetDownTimeMs(state, osd, nowMs) / 1000} s",
+                    DownAt = osdState.DownAt.Value,
+                    Reason = $"down for {downForMs / 1000} s",
                 }
             );
         }
@@ -77,6 +68,32 @@ public static class AutoOutPolicy
         return changes.ToImmutable();
     }
 
-    private static long GetDownTimeMs(MonitorState state, OsdId osd, long nowMs) =>
-        state.GetOsdRecord(osd).DownSinceUnixMs is > 0 and long since ? nowMs - since : 0;
+    private static bool IsDisabled(OsdMap map, LivenessOptions options) =>
+        options.DownOutIntervalMs == 0 || map.Flags.HasFlag(OsdMapFlags.NoOut);
+
+    private static long GetDownTimeMs(OsdRecord record, long nowMs) =>
+        record.DownSinceUnixMs > 0 ? nowMs - record.DownSinceUnixMs : 0;
+
+    /// <summary>
+    /// Whether the OSD is in a bucket of type <see cref="LivenessOptions.DownOutSubtreeLimit"/> or higher that is
+    /// entirely down. The result is cached, because computing it requires walking a rack, and it is the same for all
+    /// down OSDs of a host.
+    /// </summary>
+    private static bool IsInDownSubtree(
+        OsdMap map,
+        OsdId osd,
+        LivenessOptions options,
+        Dictionary<int, bool> cacheByHost
+    )
+    {
+        ImmutableArray<int> parents = map.Crush.Tree.GetParents(osd.Value);
+        int host = parents.IsEmpty ? osd.Value : parents[0];
+        if (!cacheByHost.TryGetValue(host, out bool isDown))
+        {
+            isDown = FailureDomainResolver.FindDownSubtree(map, osd, options.DownOutSubtreeLimit) is not null;
+            cacheByHost[host] = isDown;
+        }
+
+        return isDown;
+    }
 }

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Cairn.Crush;
 using Cairn.Maps;
 
@@ -9,10 +10,16 @@ internal static class FailureDomainResolver
     /// <summary>
     /// Returns the bucket of the given type that contains the OSD, or the OSD itself if there is none.
     /// </summary>
-    public static int GetDomain(OsdMap map, OsdId osd, string type) =>
-        map.Crush.FindType(type) is int number && map.Crush.Tree.FindAncestorOfType(osd.Value, number) is int bucket
-            ? bucket
-            : osd.Value;
+    public static int GetDomain(OsdMap map, OsdId osd, string type)
+    {
+        int? typeId = map.Crush.FindType(type);
+        if (typeId is null)
+        {
+            return osd.Value;
+        }
+
+        return map.Crush.Tree.FindAncestorOfType(osd.Value, typeId.Value) ?? osd.Value;
+    }
 
     /// <summary>
     /// Returns the name of a bucket of this type or higher that contains the OSD and has no up OSDs, or null if there
@@ -21,32 +28,42 @@ internal static class FailureDomainResolver
     /// <remarks>Source: Ceph, <c>OSDMap::containing_subtree_is_down</c>.</remarks>
     public static string? FindDownSubtree(OsdMap map, OsdId osd, string type)
     {
-        if (map.Crush.FindType(type) is not int number)
+        int? typeId = map.Crush.FindType(type);
+        if (typeId is null)
         {
             return null;
         }
 
         CrushTree tree = map.Crush.Tree;
-        int at = osd.Value;
-        while (!HasUpOsd(map, at))
+        int item = osd.Value;
+        while (!HasUpOsd(map, item))
         {
-            if (tree.GetTypeId(at) >= number)
+            if (tree.GetTypeId(item) >= typeId.Value)
             {
-                return $"{tree.GetTypeName(at)} {tree.GetName(at)}";
+                return $"{tree.GetTypeName(item)} {tree.GetName(item)}";
             }
 
-            if (tree.GetParents(at) is not [int parent, ..])
+            ImmutableArray<int> parents = tree.GetParents(item);
+            if (parents.IsEmpty)
             {
                 break;
             }
 
-            at = parent;
+            item = parents[0];
         }
 
         return null;
     }
 
     /// <summary>Whether the item is an up OSD or contains one.</summary>
-    public static bool HasUpOsd(OsdMap map, int item) =>
-        item >= 0 ? map.IsUp(new OsdId(item)) : map.Crush.Buckets[item].Items.Any(below => HasUpOsd(map, below.Id));
+    public static bool HasUpOsd(OsdMap map, int item)
+    {
+        bool isOsd = item >= 0;
+        if (isOsd)
+        {
+            return map.IsUp(new OsdId(item));
+        }
+
+        return map.Crush.Buckets[item].Items.Any(child => HasUpOsd(map, child.Id));
+    }
 }

@@ -14,6 +14,7 @@ public sealed class OsdFailureDetector
 {
     private const int MaxListedReporters = 3;
 
+    // The outer key is the OSD that was reported, and the inner key is the reporter.
     private readonly SortedDictionary<OsdId, SortedDictionary<OsdId, ReceivedReport>> _reports = [];
     private long _evaluatedAtMs = long.MinValue;
 
@@ -31,13 +32,10 @@ public sealed class OsdFailureDetector
     /// </summary>
     public void Add(OsdMap map, FailureReport report, long nowMs)
     {
-        if (
-            map.GetOsd(report.Reporter) is not { Up: true } reporter
-            || reporter.UpFrom != report.ReporterUpFrom
-            || report.Reporter == report.Osd
-            || map.GetOsd(report.Osd) is not { Up: true } target
-            || target.UpFrom != report.UpFrom
-        )
+        bool isCurrent =
+            IsUpInIncarnation(map, report.Reporter, report.ReporterUpFrom)
+            && IsUpInIncarnation(map, report.Osd, report.UpFrom);
+        if (!isCurrent || report.Reporter == report.Osd)
         {
             return;
         }
@@ -50,7 +48,8 @@ public sealed class OsdFailureDetector
 
         if (!_reports.TryGetValue(report.Osd, out SortedDictionary<OsdId, ReceivedReport>? received))
         {
-            _reports[report.Osd] = received = [];
+            received = [];
+            _reports[report.Osd] = received;
         }
 
         received[report.Reporter] = new ReceivedReport(
@@ -67,10 +66,23 @@ public sealed class OsdFailureDetector
     public void Clear() => _reports.Clear();
 
     /// <summary>Finds one of the given OSDs that has reported this OSD as failed.</summary>
-    internal OsdId? FindReporter(OsdId osd, IReadOnlySet<OsdId> candidates) =>
-        _reports.TryGetValue(osd, out SortedDictionary<OsdId, ReceivedReport>? received)
-            ? received.Keys.Cast<OsdId?>().FirstOrDefault(r => candidates.Contains(r!.Value))
-            : null;
+    internal OsdId? FindReporter(OsdId osd, IReadOnlySet<OsdId> candidates)
+    {
+        if (!_reports.TryGetValue(osd, out SortedDictionary<OsdId, ReceivedReport>? received))
+        {
+            return null;
+        }
+
+        foreach (OsdId reporter in received.Keys)
+        {
+            if (candidates.Contains(reporter))
+            {
+                return reporter;
+            }
+        }
+
+        return null;
+    }
 
     /// <summary>Returns the OSDs to mark down now.</summary>
     public ImmutableArray<OsdMarkDown> Evaluate(OsdMap map, LivenessOptions options, long nowMs)
@@ -85,30 +97,29 @@ public sealed class OsdFailureDetector
 
         var changes = ImmutableArray.CreateBuilder<OsdMarkDown>();
         HashSet<OsdId> markedDown = [];
-        int total = map.Osds.Count(o => o is { Destroyed: false, New: false });
-        int up = map.Osds.Count(o => o is { Up: true });
-        foreach (
-            (OsdId osd, SortedDictionary<OsdId, ReceivedReport> received) in _reports.OrderByDescending(static r =>
-                r.Value.Count
-            )
-        )
+        int totalOsds = map.Osds.Count(osd => osd is { Destroyed: false, New: false });
+        int remainingUp = map.Osds.Count(osd => osd is { Up: true });
+        var mostReportedFirst = _reports.OrderByDescending(static entry => entry.Value.Count);
+        foreach ((OsdId osd, SortedDictionary<OsdId, ReceivedReport> received) in mostReportedFirst)
         {
-            if (up < options.MinUpRatio * total)
+            if (remainingUp < options.MinUpRatio * totalOsds)
             {
                 break;
             }
 
-            if (DecideMarkDown(map, options, osd, received, markedDown) is { } change)
+            OsdMarkDown? change = DecideMarkDown(map, options, osd, received, markedDown);
+            if (change is not null)
             {
                 changes.Add(change);
                 markedDown.Add(osd);
-                up--;
+                remainingUp--;
             }
         }
 
         return changes.ToImmutable();
     }
 
+    /// <summary>Returns the change that marks an OSD down, or null if its reports are not sufficient.</summary>
     /// <param name="markedDown">
     /// The OSDs already chosen to be marked down. Their reports are ignored, because an isolated OSD reports all of its
     /// peers. If two hosts cannot reach each other, one therefore stays up.
@@ -121,72 +132,106 @@ public sealed class OsdFailureDetector
         HashSet<OsdId> markedDown
     )
     {
-        uint upFrom = map.GetOsd(osd)!.UpFrom.Value;
         foreach ((OsdId reporter, ReceivedReport report) in received)
         {
-            // The leader must have confirmed it. If one OSD's report were enough, anyone with its key could mark all
-            // other OSDs down.
+            // A single report suffices only if the leader has confirmed it. Otherwise, anyone with the key of one OSD
+            // could mark all other OSDs down.
             if (report.Kind == FailureKind.ExitConfirmed)
             {
-                return new OsdMarkDown
-                {
-                    Osd = osd.Value,
-                    UpFrom = upFrom,
-                    Cause = DownCause.ProcessGone,
-                    Reason = $"connection refused (reported by {reporter})",
-                };
+                return CreateMarkDown(map, osd, DownCause.ProcessGone, $"connection refused (reported by {reporter})");
             }
         }
 
-        SortedSet<int> domains = [];
-        foreach (OsdId reporter in received.Keys.Where(r => !markedDown.Contains(r)))
+        int reporterDomains = received
+            .Keys.Where(reporter => !markedDown.Contains(reporter))
+            .Select(reporter => FailureDomainResolver.GetDomain(map, reporter, options.ReporterSubtreeType))
+            .Distinct()
+            .Count();
+        if (!HasEnoughReporters(map, options, osd, reporterDomains))
         {
-            domains.Add(FailureDomainResolver.GetDomain(map, reporter, options.ReporterSubtreeType));
+            return null;
         }
 
-        string network = received.Values.Select(static h => h.Network).Distinct().ToArray()
-            is [("public" or "cluster") and var only]
-            ? $" on the {only} network"
-            : "";
-        int needed =
-            domains.Count >= options.MinDownReporters
-                ? options.MinDownReporters
-                : CountPossibleReporterDomains(map, options, osd);
-        bool isProcessGone = received.Values.Any(static r => r.Kind == FailureKind.ConnectionRefused);
+        if (received.Values.Any(static report => report.Kind == FailureKind.ConnectionRefused))
+        {
+            string reporters = string.Join(", ", received.Keys.Take(MaxListedReporters));
+            return CreateMarkDown(map, osd, DownCause.ProcessGone, $"connection refused (reported by {reporters})");
+        }
 
-        // An exit is detected at once and a hang only after the grace period, so the order of the log alone does not
-        // show which was first.
-        double silentSeconds = received.Values.Min(r => _evaluatedAtMs - r.AtMs + (double)r.FailedForMs) / 1000;
-        return domains.Count < Math.Max(needed, 1)
-            ? null
-            : new OsdMarkDown
-            {
-                Osd = osd.Value,
-                UpFrom = upFrom,
-                Cause = isProcessGone ? DownCause.ProcessGone : DownCause.Unresponsive,
-                Reason = isProcessGone
-                    ? $"connection refused (reported by {string.Join(", ", received.Keys.Take(MaxListedReporters))})"
-                    : $"no heartbeat reply for {silentSeconds:0} s{network} "
-                        + $"({received.Count} reporter(s) from {domains.Count} {options.ReporterSubtreeType}(s))",
-            };
+        // The reason includes the length of the silence. An exit is detected at once and a hang only after the grace
+        // period, so the order of the log alone does not show which failure was first.
+        double silentSeconds = received.Values.Min(GetSilenceMs) / 1000;
+        string reason =
+            $"no heartbeat reply for {silentSeconds:0} s{DescribeFailedNetwork(received.Values)} "
+            + $"({received.Count} reporter(s) from {reporterDomains} {options.ReporterSubtreeType}(s))";
+        return CreateMarkDown(map, osd, DownCause.Unresponsive, reason);
     }
 
-    // Counts the failure domains that could report the target, up to the required number. A cluster of one or two hosts
-    // cannot have two reporting domains, so all possible ones suffice. OSDs on the target's own host are not counted if
-    // they have been reported too.
+    /// <summary>Creates the change that marks down the current incarnation of an OSD.</summary>
+    internal static OsdMarkDown CreateMarkDown(OsdMap map, OsdId osd, DownCause cause, string reason) =>
+        new()
+        {
+            Osd = osd.Value,
+            UpFrom = map.GetOsd(osd)!.UpFrom.Value,
+            Cause = cause,
+            Reason = reason,
+        };
+
+    /// <summary>Returns the time since the reporter last had a reply, as of the current evaluation.</summary>
+    private double GetSilenceMs(ReceivedReport report)
+    {
+        long reportAgeMs = _evaluatedAtMs - report.AtMs;
+        return reportAgeMs + (double)report.FailedForMs;
+    }
+
+    /// <summary>
+    /// Returns a phrase that names the failed network if all reports agree on one, or an empty string.
+    /// </summary>
+    private static string DescribeFailedNetwork(IEnumerable<ReceivedReport> reports)
+    {
+        string[] networks = [.. reports.Select(static report => report.Network).Distinct()];
+        if (networks.Length == 1 && networks[0] is "public" or "cluster")
+        {
+            return $" on the {networks[0]} network";
+        }
+
+        return "";
+    }
+
+    /// <summary>
+    /// Whether enough failure domains have reported the target. A cluster of one or two hosts cannot have two reporting
+    /// domains, so it also suffices if all possible ones have reported.
+    /// </summary>
+    private bool HasEnoughReporters(OsdMap map, LivenessOptions options, OsdId target, int reporterDomains)
+    {
+        if (reporterDomains == 0)
+        {
+            return false;
+        }
+
+        return reporterDomains >= options.MinDownReporters
+            || reporterDomains >= CountPossibleReporterDomains(map, options, target);
+    }
+
+    /// <summary>
+    /// Counts the failure domains that could report the target, up to the required number. OSDs on the target's own
+    /// host are not counted if they have been reported too.
+    /// </summary>
     private int CountPossibleReporterDomains(OsdMap map, LivenessOptions options, OsdId target)
     {
         SortedSet<int> domains = [];
-        int own = FailureDomainResolver.GetDomain(map, target, options.ReporterSubtreeType);
+        int targetDomain = FailureDomainResolver.GetDomain(map, target, options.ReporterSubtreeType);
         for (int i = 0; i < map.Osds.Length && domains.Count < options.MinDownReporters; i++)
         {
             OsdId osd = new(i);
-            if (
-                osd != target
-                && map.Osds[i] is { Up: true }
-                && FailureDomainResolver.GetDomain(map, osd, options.ReporterSubtreeType) is var domain
-                && !(domain == own && _reports.ContainsKey(osd))
-            )
+            if (osd == target || !map.IsUp(osd))
+            {
+                continue;
+            }
+
+            int domain = FailureDomainResolver.GetDomain(map, osd, options.ReporterSubtreeType);
+            bool isReportedNeighbor = domain == targetDomain && _reports.ContainsKey(osd);
+            if (!isReportedNeighbor)
             {
                 domains.Add(domain);
             }
@@ -195,19 +240,17 @@ public sealed class OsdFailureDetector
         return domains.Count;
     }
 
+    /// <summary>Removes the reports that have expired, or whose target or reporter is down or has restarted.</summary>
     private void RemoveStaleReports(OsdMap map, LivenessOptions options, long nowMs)
     {
         foreach (OsdId osd in _reports.Keys.ToArray())
         {
             SortedDictionary<OsdId, ReceivedReport> received = _reports[osd];
-            OsdState? target = map.GetOsd(osd);
             foreach ((OsdId reporter, ReceivedReport report) in received.ToArray())
             {
                 bool isCurrent =
-                    target is { Up: true }
-                    && target.UpFrom == report.UpFrom
-                    && map.GetOsd(reporter) is { Up: true } by
-                    && by.UpFrom == report.ReporterUpFrom
+                    IsUpInIncarnation(map, osd, report.UpFrom)
+                    && IsUpInIncarnation(map, reporter, report.ReporterUpFrom)
                     && nowMs - report.AtMs < options.ReportLifetimeMs;
                 if (!isCurrent)
                 {
@@ -220,5 +263,11 @@ public sealed class OsdFailureDetector
                 _reports.Remove(osd);
             }
         }
+    }
+
+    private static bool IsUpInIncarnation(OsdMap map, OsdId osd, Epoch upFrom)
+    {
+        OsdState? state = map.GetOsd(osd);
+        return state is { Up: true } && state.UpFrom == upFrom;
     }
 }

@@ -18,10 +18,11 @@ public sealed class ReportTimeoutDetector
 {
     // Silence is measured from when this leader first saw the OSD's incarnation. Earlier reports went to another
     // leader, or to none.
-    private readonly Dictionary<OsdId, (Epoch UpFrom, long SinceMs)> _seen = [];
+    private readonly Dictionary<OsdId, Incarnation> _incarnations = [];
 
-    public void Clear() => _seen.Clear();
+    public void Clear() => _incarnations.Clear();
 
+    /// <summary>Returns the OSDs to mark down now.</summary>
     public ImmutableArray<OsdMarkDown> Evaluate(
         OsdMap map,
         ClusterStats stats,
@@ -30,34 +31,41 @@ public sealed class ReportTimeoutDetector
         long nowMs
     )
     {
-        List<(OsdId Osd, long Ms)> reportAges = GetTimesSinceLastReport(map, stats, nowMs);
-        if (map.Flags.HasFlag(OsdMapFlags.NoDown) || !reportAges.Exists(q => q.Ms >= options.ReportTimeoutMs))
+        List<ReportAge> reportAges = GetTimesSinceLastReport(map, stats, nowMs);
+        List<ReportAge> silent = reportAges.FindAll(age => age.Ms >= options.ReportTimeoutMs);
+        if (map.Flags.HasFlag(OsdMapFlags.NoDown) || silent.Count == 0)
         {
             return [];
         }
 
-        HashSet<OsdId> reporting = [.. reportAges.Where(q => q.Ms < options.ReportTimeoutMs).Select(static q => q.Osd)];
+        HashSet<OsdId> reporting =
+        [
+            .. reportAges.Where(age => age.Ms < options.ReportTimeoutMs).Select(static age => age.Osd),
+        ];
         Dictionary<int, long> watchedSinceMs = GetWatchStartTimes(reporting, stats, options);
         var changes = ImmutableArray.CreateBuilder<OsdMarkDown>();
-        foreach ((OsdId osd, long reportAgeMs) in reportAges.Where(q => !reporting.Contains(q.Osd)))
+        foreach ((OsdId osd, long silentForMs) in silent)
         {
-            string? confirmed =
-                failures.FindReporter(osd, reporting) is { } reporter ? $", and {reporter} reports no heartbeat reply"
-                : watchedSinceMs.GetValueOrDefault(osd.Value, long.MaxValue) > nowMs - reportAgeMs
-                    ? ", and no heartbeat peer is available to confirm the failure"
-                : null;
-            if (confirmed is not null || reportAgeMs >= options.StatsTimeoutMs)
+            OsdId? reporter = failures.FindReporter(osd, reporting);
+            long silentSinceMs = nowMs - silentForMs;
+            bool wasWatched = watchedSinceMs.GetValueOrDefault(osd.Value, long.MaxValue) <= silentSinceMs;
+
+            string reason = $"no report to the monitors for {silentForMs / 1000} s";
+            if (reporter is not null)
             {
-                changes.Add(
-                    new OsdMarkDown
-                    {
-                        Osd = osd.Value,
-                        UpFrom = map.GetOsd(osd)!.UpFrom.Value,
-                        Cause = DownCause.Unresponsive,
-                        Reason = $"no report to the monitors for {reportAgeMs / 1000} s{confirmed}",
-                    }
-                );
+                reason += $", and {reporter.Value} reports no heartbeat reply";
             }
+            else if (!wasWatched)
+            {
+                reason += ", and no heartbeat peer is available to confirm the failure";
+            }
+            else if (silentForMs < options.StatsTimeoutMs)
+            {
+                // A peer would have noticed a failure and has reported none, so the OSD gets the longer timeout.
+                continue;
+            }
+
+            changes.Add(OsdFailureDetector.CreateMarkDown(map, osd, DownCause.Unresponsive, reason));
         }
 
         return changes.ToImmutable();
@@ -80,40 +88,52 @@ public sealed class ReportTimeoutDetector
         Dictionary<int, long> startTimesMs = [];
         foreach (OsdId peer in reporting)
         {
-            long upSinceMs = _seen[peer].SinceMs;
-            long sinceMs =
-                stats.GetLastReportMs(peer) - upSinceMs >= options.ReportTimeoutMs ? long.MinValue : upSinceMs;
+            long upSinceMs = _incarnations[peer].FirstSeenMs;
+            bool knowsEarlierFailures = stats.GetLastReportMs(peer) - upSinceMs >= options.ReportTimeoutMs;
+            long peerStartMs = knowsEarlierFailures ? long.MinValue : upSinceMs;
             foreach (int osd in stats.GetOsdStat(peer)?.HeartbeatPeers ?? [])
             {
-                startTimesMs[osd] = Math.Min(sinceMs, startTimesMs.GetValueOrDefault(osd, long.MaxValue));
+                long earliestSoFarMs = startTimesMs.GetValueOrDefault(osd, long.MaxValue);
+                startTimesMs[osd] = Math.Min(peerStartMs, earliestSoFarMs);
             }
         }
 
         return startTimesMs;
     }
 
-    /// <summary>Returns how long each up OSD has gone without reporting.</summary>
-    private List<(OsdId Osd, long Ms)> GetTimesSinceLastReport(OsdMap map, ClusterStats stats, long nowMs)
+    /// <summary>
+    /// Returns how long each up OSD has gone without reporting. It also records the incarnations that are new.
+    /// </summary>
+    private List<ReportAge> GetTimesSinceLastReport(OsdMap map, ClusterStats stats, long nowMs)
     {
-        List<(OsdId Osd, long Ms)> reportAges = [];
+        List<ReportAge> reportAges = [];
         for (int i = 0; i < map.Osds.Length; i++)
         {
-            OsdId id = new(i);
-            if (map.Osds[i] is not { Up: true } osd)
+            OsdId osd = new(i);
+            OsdState? state = map.Osds[i];
+            if (state is not { Up: true })
             {
-                _seen.Remove(id);
+                _incarnations.Remove(osd);
                 continue;
             }
 
-            if (!_seen.TryGetValue(id, out (Epoch UpFrom, long SinceMs) seen) || seen.UpFrom != osd.UpFrom)
+            if (!_incarnations.TryGetValue(osd, out Incarnation incarnation) || incarnation.UpFrom != state.UpFrom)
             {
-                _seen[id] = seen = (osd.UpFrom, nowMs);
+                incarnation = new Incarnation(state.UpFrom, FirstSeenMs: nowMs);
+                _incarnations[osd] = incarnation;
             }
 
-            Invariant.Require(nowMs >= seen.SinceMs, "report timeouts require a monotonic clock");
-            reportAges.Add((id, nowMs - Math.Max(stats.GetLastReportMs(id) ?? seen.SinceMs, seen.SinceMs)));
+            Invariant.Require(nowMs >= incarnation.FirstSeenMs, "report timeouts require a monotonic clock");
+            long lastReportMs = stats.GetLastReportMs(osd) ?? incarnation.FirstSeenMs;
+            long silentSinceMs = Math.Max(lastReportMs, incarnation.FirstSeenMs);
+            reportAges.Add(new ReportAge(osd, nowMs - silentSinceMs));
         }
 
         return reportAges;
     }
+
+    /// <summary>The epoch in which an OSD came up, and the time at which this leader first saw it up.</summary>
+    private readonly record struct Incarnation(Epoch UpFrom, long FirstSeenMs);
+
+    private readonly record struct ReportAge(OsdId Osd, long Ms);
 }

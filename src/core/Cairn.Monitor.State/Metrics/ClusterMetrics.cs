@@ -38,21 +38,39 @@ public static class ClusterMetrics
         MonitorMetrics.AddTo(page, input, leader);
         OsdMapMetrics.AddTo(page, input, nowMs);
         AddCapacityMetrics(page, input);
+        AddObjectMetrics(page, PgSummary.Compute(input.Pgs));
         AddRecoveryMetrics(page, input.Stats.Recovery.Estimate(nowMs));
         PoolMetrics.AddTo(page, input, nowMs);
         ClientLoadMetrics.AddTo(page, input, nowMs);
         return page;
     }
 
-    private static bool HasAllReports(HealthInput input) =>
-        input.LeaderForMs >= ReportGraceMs
-        || (
-            input.Pgs.All(static v => v.Stat is not null || !v.Mapping.ActingPrimary.IsValid)
-            && Enumerable
-                .Range(0, input.Map.Osds.Length)
-                .Select(static i => new OsdId(i))
-                .All(osd => !input.Map.IsUp(osd) || input.Stats.GetOsdStat(osd) is not null)
-        );
+    /// <summary>
+    /// Whether every up OSD and every PG with a primary has reported to this leader, or has had enough time to.
+    /// </summary>
+    private static bool HasAllReports(HealthInput input)
+    {
+        if (input.LeaderForMs >= ReportGraceMs)
+        {
+            return true;
+        }
+
+        if (input.Pgs.Any(static view => view.Stat is null && view.Mapping.ActingPrimary.IsValid))
+        {
+            return false;
+        }
+
+        for (int i = 0; i < input.Map.Osds.Length; i++)
+        {
+            OsdId osd = new(i);
+            if (input.Map.IsUp(osd) && input.Stats.GetOsdStat(osd) is null)
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
 
     private static void AddHealthMetrics(MetricPage page, HealthReport health)
     {
@@ -63,28 +81,26 @@ public static class ClusterMetrics
             "Whether a health check is active, including muted checks."
         );
         MetricFamily muted = page.AddGauge("cairn_health_muted", "Whether a health check is active but muted.");
-        Dictionary<string, HealthCheck> raised = health.Checks.ToDictionary(static c => c.Code);
-        foreach ((string code, HealthSeverity severity) in HealthCodes.All)
+
+        Dictionary<string, HealthCheck> raised = health.Checks.ToDictionary(static check => check.Code);
+        foreach ((string code, HealthSeverity initialSeverity) in HealthCodes.All)
         {
             HealthCheck? check = raised.GetValueOrDefault(code);
-            detail.Add(
-                check is null ? 0 : 1,
-                ("name", code),
-                ("severity", FormatSeverity(check?.Severity ?? severity))
-            );
+            string severity = FormatSeverity(check?.Severity ?? initialSeverity);
+            detail.Add(check is null ? 0 : 1, ("name", code), ("severity", severity));
             if (check is { Muted: true })
             {
                 muted.Add(1, ("name", code));
             }
         }
 
-        page.AddGauge("ceph_healthcheck_slow_ops", "Number of slow client operations.")
-            .Add(raised.GetValueOrDefault("SLOW_OPS")?.Count ?? 0);
+        ulong slowOps = raised.GetValueOrDefault("SLOW_OPS")?.Count ?? 0;
+        page.AddGauge("ceph_healthcheck_slow_ops", "Number of slow client operations.").Add(slowOps);
     }
 
     private static void AddCapacityMetrics(MetricPage page, HealthInput input)
     {
-        OsdStat[] stats = [.. input.Stats.Osds.Where(s => input.Map.GetOsd(new OsdId(s.Osd)) is { In: true })];
+        OsdStat[] stats = [.. input.Stats.Osds.Where(stat => input.Map.GetOsd(new OsdId(stat.Osd)) is { In: true })];
         MetricFamily total = page.AddGauge(
             "ceph_cluster_total_bytes",
             "Total capacity in bytes of all OSDs that are marked in."
@@ -109,24 +125,25 @@ public static class ClusterMetrics
             "ceph_cluster_by_class_total_used_bytes",
             "Bytes used by object data, including all replicas, by device class."
         );
-        foreach (
-            IGrouping<string, OsdStat> deviceClass in stats.GroupBy(
-                s => OsdMapMetrics.GetDeviceClass(input.Map, s.Osd),
-                StringComparer.Ordinal
-            )
-        )
+        var deviceClasses = stats.GroupBy(s => OsdMapMetrics.GetDeviceClass(input.Map, s.Osd), StringComparer.Ordinal);
+        foreach (IGrouping<string, OsdStat> deviceClass in deviceClasses)
         {
-            classTotal.Add(deviceClass.Sum(static s => (double)s.CapacityBytes), ("device_class", deviceClass.Key));
-            classUsed.Add(deviceClass.Sum(static s => (double)s.UsedBytes), ("device_class", deviceClass.Key));
+            (string, string) label = ("device_class", deviceClass.Key);
+            classTotal.Add(deviceClass.Sum(static s => (double)s.CapacityBytes), label);
+            classUsed.Add(deviceClass.Sum(static s => (double)s.UsedBytes), label);
         }
-
-        PgSummary sum = PgSummary.Compute(input.Pgs);
-        page.AddGauge("ceph_num_objects_degraded", "Number of degraded (missing) object replicas.").Add(sum.Degraded);
-        page.AddGauge("ceph_num_objects_misplaced", "Number of misplaced object replicas.").Add(sum.Misplaced);
-        page.AddGauge("ceph_num_objects_unfound", "Number of unfound objects (no up OSD has the latest version).")
-            .Add(sum.Unfound);
     }
 
+    private static void AddObjectMetrics(MetricPage page, PgSummary summary)
+    {
+        page.AddGauge("ceph_num_objects_degraded", "Number of degraded (missing) object replicas.")
+            .Add(summary.Degraded);
+        page.AddGauge("ceph_num_objects_misplaced", "Number of misplaced object replicas.").Add(summary.Misplaced);
+        page.AddGauge("ceph_num_objects_unfound", "Number of unfound objects (no up OSD has the latest version).")
+            .Add(summary.Unfound);
+    }
+
+    /// <param name="estimate">The remaining work, or null if there is nothing to recover.</param>
     private static void AddRecoveryMetrics(MetricPage page, RecoveryEstimate? estimate)
     {
         page.AddGauge("cairn_recovery_remaining_bytes", "Estimated bytes remaining to be recovered or backfilled.")
@@ -135,9 +152,11 @@ public static class ClusterMetrics
             "cairn_recovery_remaining_seconds",
             "Estimated time until recovery and backfill complete. Absent if no estimate is available."
         );
-        if ((estimate is null ? 0 : estimate.RemainingMs) is { } ms)
+
+        long? remainingMs = estimate is null ? 0 : estimate.RemainingMs;
+        if (remainingMs is not null)
         {
-            time.Add(ms / 1000.0);
+            time.Add(remainingMs.Value / 1000.0);
         }
     }
 

@@ -11,7 +11,9 @@ internal static class MonitorMetrics
     {
         MetricFamily quorum = page.AddGauge("ceph_mon_quorum_status", "Whether a monitor is in the quorum.");
         MetricFamily metadata = page.AddGauge("ceph_mon_metadata", "Monitor metadata: host, address and version.");
-        // In Ceph a separate manager daemon does this work, and dashboards and alerts check that one is running.
+
+        // In Ceph, a separate manager daemon exports the cluster metrics, and dashboards and alerts check that one is
+        // running.
         MetricFamily manager = page.AddGauge(
             "ceph_mgr_status",
             "Whether a monitor is the leader and therefore exports cluster metrics."
@@ -20,20 +22,24 @@ internal static class MonitorMetrics
             "cairn_mon_certificate_expiry_timestamp_seconds",
             "Expiry time of a monitor's certificate."
         );
+
         foreach (string name in input.Monitors)
         {
             (string, string) daemon = ("ceph_daemon", $"mon.{name}");
             MonitorStat? stat = input.MonitorStats.GetValueOrDefault(name);
             bool isInQuorum = input.MonitorsInQuorum.Contains(name);
             quorum.Add(isInQuorum ? 1 : 0, daemon);
-            string address = OsdMapMetrics.GetHostFromAddress(input.Map.Monitors.FindMember(name)?.Address ?? "");
+
+            string address = input.Map.Monitors.FindMember(name)?.Address ?? "";
+            string addressHost = OsdMapMetrics.GetHostFromAddress(address);
             metadata.Add(
                 1,
                 daemon,
-                ("hostname", stat?.Host ?? address),
-                ("public_addr", address),
+                ("hostname", stat?.Host ?? addressHost),
+                ("public_addr", addressHost),
                 ("ceph_version", stat?.Version ?? "")
             );
+
             if (isInQuorum)
             {
                 manager.Add(name == leader ? 1 : 0, daemon);

@@ -13,12 +13,17 @@ internal static class OsdMapMetrics
     public static void AddTo(MetricPage page, HealthInput input, long nowMs)
     {
         AddOsdStateMetrics(page, input);
-        AddReportedMetrics(page, input, nowMs);
+        AddReportedMetrics(page, input);
+        AddReportAgeMetrics(page, input, nowMs);
         AddDiskMetrics(page, input);
-        foreach (string flag in OsdMapFlagNames.Names)
+        foreach (string name in OsdMapFlagNames.Names)
         {
-            page.AddGauge($"ceph_osd_flag_{flag.Replace('-', '_')}", $"Whether the {flag} flag is set.")
-                .Add(input.Map.Flags.HasFlag(OsdMapFlagNames.Find(flag)!.Value) ? 1 : 0);
+            OsdMapFlags flag = OsdMapFlagNames.Find(name)!.Value;
+            MetricFamily family = page.AddGauge(
+                $"ceph_osd_flag_{name.Replace('-', '_')}",
+                $"Whether the {name} flag is set."
+            );
+            family.Add(input.Map.Flags.HasFlag(flag) ? 1 : 0);
         }
 
         page.AddGauge("ceph_osd_nearfull_ratio", "Usage ratio at which an OSD is considered nearly full.")
@@ -48,23 +53,27 @@ internal static class OsdMapMetrics
             "ceph_osd_metadata",
             "OSD metadata: host, device class, addresses and version."
         );
+
         int? hostType = map.Crush.FindType("host");
         for (int id = 0; id < map.Osds.Length; id++)
         {
-            if (map.Osds[id] is not { } osd)
+            OsdState? osd = map.Osds[id];
+            if (osd is null)
             {
                 continue;
             }
 
             (string, string) daemon = ("ceph_daemon", $"osd.{id}");
-            int? bucket = hostType is { } type ? map.Crush.Tree.FindAncestorOfType(id, type) : null;
             up.Add(osd.Up ? 1 : 0, daemon);
             isIn.Add(osd.In ? 1 : 0, daemon);
             weight.Add(FixedPoint.ToDouble(osd.Weight), daemon);
+
+            int? hostBucket = hostType is null ? null : map.Crush.Tree.FindAncestorOfType(id, hostType.Value);
+            string hostname = hostBucket is null ? "" : map.Crush.Tree.GetName(hostBucket.Value);
             metadata.Add(
                 1,
                 daemon,
-                ("hostname", bucket is { } host ? map.Crush.Tree.GetName(host) : ""),
+                ("hostname", hostname),
                 ("device_class", GetDeviceClass(map, id)),
                 ("public_addr", GetHostFromAddress(osd.DataAddress)),
                 ("cluster_addr", GetHostFromAddress(osd.HeartbeatAddress)),
@@ -73,66 +82,58 @@ internal static class OsdMapMetrics
         }
     }
 
-    private static void AddReportedMetrics(MetricPage page, HealthInput input, long nowMs)
+    /// <summary>Adds the values that up OSDs have reported. The last report of a down OSD is stale.</summary>
+    private static void AddReportedMetrics(MetricPage page, HealthInput input)
     {
-        OsdStat[] all = [.. input.Stats.Osds];
-        // The last report of a down OSD is stale.
-        OsdStat[] up = [.. all.Where(s => input.Map.IsUp(new OsdId(s.Osd)))];
+        MetricFamily commitLatency = page.AddGauge(
+            "ceph_osd_commit_latency_ms",
+            "Recent write latency of an OSD's disk, or 0 if there were no writes."
+        );
+        MetricFamily applyLatency = page.AddGauge(
+            "ceph_osd_apply_latency_ms",
+            "Apply latency of an OSD in milliseconds. Always equal to the commit latency."
+        );
+        MetricFamily slowOps = page.AddGauge(
+            "ceph_daemon_health_metrics",
+            "Number of slow client operations on a daemon."
+        );
+        MetricFamily slowestHeartbeat = page.AddGauge(
+            "cairn_osd_slowest_heartbeat_seconds",
+            "Longest recent heartbeat round-trip time from an OSD to its peers."
+        );
+        MetricFamily expiry = page.AddGauge(
+            "cairn_osd_certificate_expiry_timestamp_seconds",
+            "Expiry time of an OSD's certificate."
+        );
 
-        static void Add(
-            MetricFamily family,
-            OsdStat[] stats,
-            Func<OsdStat, double?> value,
-            params (string, string)[] labels
-        )
+        foreach (OsdStat stat in input.GetUpOsdStats())
         {
-            foreach (OsdStat stat in stats)
+            (string, string) daemon = ("ceph_daemon", $"osd.{stat.Osd}");
+            commitLatency.Add(stat.CommitLatencyUs / 1000.0, daemon);
+            applyLatency.Add(stat.CommitLatencyUs / 1000.0, daemon);
+            slowOps.Add(stat.SlowOps, daemon, ("type", "SLOW_OPS"));
+            slowestHeartbeat.Add(stat.SlowestHeartbeatMs / 1000.0, daemon);
+            if (stat.CertificateExpiryUnixMs > 0)
             {
-                if (value(stat) is { } known)
-                {
-                    family.Add(known, [("ceph_daemon", $"osd.{stat.Osd}"), .. labels]);
-                }
+                expiry.Add(stat.CertificateExpiryUnixMs / 1000, daemon);
             }
         }
+    }
 
-        Add(
-            page.AddGauge(
-                "ceph_osd_commit_latency_ms",
-                "Recent write latency of an OSD's disk, or 0 if there were no writes."
-            ),
-            up,
-            static s => s.CommitLatencyUs / 1000.0
+    private static void AddReportAgeMetrics(MetricPage page, HealthInput input, long nowMs)
+    {
+        MetricFamily age = page.AddGauge(
+            "cairn_osd_report_age_seconds",
+            "Time since an OSD last reported to the leader."
         );
-        Add(
-            page.AddGauge(
-                "ceph_osd_apply_latency_ms",
-                "Apply latency of an OSD in milliseconds. Always equal to the commit latency."
-            ),
-            up,
-            static s => s.CommitLatencyUs / 1000.0
-        );
-        Add(
-            page.AddGauge("ceph_daemon_health_metrics", "Number of slow client operations on a daemon."),
-            up,
-            static s => s.SlowOps,
-            ("type", "SLOW_OPS")
-        );
-        Add(
-            page.AddGauge(
-                "cairn_osd_slowest_heartbeat_seconds",
-                "Longest recent heartbeat round-trip time from an OSD to its peers."
-            ),
-            up,
-            static s => s.SlowestHeartbeatMs / 1000.0
-        );
-        Add(
-            page.AddGauge("cairn_osd_certificate_expiry_timestamp_seconds", "Expiry time of an OSD's certificate."),
-            up,
-            static s => s.CertificateExpiryUnixMs > 0 ? s.CertificateExpiryUnixMs / 1000 : null
-        );
-        Add(page.AddGauge("cairn_osd_report_age_seconds", "Time since an OSD last reported to the leader."), all, s =>
-            (nowMs - input.Stats.GetLastReportMs(new OsdId(s.Osd))) / 1000.0
-        );
+        foreach (OsdStat stat in input.Stats.Osds)
+        {
+            long? lastReportMs = input.Stats.GetLastReportMs(new OsdId(stat.Osd));
+            if (lastReportMs is not null)
+            {
+                age.Add((nowMs - lastReportMs.Value) / 1000.0, ("ceph_daemon", $"osd.{stat.Osd}"));
+            }
+        }
     }
 
     /// <summary>
@@ -140,18 +141,18 @@ internal static class OsdMapMetrics
     /// </summary>
     private static void AddDiskMetrics(MetricPage page, HealthInput input)
     {
-        MetricFamily each = page.AddGauge("ceph_disk_occupation", "Mapping from each OSD to its disk.");
-        MetricFamily shared = page.AddGauge("ceph_disk_occupation_human", "Mapping from each disk to its OSDs.");
-        foreach (
-            var disk in input.Stats.Osds.Where(static s => s.Disk.Length > 0).GroupBy(static s => (s.Host, s.Disk))
-        )
+        MetricFamily byOsd = page.AddGauge("ceph_disk_occupation", "Mapping from each OSD to its disk.");
+        MetricFamily byDisk = page.AddGauge("ceph_disk_occupation_human", "Mapping from each disk to its OSDs.");
+
+        var disks = input.Stats.Osds.Where(static s => s.Disk.Length > 0).GroupBy(static s => (s.Host, s.Disk));
+        foreach (IGrouping<(string Host, string Disk), OsdStat> disk in disks)
         {
             (string, string)[] labels = [("device", disk.Key.Disk), ("instance", disk.Key.Host)];
             string[] osds = [.. disk.Select(static s => $"osd.{s.Osd}")];
-            shared.Add(1, [("ceph_daemon", string.Join(", ", osds)), .. labels]);
+            byDisk.Add(1, [("ceph_daemon", string.Join(", ", osds)), .. labels]);
             foreach (string osd in osds)
             {
-                each.Add(1, [("ceph_daemon", osd), .. labels]);
+                byOsd.Add(1, [("ceph_daemon", osd), .. labels]);
             }
         }
     }

@@ -45,145 +45,199 @@ internal static class PoolMetrics
 
     public static void AddTo(MetricPage page, HealthInput input, long nowMs)
     {
-        ILookup<long, PgView> pgs = input.Pgs.ToLookup(static v => v.Pg.Pool);
-        PoolView[] pools = [.. input.Map.Pools.Values.Select(pool => CreateView(input, pool, [.. pgs[pool.Id]]))];
+        ILookup<long, PgView> pgsByPool = input.Pgs.ToLookup(static view => view.Pg.Pool);
+        List<PoolView> pools = [];
+        foreach (Pool pool in input.Map.Pools.Values)
+        {
+            pools.Add(CreateView(input, pool, [.. pgsByPool[pool.Id]]));
+        }
+
+        AddMetadata(page, pools);
         AddUsageMetrics(page, pools);
+        AddQuotaMetrics(page, pools);
         AddIoMetrics(page, pools, nowMs);
         AddPgStateMetrics(page, pools);
     }
 
-    private static PoolView CreateView(HealthInput input, Pool pool, PgView[] pgs) =>
-        new(
-            ("pool_id", $"{pool.Id}"),
-            pool,
-            PgSummary.Compute(pgs),
-            PoolCapacityEstimator.GetAvailableBytes(input.Map, input.Stats, pgs),
-            input.Stats.GetPoolRates(pool.Id)
-        );
+    private static PoolView CreateView(HealthInput input, Pool pool, PgView[] pgs)
+    {
+        PgSummary summary = PgSummary.Compute(pgs);
+        ulong? availableBytes = PoolCapacityEstimator.GetAvailableBytes(input.Map, input.Stats, pgs);
+        IoRates? rates = input.Stats.GetPoolRates(pool.Id);
+        return new PoolView(pool, summary, availableBytes, rates);
+    }
 
-    private static void AddUsageMetrics(MetricPage page, PoolView[] pools)
+    private static void AddMetadata(MetricPage page, List<PoolView> pools)
     {
         MetricFamily metadata = page.AddGauge("ceph_pool_metadata", "Pool metadata: name, type and replica count.");
-        foreach (((string, string) id, Pool pool) in pools.Select(static p => (p.Id, p.Pool)))
+        foreach (PoolView view in pools)
         {
+            Pool pool = view.Pool;
             bool isErasure = pool.Type == PoolType.Erasure;
+            string type = isErasure ? "erasure" : "replicated";
+            string description = isErasure
+                ? $"ec:{pool.DataShards}+{pool.Size - pool.DataShards}"
+                : $"replica:{pool.Size}";
             metadata.Add(
                 1,
-                id,
+                view.IdLabel,
                 ("name", pool.Name),
-                ("type", isErasure ? "erasure" : "replicated"),
-                (
-                    "description",
-                    isErasure ? $"ec:{pool.DataShards}+{pool.Size - pool.DataShards}" : $"replica:{pool.Size}"
-                ),
+                ("type", type),
+                ("description", description),
                 ("compression_mode", "none")
             );
         }
+    }
 
-        void Gauge(string name, string help, Func<PoolView, double?> value) =>
-            AddPoolSamples(page.AddGauge(name, help), pools, value);
-
-        Gauge("ceph_pool_stored", "Bytes stored in a pool, including snapshots, before replication.", static p =>
-            p.Summary.Bytes
+    private static void AddUsageMetrics(MetricPage page, List<PoolView> pools)
+    {
+        MetricFamily stored = page.AddGauge(
+            "ceph_pool_stored",
+            "Bytes stored in a pool, including snapshots, before replication."
         );
-        Gauge(
+        MetricFamily snapshotBytes = page.AddGauge(
             "cairn_pool_snapshot_bytes",
-            "Bytes in a pool that only snapshots reference, before replication.",
-            static p => p.Summary.SnapshotBytes
+            "Bytes in a pool that only snapshots reference, before replication."
         );
-        Gauge("ceph_pool_stored_raw", "Bytes stored in a pool, including all replicas.", static p => p.UsedBytes);
-        Gauge("ceph_pool_bytes_used", "Raw bytes used by a pool across all OSDs.", static p => p.UsedBytes);
-        Gauge("ceph_pool_max_avail", "Bytes available to a pool.", static p => p.AvailableBytes);
-        Gauge(
+        MetricFamily storedRaw = page.AddGauge(
+            "ceph_pool_stored_raw",
+            "Bytes stored in a pool, including all replicas."
+        );
+        MetricFamily used = page.AddGauge("ceph_pool_bytes_used", "Raw bytes used by a pool across all OSDs.");
+        MetricFamily available = page.AddGauge("ceph_pool_max_avail", "Bytes available to a pool.");
+        MetricFamily usedFraction = page.AddGauge(
             "ceph_pool_percent_used",
-            "Fraction of a pool's usable capacity that is used, between 0 and 1.",
-            static p => p.Summary.Bytes == 0 ? 0 : p.Summary.Bytes / ((double)p.Summary.Bytes + p.AvailableBytes)
+            "Fraction of a pool's usable capacity that is used, between 0 and 1."
         );
-        Gauge("ceph_pool_objects", "Number of objects in a pool.", static p => p.Summary.Objects);
-        Gauge("ceph_pool_quota_bytes", "Pool quota in bytes, or 0 if no quota is set.", static p =>
-            p.Pool.QuotaMaxBytes
-        );
-        Gauge("ceph_pool_quota_objects", "Pool quota in objects, or 0 if no quota is set.", static p =>
-            p.Pool.QuotaMaxObjects
-        );
-    }
+        MetricFamily objects = page.AddGauge("ceph_pool_objects", "Number of objects in a pool.");
 
-    private static void AddIoMetrics(MetricPage page, PoolView[] pools, long nowMs)
-    {
-        void Counter(string name, string help, Func<IoRates, RateMeter> meter) =>
-            AddPoolSamples(page.AddCounter(name, help), pools, p => p.Rates is { } rates ? meter(rates).Total : null);
-        void AddRate(string name, string help, Func<IoRates, RateMeter> meter) =>
-            AddPoolSamples(page.AddGauge(name, help), pools, p =>
-                p.Rates is { } rates ? meter(rates).GetRate(nowMs) : null
-            );
-
-        Counter("ceph_pool_rd", "Client read operations since this monitor became the leader.", static r => r.ReadOps);
-        Counter("ceph_pool_rd_bytes", "Bytes read by clients since this monitor became the leader.", static r =>
-            r.ReadBytes
-        );
-        Counter("ceph_pool_wr", "Client write operations since this monitor became the leader.", static r =>
-            r.WriteOps
-        );
-        Counter("ceph_pool_wr_bytes", "Bytes written by clients since this monitor became the leader.", static r =>
-            r.WriteBytes
-        );
-        AddRate(
-            "ceph_pool_recovering_objects_per_sec",
-            "Objects recovered per second, averaged over the last few seconds.",
-            static r => r.RecoveredObjects
-        );
-        AddRate(
-            "ceph_pool_recovering_bytes_per_sec",
-            "Bytes recovered per second, averaged over the last few seconds.",
-            static r => r.RecoveredBytes
-        );
-    }
-
-    private static void AddPgStateMetrics(MetricPage page, PoolView[] pools)
-    {
-        AddPoolSamples(page.AddGauge("ceph_pg_total", "Number of PGs in a pool."), pools, static p => p.Summary.Pgs);
-        foreach (
-            string state in States.Union(
-                pools.SelectMany(static p => p.States.Select(static s => s.Key)),
-                StringComparer.Ordinal
-            )
-        )
+        foreach (PoolView view in pools)
         {
-            MetricFamily family = page.AddGauge($"ceph_pg_{state}", $"Number of PGs in the {state} state, per pool.");
-            AddPoolSamples(family, pools, p => p.States[state].Sum(static pgs => (long)pgs));
+            stored.Add(view.Summary.Bytes, view.IdLabel);
+            snapshotBytes.Add(view.Summary.SnapshotBytes, view.IdLabel);
+            storedRaw.Add(view.UsedBytes, view.IdLabel);
+            used.Add(view.UsedBytes, view.IdLabel);
+            AddIfKnown(available, view.AvailableBytes, view);
+            AddIfKnown(usedFraction, view.UsedFraction, view);
+            objects.Add(view.Summary.Objects, view.IdLabel);
         }
     }
 
-    private static void AddPoolSamples(MetricFamily family, PoolView[] pools, Func<PoolView, double?> value)
+    private static void AddQuotaMetrics(MetricPage page, List<PoolView> pools)
     {
-        foreach (PoolView pool in pools)
+        MetricFamily bytes = page.AddGauge("ceph_pool_quota_bytes", "Pool quota in bytes, or 0 if no quota is set.");
+        MetricFamily objects = page.AddGauge(
+            "ceph_pool_quota_objects",
+            "Pool quota in objects, or 0 if no quota is set."
+        );
+
+        foreach (PoolView view in pools)
         {
-            if (value(pool) is { } sample)
+            bytes.Add(view.Pool.QuotaMaxBytes, view.IdLabel);
+            objects.Add(view.Pool.QuotaMaxObjects, view.IdLabel);
+        }
+    }
+
+    private static void AddIoMetrics(MetricPage page, List<PoolView> pools, long nowMs)
+    {
+        MetricFamily readOps = page.AddCounter(
+            "ceph_pool_rd",
+            "Client read operations since this monitor became the leader."
+        );
+        MetricFamily readBytes = page.AddCounter(
+            "ceph_pool_rd_bytes",
+            "Bytes read by clients since this monitor became the leader."
+        );
+        MetricFamily writeOps = page.AddCounter(
+            "ceph_pool_wr",
+            "Client write operations since this monitor became the leader."
+        );
+        MetricFamily writeBytes = page.AddCounter(
+            "ceph_pool_wr_bytes",
+            "Bytes written by clients since this monitor became the leader."
+        );
+        MetricFamily recoveredObjects = page.AddGauge(
+            "ceph_pool_recovering_objects_per_sec",
+            "Objects recovered per second, averaged over the last few seconds."
+        );
+        MetricFamily recoveredBytes = page.AddGauge(
+            "ceph_pool_recovering_bytes_per_sec",
+            "Bytes recovered per second, averaged over the last few seconds."
+        );
+
+        foreach (PoolView view in pools)
+        {
+            IoRates? rates = view.Rates;
+            if (rates is null)
             {
-                family.Add(sample, pool.Id);
+                continue;
+            }
+
+            readOps.Add(rates.ReadOps.Total, view.IdLabel);
+            readBytes.Add(rates.ReadBytes.Total, view.IdLabel);
+            writeOps.Add(rates.WriteOps.Total, view.IdLabel);
+            writeBytes.Add(rates.WriteBytes.Total, view.IdLabel);
+            recoveredObjects.Add(rates.RecoveredObjects.GetRate(nowMs), view.IdLabel);
+            recoveredBytes.Add(rates.RecoveredBytes.GetRate(nowMs), view.IdLabel);
+        }
+    }
+
+    private static void AddPgStateMetrics(MetricPage page, List<PoolView> pools)
+    {
+        MetricFamily total = page.AddGauge("ceph_pg_total", "Number of PGs in a pool.");
+        foreach (PoolView view in pools)
+        {
+            total.Add(view.Summary.Pgs, view.IdLabel);
+        }
+
+        IEnumerable<string> reportedStates = pools.SelectMany(static view => view.PgsByState.Keys);
+        foreach (string state in States.Union(reportedStates, StringComparer.Ordinal))
+        {
+            MetricFamily family = page.AddGauge($"ceph_pg_{state}", $"Number of PGs in the {state} state, per pool.");
+            foreach (PoolView view in pools)
+            {
+                family.Add(view.PgsByState.GetValueOrDefault(state), view.IdLabel);
             }
         }
     }
 
+    private static void AddIfKnown(MetricFamily family, double? value, PoolView view)
+    {
+        if (value is not null)
+        {
+            family.Add(value.Value, view.IdLabel);
+        }
+    }
+
+    /// <summary>The values from which the metrics of one pool are taken.</summary>
     /// <param name="AvailableBytes">The available capacity, or null if it is unknown.</param>
     /// <param name="Rates">The I/O rates, or null if no PG has reported.</param>
-    private sealed record PoolView(
-        (string, string) Id,
-        Pool Pool,
-        PgSummary Summary,
-        ulong? AvailableBytes,
-        IoRates? Rates
-    )
+    private sealed record PoolView(Pool Pool, PgSummary Summary, ulong? AvailableBytes, IoRates? Rates)
     {
+        public (string, string) IdLabel { get; } = ("pool_id", $"{Pool.Id}");
+
         public double UsedBytes => Pool.EstimateRawBytes(Summary.Bytes, Summary.Objects);
 
-        /// <summary>The PG counts for each individual state name.</summary>
-        public ILookup<string, uint> States { get; } =
-            Summary
-                .States.SelectMany(static s =>
-                    s.Key.Split('+').Where(IsValidName).Select(word => (Word: word, Pgs: s.Value))
-                )
-                .ToLookup(static s => s.Word, static s => s.Pgs, StringComparer.Ordinal);
+        /// <summary>The used fraction of the pool's capacity, or null if it is unknown.</summary>
+        public double? UsedFraction =>
+            Summary.Bytes == 0 ? 0 : Summary.Bytes / ((double)Summary.Bytes + AvailableBytes);
+
+        /// <summary>The PG count for each individual state name. A PG that is active+clean counts for both.</summary>
+        public OrderedDictionary<string, long> PgsByState { get; } = CountPgsByState(Summary);
+
+        private static OrderedDictionary<string, long> CountPgsByState(PgSummary summary)
+        {
+            OrderedDictionary<string, long> counts = new(StringComparer.Ordinal);
+            foreach ((string combinedState, uint pgs) in summary.States)
+            {
+                foreach (string state in combinedState.Split('+').Where(IsValidName))
+                {
+                    counts[state] = counts.GetValueOrDefault(state) + pgs;
+                }
+            }
+
+            return counts;
+        }
 
         /// <summary>
         /// State names come from OSDs, and one invalid name makes Prometheus reject the entire scrape.

@@ -47,19 +47,32 @@ public sealed class ClusterStats
     /// <summary>
     /// Returns the client load on each OSD. Down or silent OSDs are omitted, because their last reports are stale.
     /// </summary>
-    public IEnumerable<(OsdId Osd, IReadOnlyList<ClientLoad> Load)> GetClientLoads(OsdMap map, long nowMs) =>
-        _osds
-            .Where(o => o.Value.Load.Count > 0 && map.IsUp(o.Key) && nowMs - o.Value.AtMs <= LoadLifetimeMs)
-            .Select(static o => (o.Key, o.Value.Load));
+    public IEnumerable<(OsdId Osd, IReadOnlyList<ClientLoad> Load)> GetClientLoads(OsdMap map, long nowMs)
+    {
+        foreach ((OsdId osd, CachedReport report) in _osds)
+        {
+            bool isCurrent = map.IsUp(osd) && nowMs - report.AtMs <= LoadLifetimeMs;
+            if (isCurrent && report.Load.Count > 0)
+            {
+                yield return (osd, report.Load);
+            }
+        }
+    }
 
     /// <summary>
     /// Returns the fullest OSD that is in, with its utilization. The utilization is 0 if no OSD has reported.
     /// </summary>
-    public (OsdId Osd, double Used) GetFullestOsd(OsdMap map) =>
-        Osds.Where(s => s.CapacityBytes > 0 && map.GetOsd(new OsdId(s.Osd)) is { In: true })
-            .Select(static s => (Osd: new OsdId(s.Osd), Used: 1 - ((double)s.AvailableBytes / s.CapacityBytes)))
-            .DefaultIfEmpty()
-            .MaxBy(static o => o.Used);
+    public (OsdId Osd, double Used) GetFullestOsd(OsdMap map)
+    {
+        IEnumerable<OsdStat> inOsds = Osds.Where(stat => map.GetOsd(new OsdId(stat.Osd)) is { In: true });
+        OsdStat? fullest = inOsds.Where(static stat => stat.CapacityBytes > 0).MaxBy(GetUtilization);
+        if (fullest is null)
+        {
+            return default;
+        }
+
+        return (new OsdId(fullest.Osd), GetUtilization(fullest));
+    }
 
     public void Clear()
     {
@@ -80,7 +93,8 @@ public sealed class ClusterStats
     )
     {
         OsdId id = new(osd.Osd);
-        if (map.GetOsd(id) is not { } state || state.UpFrom.Value > osd.UpFrom)
+        OsdState? state = map.GetOsd(id);
+        if (state is null || state.UpFrom.Value > osd.UpFrom)
         {
             return;
         }
@@ -88,14 +102,18 @@ public sealed class ClusterStats
         _osds[id] = new CachedReport(osd, nowMs, load ?? []);
         if (_individualMappings > MaxIndividualMappings)
         {
-            (_lastMapping, _individualMappings) = (ClusterMapping.Compute(map, _lastMapping), 0);
+            _lastMapping = ClusterMapping.Compute(map, _lastMapping);
+            _individualMappings = 0;
         }
 
-        ClusterMapping? clusterMapping =
-            _lastMapping is not null && map.HasSameCrushInputs(_lastMapping.Map) ? _lastMapping : null;
-        foreach (PgStat pg in pgStats.Where(pg => pg.ActingPrimary == osd.Osd && pg.ReportedEpoch <= map.Epoch.Value))
+        bool canReuseMapping = _lastMapping is not null && map.HasSameCrushInputs(_lastMapping.Map);
+        ClusterMapping? clusterMapping = canReuseMapping ? _lastMapping : null;
+        foreach (PgStat pg in pgStats)
         {
-            Record(map, clusterMapping, pg, nowMs);
+            if (pg.ActingPrimary == osd.Osd && pg.ReportedEpoch <= map.Epoch.Value)
+            {
+                RecordPg(map, clusterMapping, pg, nowMs);
+            }
         }
     }
 
@@ -125,58 +143,87 @@ public sealed class ClusterStats
     /// <param name="staleAfterMs">If a primary is silent for this long, its PGs are shown as stale.</param>
     public PgView[] GetPgViews(ClusterMapping clusterMapping, long nowMs, long staleAfterMs)
     {
-        (_lastMapping, _individualMappings) = (clusterMapping, 0);
-        OsdMap map = clusterMapping.Map;
-        bool[] isFresh = new bool[map.Osds.Length];
-        foreach ((OsdId osd, CachedReport cachedReport) in _osds.Where(o => o.Key.Value < isFresh.Length))
-        {
-            isFresh[osd.Value] = nowMs - cachedReport.AtMs <= staleAfterMs;
-        }
+        _lastMapping = clusterMapping;
+        _individualMappings = 0;
 
-        var views = new PgView[map.Pools.Values.Sum(static p => p.PgNum)];
+        OsdMap map = clusterMapping.Map;
+        bool[] isFresh = FindFreshOsds(map, nowMs, staleAfterMs);
+        var views = new PgView[map.Pools.Values.Sum(static pool => pool.PgNum)];
         int next = 0;
         foreach (Pool pool in map.Pools.Values)
         {
-            (PoolPgStats reports, PoolMapping mappings) = (GetReports(pool), clusterMapping[pool.Id]);
+            PoolPgStats reports = GetReports(pool);
+            PoolMapping mappings = clusterMapping[pool.Id];
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
-                // Most PGs have not changed since the last call. Reusing their views saves hundreds of thousands of
-                // allocations.
-                (PgStat? stat, PgView? view) = (reports.Stats[seed], reports.Views[seed]);
-                PgMapping mapping =
-                    view is not null && mappings.IsUnchanged(seed, view.Mapping) ? view.Mapping : mappings[seed];
-                bool isSame =
-                    view is not null && ReferenceEquals(view.Stat, stat) && ReferenceEquals(view.Mapping, mapping);
-                string state = stat is null
-                    ? "unknown"
-                    : GetEffectivePgState(map, mapping, stat, isFresh, isSame && view!.State != Peering);
-                views[next++] =
-                    isSame && view!.State == state
-                        ? view
-                        : reports.Views[seed] = new PgView(
-                            new PgId(pool.Id, seed),
-                            stat,
-                            state,
-                            _stateParser.Parse(state),
-                            mapping
-                        );
+                views[next] = RefreshView(map, new PgId(pool.Id, seed), reports, mappings, isFresh);
+                next++;
             }
         }
 
         return views;
     }
 
+    /// <summary>Returns, indexed by OSD ID, whether each OSD has reported recently.</summary>
+    private bool[] FindFreshOsds(OsdMap map, long nowMs, long staleAfterMs)
+    {
+        bool[] isFresh = new bool[map.Osds.Length];
+        foreach ((OsdId osd, CachedReport report) in _osds)
+        {
+            if (osd.Value < isFresh.Length)
+            {
+                isFresh[osd.Value] = nowMs - report.AtMs <= staleAfterMs;
+            }
+        }
+
+        return isFresh;
+    }
+
+    /// <summary>
+    /// Returns the current view of a PG, and caches it. Most PGs have not changed since the last call, and reusing
+    /// their views saves hundreds of thousands of allocations.
+    /// </summary>
+    private PgView RefreshView(OsdMap map, PgId pg, PoolPgStats reports, PoolMapping mappings, bool[] isFresh)
+    {
+        PgStat? stat = reports.Stats[pg.Seed];
+        PgView? cached = reports.Views[pg.Seed];
+        bool hasSameMapping = cached is not null && mappings.IsUnchanged(pg.Seed, cached.Mapping);
+        PgMapping mapping = hasSameMapping ? cached!.Mapping : mappings[pg.Seed];
+        bool hasSameInputs =
+            cached is not null && ReferenceEquals(cached.Stat, stat) && ReferenceEquals(cached.Mapping, mapping);
+
+        string state = "unknown";
+        if (stat is not null)
+        {
+            bool setsVerified = hasSameInputs && cached!.State != Peering;
+            state = GetEffectivePgState(map, mapping, stat, isFresh, setsVerified);
+        }
+
+        if (hasSameInputs && cached!.State == state)
+        {
+            return cached;
+        }
+
+        PgView view = new(pg, stat, state, _stateParser.Parse(state), mapping);
+        reports.Views[pg.Seed] = view;
+        return view;
+    }
+
     private PoolPgStats GetReports(Pool pool)
     {
         if (!_pgs.TryGetValue(pool.Id, out PoolPgStats? reports))
         {
-            _pgs[pool.Id] = reports = new PoolPgStats();
+            reports = new PoolPgStats();
+            _pgs[pool.Id] = reports;
         }
 
         reports.EnsureCapacity(pool.PgNum);
         return reports;
     }
 
+    /// <summary>
+    /// Returns the reported state of a PG, unless the map or the report's age shows it to be outdated.
+    /// </summary>
     /// <param name="setsVerified">
     /// Whether the sets in this report were already verified against this mapping, and need not be compared again.
     /// </param>
@@ -187,24 +234,32 @@ public sealed class ClusterStats
             return _stateParser.AddStalePrefix(stat.State);
         }
 
+        // If the interval has changed and the primary has not reported since, the PG must be peering.
         OsdId reporter = new(stat.ActingPrimary);
-        bool sameInterval =
-            mapping.ActingPrimary == reporter
-            && (setsVerified || (AreEqual(mapping.Acting, stat.Acting) && AreEqual(mapping.Up, stat.Up)))
-            && map.GetOsd(reporter)!.UpFrom.Value <= stat.ReportedEpoch;
-        if (!sameInterval)
+        if (mapping.ActingPrimary != reporter)
         {
-            // The interval has changed and the primary has not reported since, so the PG must be peering.
+            return Peering;
+        }
+
+        if (!setsVerified && !HasSameSets(mapping, stat))
+        {
+            return Peering;
+        }
+
+        bool hasPrimaryRestarted = map.GetOsd(reporter)!.UpFrom.Value > stat.ReportedEpoch;
+        if (hasPrimaryRestarted)
+        {
             return Peering;
         }
 
         return isFresh[reporter.Value] ? stat.State : _stateParser.AddStalePrefix(stat.State);
     }
 
+    /// <summary>Records the report of one PG, unless it is outdated or does not come from the PG's primary.</summary>
     /// <param name="clusterMapping">
     /// A mapping whose CRUSH results are valid for this map, or null if none is available.
     /// </param>
-    private void Record(OsdMap map, ClusterMapping? clusterMapping, PgStat pg, long nowMs)
+    private void RecordPg(OsdMap map, ClusterMapping? clusterMapping, PgStat pg, long nowMs)
     {
         PgId id = new(pg.Pool, pg.Seed);
         if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
@@ -213,27 +268,19 @@ public sealed class ClusterStats
         }
 
         PoolPgStats reports = GetReports(pool);
-        PgStat? before = reports.Stats[pg.Seed];
-        bool samePrimary = before?.ActingPrimary == pg.ActingPrimary;
-        if (samePrimary)
+        PgStat? previous = reports.Stats[pg.Seed];
+        bool isSamePrimary = previous?.ActingPrimary == pg.ActingPrimary;
+        if (isSamePrimary && !IsNewer(pg, previous!))
         {
-            if (
-                before!.ReportedEpoch > pg.ReportedEpoch
-                || (before.ReportedEpoch == pg.ReportedEpoch && before.ReportedSequence >= pg.ReportedSequence)
-            )
-            {
-                return;
-            }
+            return;
         }
-        else
+
+        if (!isSamePrimary)
         {
             // Only a PG's primary can report for it. Mapping the PG for every report is too slow, so only the first
             // report from an OSD is verified. Its later epochs are ignored here, so that a former primary cannot lock
             // out its successor by reporting ever newer ones.
-            PgMapping mapping = clusterMapping is null
-                ? map.MapPg(id)
-                : clusterMapping[pg.Pool].RecomputeMapping(map, pg.Seed);
-            _individualMappings += clusterMapping is null ? 1 : 0;
+            PgMapping mapping = MapPg(map, clusterMapping, id);
             if (mapping.ActingPrimary.Value != pg.ActingPrimary || reports.PrimarySince[pg.Seed] > pg.ReportedEpoch)
             {
                 return;
@@ -243,26 +290,69 @@ public sealed class ClusterStats
         }
 
         pg.State = _stateParser.Intern(pg.State);
-        Recovery.Record(id, pg, pool.Size, _stateParser.Parse(pg.State).HasFlag(PgStates.Active), nowMs);
-        if (!_poolRates.TryGetValue(pg.Pool, out IoRates? rates))
-        {
-            _poolRates[pg.Pool] = rates = new IoRates();
-        }
+        bool isActive = _stateParser.Parse(pg.State).HasFlag(PgStates.Active);
+        Recovery.Record(id, pg, pool.Size, isActive, nowMs);
 
-        PgStat? comparable = samePrimary ? before : null;
-        rates.Add(comparable, pg, nowMs);
-        Rates.Add(comparable, pg, nowMs);
+        // Each primary counts from zero, so the counters of different primaries cannot be compared.
+        AddToRates(isSamePrimary ? previous : null, pg, nowMs);
         reports.Store(pg);
     }
 
-    private static bool AreEqual(ImmutableArray<OsdId> a, RepeatedField<int> b)
+    /// <summary>Maps a PG with the cached CRUSH results if there are any, and otherwise by running CRUSH.</summary>
+    private PgMapping MapPg(OsdMap map, ClusterMapping? clusterMapping, PgId pg)
     {
-        bool isEqual = a.Length == b.Count;
-        for (int i = 0; isEqual && i < b.Count; i++)
+        if (clusterMapping is not null)
         {
-            isEqual = a[i].Value == b[i];
+            return clusterMapping[pg.Pool].RecomputeMapping(map, pg.Seed);
         }
 
-        return isEqual;
+        _individualMappings++;
+        return map.MapPg(pg);
+    }
+
+    private void AddToRates(PgStat? previous, PgStat current, long nowMs)
+    {
+        if (!_poolRates.TryGetValue(current.Pool, out IoRates? poolRates))
+        {
+            poolRates = new IoRates();
+            _poolRates[current.Pool] = poolRates;
+        }
+
+        poolRates.Add(previous, current, nowMs);
+        Rates.Add(previous, current, nowMs);
+    }
+
+    private static double GetUtilization(OsdStat stat) => 1 - ((double)stat.AvailableBytes / stat.CapacityBytes);
+
+    /// <summary>Whether a report is newer than the previous one from the same primary.</summary>
+    private static bool IsNewer(PgStat report, PgStat previous)
+    {
+        if (report.ReportedEpoch != previous.ReportedEpoch)
+        {
+            return report.ReportedEpoch > previous.ReportedEpoch;
+        }
+
+        return report.ReportedSequence > previous.ReportedSequence;
+    }
+
+    private static bool HasSameSets(PgMapping mapping, PgStat stat) =>
+        AreEqual(mapping.Acting, stat.Acting) && AreEqual(mapping.Up, stat.Up);
+
+    private static bool AreEqual(ImmutableArray<OsdId> mapped, RepeatedField<int> reported)
+    {
+        if (mapped.Length != reported.Count)
+        {
+            return false;
+        }
+
+        for (int i = 0; i < mapped.Length; i++)
+        {
+            if (mapped[i].Value != reported[i])
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 }

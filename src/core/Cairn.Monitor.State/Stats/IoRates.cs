@@ -32,6 +32,13 @@ public sealed class IoRates
     }
 
     // The first report to a new leader contains all-time totals, which say nothing about the current rate.
-    private static ulong GetIncrease(ulong? before, ulong current) =>
-        before is { } old && current >= old ? current - old : 0;
+    private static ulong GetIncrease(ulong? before, ulong current)
+    {
+        if (before is null || current < before.Value)
+        {
+            return 0;
+        }
+
+        return current - before.Value;
+    }
 }

@@ -8,37 +8,73 @@ namespace Cairn.Monitor.State.Stats;
 /// <summary>Finds OSDs whose feature level differs from the recorded one, as it may after a monitor recovery.</summary>
 public static class OsdFeatureLevelDetector
 {
-    public static ImmutableArray<OsdFeatureLevel> FindChanges(MonitorState state, OsdMap map, ClusterStats stats) =>
-        [
-            .. stats
-                .Osds.Where(o =>
-                    map.GetOsd(new OsdId(o.Osd)) is { Up: true } osd
-                    && osd.UpFrom.Value == o.UpFrom
-                    && state.GetOsdRecord(new OsdId(o.Osd)).FeatureLevel != o.FeatureLevel
-                )
-                .Select(static o => new OsdFeatureLevel
-                {
-                    Osd = o.Osd,
-                    UpFrom = o.UpFrom,
-                    FeatureLevel = o.FeatureLevel,
-                }),
-        ];
+    public static ImmutableArray<OsdFeatureLevel> FindChanges(MonitorState state, OsdMap map, ClusterStats stats)
+    {
+        var changes = ImmutableArray.CreateBuilder<OsdFeatureLevel>();
+        foreach (OsdStat stat in stats.Osds)
+        {
+            OsdId osd = new(stat.Osd);
+            OsdState? osdState = map.GetOsd(osd);
+            bool isFromCurrentIncarnation = osdState is { Up: true } && osdState.UpFrom.Value == stat.UpFrom;
+            if (isFromCurrentIncarnation && state.GetOsdRecord(osd).FeatureLevel != stat.FeatureLevel)
+            {
+                changes.Add(
+                    new OsdFeatureLevel
+                    {
+                        Osd = stat.Osd,
+                        UpFrom = stat.UpFrom,
+                        FeatureLevel = stat.FeatureLevel,
+                    }
+                );
+            }
+        }
+
+        return changes.ToImmutable();
+    }
 
     /// <summary>
     /// Returns the change that enables the features of the data path, once the last daemon has been upgraded.
     /// </summary>
-    public static Change? FindRequiredLevel(MonitorState state, OsdMap map) =>
-        state.ActiveFeatureLevel > map.RequiredOsdLevel && CanRequire(map, state.GetOsdRecord, state.ActiveFeatureLevel)
-            ? new Change { RequireOsdLevel = state.ActiveFeatureLevel }
-            : null;
+    public static Change? FindRequiredLevel(MonitorState state, OsdMap map)
+    {
+        uint level = state.ActiveFeatureLevel;
+        if (level > map.RequiredOsdLevel && CanRequire(map, state.GetOsdRecord, level))
+        {
+            return new Change { RequireOsdLevel = level };
+        }
 
-    /// <summary>An OSD that has never booted has no data, and does not count.</summary>
-    internal static bool CanRequire(OsdMap map, Func<OsdId, OsdRecord> getRecord, uint level) =>
-        map.Revocations.RequiredOsdLevel < level
-        && Enumerable
-            .Range(0, map.Osds.Length)
-            .Where(id => map.Osds[id] is { Destroyed: false } osd && osd.UpFrom >= osd.CreatedIn)
-            .Select(id => getRecord(new OsdId(id)).FeatureLevel)
-            .DefaultIfEmpty()
-            .Min() >= level;
+        return null;
+    }
+
+    /// <summary>
+    /// Whether the level is higher than the required one, and all OSDs support it. An OSD that has never booted has no
+    /// data, and does not count. If no OSD counts, the result is false.
+    /// </summary>
+    internal static bool CanRequire(OsdMap map, Func<OsdId, OsdRecord> getRecord, uint level)
+    {
+        if (level <= map.Revocations.RequiredOsdLevel)
+        {
+            return false;
+        }
+
+        bool hasBootedOsd = false;
+        for (int id = 0; id < map.Osds.Length; id++)
+        {
+            OsdState? osd = map.Osds[id];
+            bool hasBooted = osd is { Destroyed: false } && osd.UpFrom >= osd.CreatedIn;
+            if (!hasBooted)
+            {
+                continue;
+            }
+
+            if (getRecord(new OsdId(id)).FeatureLevel < level)
+            {
+                return false;
+            }
+
+            hasBootedOsd = true;
+        }
+
+        return hasBootedOsd;
+    }
 }

@@ -14,16 +14,29 @@ internal sealed class PgStateParser
     private readonly Dictionary<string, string> _stale = new(StringComparer.Ordinal);
 
     /// <summary>Interns the text, so that many PGs can share one string.</summary>
-    public string Intern(string text) =>
-        _known.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(text, out string? interned, out _)
-            ? interned
-            : text;
+    public string Intern(string text)
+    {
+        // Only the alternate lookup returns the key that is stored in the dictionary.
+        var lookup = _known.GetAlternateLookup<ReadOnlySpan<char>>();
+        return lookup.TryGetValue(text, out string? interned, out _) ? interned : text;
+    }
 
     /// <summary>Returns the state to show for a PG whose primary is silent or down.</summary>
-    public string AddStalePrefix(string text) =>
-        _stale.TryGetValue(text, out string? cached) ? cached
-        : _stale.Count < MaxCached ? _stale[text] = $"stale+{text}"
-        : $"stale+{text}";
+    public string AddStalePrefix(string text)
+    {
+        if (_stale.TryGetValue(text, out string? cached))
+        {
+            return cached;
+        }
+
+        string stale = $"stale+{text}";
+        if (_stale.Count < MaxCached)
+        {
+            _stale[text] = stale;
+        }
+
+        return stale;
+    }
 
     public PgStates Parse(string text)
     {

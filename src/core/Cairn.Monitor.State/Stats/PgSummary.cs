@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Stats;
 
@@ -42,16 +43,21 @@ public sealed class PgSummary
     private void Add(PgView view)
     {
         Pgs++;
-        CollectionsMarshal.GetValueRefOrAddDefault(_states, view.State, out _)++;
-        if (view.Stat is { } stat)
+        ref uint pgsInState = ref CollectionsMarshal.GetValueRefOrAddDefault(_states, view.State, out _);
+        pgsInState++;
+
+        PgStat? stat = view.Stat;
+        if (stat is null)
         {
-            Objects += stat.Objects;
-            Bytes += stat.Bytes;
-            SnapshotBytes += stat.SnapshotBytes;
-            Degraded += stat.ObjectsDegraded;
-            Misplaced += stat.ObjectsMisplaced;
-            Unfound += stat.ObjectsUnfound;
-            Copies += stat.ObjectCopies;
+            return;
         }
+
+        Objects += stat.Objects;
+        Bytes += stat.Bytes;
+        SnapshotBytes += stat.SnapshotBytes;
+        Degraded += stat.ObjectsDegraded;
+        Misplaced += stat.ObjectsMisplaced;
+        Unfound += stat.ObjectsUnfound;
+        Copies += stat.ObjectCopies;
     }
 }

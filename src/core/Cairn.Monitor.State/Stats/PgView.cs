@@ -11,27 +11,37 @@ namespace Cairn.Monitor.State.Stats;
 public sealed record PgView(PgId Pg, PgStat? Stat, string State, PgStates States, PgMapping Mapping)
 {
     /// <summary>The members of the acting set that have every object. In a clean PG, all of them do.</summary>
-    public IEnumerable<OsdId> CompleteReplicas =>
-        Stat is not { CompleteReplicas.Count: > 0 } stat
-            ? States.HasFlag(PgStates.Clean)
-                ? Mapping.Acting
-                : []
-            : Mapping.Acting.Where(o => stat.CompleteReplicas.Contains(o.Value)).Distinct(); // An OSD can have two shards.
+    public IEnumerable<OsdId> CompleteReplicas
+    {
+        get
+        {
+            PgStat? stat = Stat;
+            if (stat is null || stat.CompleteReplicas.Count == 0)
+            {
+                return States.HasFlag(PgStates.Clean) ? Mapping.Acting : [];
+            }
+
+            // An OSD that has two shards appears twice in the acting set.
+            return Mapping.Acting.Where(osd => stat.CompleteReplicas.Contains(osd.Value)).Distinct();
+        }
+    }
 
     /// <summary>Returns the report with the state to show, or a placeholder if the PG has not been reported.</summary>
     public PgStat ToStat()
     {
-        PgStat stat = Stat?.Clone()
-            ?? new PgStat
-            {
-                Pool = Pg.Pool,
-                Seed = Pg.Seed,
-                Up = { Mapping.Up.Select(o => o.Value) },
-                Acting = { Mapping.Acting.Select(o => o.Value) },
-                UpPrimary = Mapping.UpPrimary.Value,
-                ActingPrimary = Mapping.ActingPrimary.Value,
-            };
+        PgStat stat = Stat?.Clone() ?? CreatePlaceholder();
         stat.State = State;
         return stat;
     }
+
+    private PgStat CreatePlaceholder() =>
+        new()
+        {
+            Pool = Pg.Pool,
+            Seed = Pg.Seed,
+            Up = { Mapping.Up.Select(osd => osd.Value) },
+            Acting = { Mapping.Acting.Select(osd => osd.Value) },
+            UpPrimary = Mapping.UpPrimary.Value,
+            ActingPrimary = Mapping.ActingPrimary.Value,
+        };
 }

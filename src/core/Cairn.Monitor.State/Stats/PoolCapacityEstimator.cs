@@ -17,25 +17,37 @@ public static class PoolCapacityEstimator
     /// </returns>
     public static ulong? GetAvailableBytes(OsdMap map, ClusterStats stats, IReadOnlyCollection<PgView> pgs)
     {
-        Dictionary<OsdId, uint> shares = [];
-        foreach (OsdId osd in pgs.SelectMany(static v => v.Mapping.Acting).Where(static o => o.IsValid))
+        Dictionary<OsdId, uint> pgsByOsd = [];
+        foreach (OsdId osd in pgs.SelectMany(static view => view.Mapping.Acting))
         {
-            shares[osd] = shares.GetValueOrDefault(osd) + 1;
+            if (osd.IsValid)
+            {
+                pgsByOsd[osd] = pgsByOsd.GetValueOrDefault(osd) + 1;
+            }
         }
 
-        double least = double.PositiveInfinity;
-        foreach ((OsdId osd, uint share) in shares)
+        double bytesUntilFirstOsdIsFull = double.PositiveInfinity;
+        foreach ((OsdId osd, uint pgsOnOsd) in pgsByOsd)
         {
-            if (stats.GetOsdStat(osd) is not { } stat)
+            OsdStat? stat = stats.GetOsdStat(osd);
+            if (stat is null)
             {
                 return null;
             }
 
             double reserved = stat.CapacityBytes * (1 - map.FullRatio);
             double available = stat.Full ? 0 : Math.Max(stat.AvailableBytes - reserved, 0);
-            least = Math.Min(least, available * pgs.Count / share);
+            double bytesUntilFull = available * pgs.Count / pgsOnOsd;
+            bytesUntilFirstOsdIsFull = Math.Min(bytesUntilFirstOsdIsFull, bytesUntilFull);
         }
 
-        return double.IsFinite(least) ? (ulong)(least * Math.Max(1, map.Pools[pgs.First().Pg.Pool].DataShards)) : null;
+        if (!double.IsFinite(bytesUntilFirstOsdIsFull))
+        {
+            return null;
+        }
+
+        // In an erasure-coded pool, an OSD stores only one shard of each of its PGs.
+        Pool pool = map.Pools[pgs.First().Pg.Pool];
+        return (ulong)(bytesUntilFirstOsdIsFull * Math.Max(1, pool.DataShards));
     }
 }

@@ -36,9 +36,10 @@ internal sealed class PoolPgStats
     /// </summary>
     public void Store(PgStat stat)
     {
-        if (_stats[stat.Seed] is { } stored && DiffersOnlyInCounters(stat, stored))
+        PgStat? stored = _stats[stat.Seed];
+        if (stored is not null && DiffersOnlyInCounters(stat, stored))
         {
-            CopyCounters(stat, stored);
+            CopyCounters(from: stat, to: stored);
         }
         else
         {
@@ -47,37 +48,39 @@ internal sealed class PoolPgStats
     }
 
     /// <summary>
-    /// The generated Equals covers all fields, including future ones. The counters are made equal while it runs.
+    /// Compares two reports with the generated Equals, which covers all fields, including future ones. The counters of
+    /// the new report are overwritten for the comparison, and restored afterward.
     /// </summary>
     private bool DiffersOnlyInCounters(PgStat stat, PgStat stored)
     {
-        CopyCounters(stat, _scratch);
-        CopyCounters(stored, stat);
+        CopyCounters(from: stat, to: _scratch);
+        CopyCounters(from: stored, to: stat);
         bool isSame = stat.Equals(stored);
-        CopyCounters(_scratch, stat);
+        CopyCounters(from: _scratch, to: stat);
         return isSame;
     }
 
     /// <summary>Copies the fields that keep changing in a healthy PG.</summary>
     private static void CopyCounters(PgStat from, PgStat to)
     {
-        (to.ReportedEpoch, to.ReportedSequence, to.LastEpochClean) = (
-            from.ReportedEpoch,
-            from.ReportedSequence,
-            from.LastEpochClean
-        );
-        (to.LastUpdateEpoch, to.LastUpdateVersion, to.LogEntries) = (
-            from.LastUpdateEpoch,
-            from.LastUpdateVersion,
-            from.LogEntries
-        );
-        (to.Objects, to.Bytes, to.ObjectCopies) = (from.Objects, from.Bytes, from.ObjectCopies);
-        (to.ReadOps, to.ReadBytes, to.WriteOps, to.WriteBytes) = (
-            from.ReadOps,
-            from.ReadBytes,
-            from.WriteOps,
-            from.WriteBytes
-        );
-        (to.LastActiveUnixMs, to.LastCleanUnixMs) = (from.LastActiveUnixMs, from.LastCleanUnixMs);
+        to.ReportedEpoch = from.ReportedEpoch;
+        to.ReportedSequence = from.ReportedSequence;
+        to.LastEpochClean = from.LastEpochClean;
+
+        to.LastUpdateEpoch = from.LastUpdateEpoch;
+        to.LastUpdateVersion = from.LastUpdateVersion;
+        to.LogEntries = from.LogEntries;
+
+        to.Objects = from.Objects;
+        to.Bytes = from.Bytes;
+        to.ObjectCopies = from.ObjectCopies;
+
+        to.ReadOps = from.ReadOps;
+        to.ReadBytes = from.ReadBytes;
+        to.WriteOps = from.WriteOps;
+        to.WriteBytes = from.WriteBytes;
+
+        to.LastActiveUnixMs = from.LastActiveUnixMs;
+        to.LastCleanUnixMs = from.LastCleanUnixMs;
     }
 }

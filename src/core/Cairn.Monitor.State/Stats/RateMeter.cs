@@ -6,6 +6,7 @@ public sealed class RateMeter
     // OSDs report every few seconds, so a shorter window would fluctuate between zero and twice the actual rate.
     private const int WindowSeconds = 6;
 
+    // These arrays form a ring. Each slot has a count and the second that the count belongs to.
     private readonly ulong[] _counts = new ulong[WindowSeconds + 1];
     private readonly long[] _seconds = new long[WindowSeconds + 1];
 
@@ -34,12 +35,15 @@ public sealed class RateMeter
     /// <summary>Returns the rate per second over the complete seconds of the window.</summary>
     public double GetRate(long nowMs)
     {
-        long now = nowMs / 1000;
+        long currentSecond = nowMs / 1000;
         ulong sum = 0;
-        for (int i = 0; i < _counts.Length; i++)
+        for (int slot = 0; slot < _counts.Length; slot++)
         {
-            long age = now - _seconds[i];
-            sum += age is >= 1 and <= WindowSeconds ? _counts[i] : 0;
+            long ageSeconds = currentSecond - _seconds[slot];
+            if (ageSeconds is >= 1 and <= WindowSeconds)
+            {
+                sum += _counts[slot];
+            }
         }
 
         return (double)sum / WindowSeconds;

@@ -31,19 +31,32 @@ public sealed class RecoveryEstimator
     private const double MinWindowMs = 15_000;
     private const double MaxWindowMs = 600_000;
 
+    private const long DecayIntervalMs = 1000;
+    private const double MaxEstimateMs = 1e15;
+
     private readonly Dictionary<PgId, PgBacklog> _backlogs = [];
-    private readonly Dictionary<RecoveryParticipant, double> _workByRole = [];
+
+    // The work that has been done, and the time that it took. All three decay alike, so that their ratios are recent
+    // rates.
+    private readonly Dictionary<RecoveryParticipant, double> _completedWorkByParticipant = [];
     private double _completedWork;
     private double _spanMs;
+
     private long _startedMs;
-    private long _decayedMs;
-    private long _advancedMs;
+    private long _lastDecayMs;
+    private long _lastProgressMs;
 
     public void Clear() => _backlogs.Clear();
 
     /// <summary>Removes the PGs of a deleted pool.</summary>
-    public void RemovePool(long pool) =>
-        _backlogs.Keys.Where(pg => pg.Pool == pool).ToList().ForEach(pg => _backlogs.Remove(pg));
+    public void RemovePool(long pool)
+    {
+        PgId[] pgs = [.. _backlogs.Keys.Where(pg => pg.Pool == pool)];
+        foreach (PgId pg in pgs)
+        {
+            _backlogs.Remove(pg);
+        }
+    }
 
     /// <summary>Records a report from a PG's primary.</summary>
     /// <param name="size">The pool's size.</param>
@@ -52,28 +65,29 @@ public sealed class RecoveryEstimator
     /// </param>
     public void Record(PgId pg, PgStat stat, int size, bool isActive, long nowMs)
     {
+        if (!isActive)
+        {
+            return;
+        }
+
         // Copies that have no OSD yet, for example while one is down but still in, are not being recovered.
-        double unplaced = (double)Math.Max(0, size - stat.Up.Count) * stat.Objects;
-        double copies = Math.Max(0, stat.ObjectsDegraded - unplaced) + stat.ObjectsMisplaced;
-        if (!isActive || (copies == 0 && !_backlogs.ContainsKey(pg)))
+        double unplacedCopies = (double)Math.Max(0, size - stat.Up.Count) * stat.Objects;
+        double copies = Math.Max(0, stat.ObjectsDegraded - unplacedCopies) + stat.ObjectsMisplaced;
+        if (copies == 0 && !_backlogs.ContainsKey(pg))
         {
             return;
         }
 
         if (_backlogs.Count == 0)
         {
-            _workByRole.Clear();
-            (_completedWork, _spanMs, _startedMs, _decayedMs, _advancedMs) = (0, 0, nowMs, nowMs, nowMs);
+            StartMeasuring(nowMs);
         }
 
         // If the up set has changed, the backlog may have shrunk without any work because an OSD came back.
-        if (_backlogs.Remove(pg, out PgBacklog? before) && copies < before.Copies && before.Stat.Up.Equals(stat.Up))
+        _backlogs.Remove(pg, out PgBacklog? previous);
+        if (previous is not null && copies < previous.Copies && previous.Stat.Up.Equals(stat.Up))
         {
-            ApplyDecay(nowMs);
-            double done = (before.Copies - copies) * before.CopyCost;
-            _completedWork += done;
-            _advancedMs = nowMs;
-            before.ApportionRecoveryCost(done, _workByRole);
+            RecordProgress(previous, previous.Copies - copies, nowMs);
         }
 
         if (copies > 0)
@@ -90,22 +104,49 @@ public sealed class RecoveryEstimator
             return null;
         }
 
-        ulong bytes = (ulong)_backlogs.Values.Sum(static b => b.Copies * b.ObjectBytes);
-        if (_completedWork == 0 || _advancedMs - _startedMs < WarmUpMs || nowMs - _advancedMs > StallTimeoutMs)
+        ulong bytes = (ulong)_backlogs.Values.Sum(static backlog => backlog.Copies * backlog.ObjectBytes);
+        bool isWarmingUp = _completedWork == 0 || _lastProgressMs - _startedMs < WarmUpMs;
+        bool isStalled = nowMs - _lastProgressMs > StallTimeoutMs;
+        if (isWarmingUp || isStalled)
         {
-            return new RecoveryEstimate(bytes, null);
+            return new RecoveryEstimate(bytes, RemainingMs: null);
         }
 
-        Dictionary<RecoveryParticipant, double> leftBy = [];
-        double left = 0;
-        foreach (PgBacklog pgBacklog in _backlogs.Values)
+        Dictionary<RecoveryParticipant, double> remainingWorkByParticipant = [];
+        double remainingWork = 0;
+        foreach (PgBacklog backlog in _backlogs.Values)
         {
-            left += pgBacklog.Copies * pgBacklog.CopyCost;
-            pgBacklog.ApportionRecoveryCost(pgBacklog.Copies * pgBacklog.CopyCost, leftBy);
+            double work = backlog.Copies * backlog.CopyCost;
+            remainingWork += work;
+            backlog.ApportionRecoveryCost(work, remainingWorkByParticipant);
         }
 
-        double spans = Math.Max(left / _completedWork, leftBy.Values.Max() / _workByRole.Values.Max());
-        return new RecoveryEstimate(bytes, (long)Math.Clamp(spans * _spanMs, 1, 1e15));
+        // Both ratios are multiples of the time that the completed work took.
+        double clusterRatio = remainingWork / _completedWork;
+        double busiestOsdRatio = remainingWorkByParticipant.Values.Max() / _completedWorkByParticipant.Values.Max();
+        double remainingMs = Math.Max(clusterRatio, busiestOsdRatio) * _spanMs;
+        return new RecoveryEstimate(bytes, (long)Math.Clamp(remainingMs, 1, MaxEstimateMs));
+    }
+
+    /// <summary>Discards the measurements of the previous recovery, because a new one is starting.</summary>
+    private void StartMeasuring(long nowMs)
+    {
+        _completedWorkByParticipant.Clear();
+        _completedWork = 0;
+        _spanMs = 0;
+        _startedMs = nowMs;
+        _lastDecayMs = nowMs;
+        _lastProgressMs = nowMs;
+    }
+
+    private void RecordProgress(PgBacklog backlog, double completedCopies, long nowMs)
+    {
+        ApplyDecay(nowMs);
+
+        double work = completedCopies * backlog.CopyCost;
+        _completedWork += work;
+        _lastProgressMs = nowMs;
+        backlog.ApportionRecoveryCost(work, _completedWorkByParticipant);
     }
 
     /// <summary>
@@ -113,17 +154,22 @@ public sealed class RecoveryEstimator
     /// </summary>
     private void ApplyDecay(long nowMs)
     {
-        long elapsedMs = nowMs - _decayedMs;
-        if (elapsedMs < 1000)
+        long elapsedMs = nowMs - _lastDecayMs;
+        if (elapsedMs < DecayIntervalMs)
         {
             return;
         }
 
-        double factor = Math.Exp(-elapsedMs / Math.Clamp((nowMs - _startedMs) / 3.0, MinWindowMs, MaxWindowMs));
-        (_completedWork, _spanMs, _decayedMs) = (_completedWork * factor, (_spanMs * factor) + elapsedMs, nowMs);
-        foreach (RecoveryParticipant recoveryParticipant in _workByRole.Keys)
+        double windowMs = Math.Clamp((nowMs - _startedMs) / 3.0, MinWindowMs, MaxWindowMs);
+        double factor = Math.Exp(-elapsedMs / windowMs);
+        _completedWork *= factor;
+        _spanMs = (_spanMs * factor) + elapsedMs;
+        _lastDecayMs = nowMs;
+
+        foreach (RecoveryParticipant participant in _completedWorkByParticipant.Keys)
         {
-            CollectionsMarshal.GetValueRefOrNullRef(_workByRole, recoveryParticipant) *= factor;
+            ref double work = ref CollectionsMarshal.GetValueRefOrNullRef(_completedWorkByParticipant, participant);
+            work *= factor;
         }
     }
 
@@ -132,26 +178,34 @@ public sealed class RecoveryEstimator
     /// </summary>
     private readonly record struct RecoveryParticipant(int Osd, bool Receives);
 
+    /// <summary>The last report of a PG, and the number of object copies that remain to be recovered in it.</summary>
     private sealed record PgBacklog(PgStat Stat, double Copies)
     {
+        /// <summary>The average size of the PG's objects.</summary>
         public double ObjectBytes => (double)Stat.Bytes / Math.Max(1, Stat.Objects);
 
         public double CopyCost => ObjectBytes + ObjectCostBytes;
 
         /// <summary>Charges the work to the primary, and in equal parts to the OSDs that lack objects.</summary>
-        public void ApportionRecoveryCost(double work, Dictionary<RecoveryParticipant, double> roles)
+        public void ApportionRecoveryCost(double work, Dictionary<RecoveryParticipant, double> totals)
         {
-            CollectionsMarshal.GetValueRefOrAddDefault(
-                roles,
-                new RecoveryParticipant(Stat.ActingPrimary, false),
-                out _
-            ) += work;
-            int[] lacking = [.. Stat.Up.Where(osd => !Stat.CompleteReplicas.Contains(osd))];
-            foreach (int osd in lacking)
+            Charge(totals, new RecoveryParticipant(Stat.ActingPrimary, Receives: false), work);
+
+            int[] receivers = [.. Stat.Up.Where(osd => !Stat.CompleteReplicas.Contains(osd))];
+            foreach (int osd in receivers)
             {
-                CollectionsMarshal.GetValueRefOrAddDefault(roles, new RecoveryParticipant(osd, true), out _) +=
-                    work / lacking.Length;
+                Charge(totals, new RecoveryParticipant(osd, Receives: true), work / receivers.Length);
             }
+        }
+
+        private static void Charge(
+            Dictionary<RecoveryParticipant, double> totals,
+            RecoveryParticipant participant,
+            double work
+        )
+        {
+            ref double total = ref CollectionsMarshal.GetValueRefOrAddDefault(totals, participant, out _);
+            total += work;
         }
     }
 }
