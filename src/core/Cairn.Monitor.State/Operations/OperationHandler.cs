@@ -7,6 +7,7 @@ using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Wire;
+using CrushBucket = Cairn.Crush.CrushBucket;
 
 namespace Cairn.Monitor.State.Operations;
 
@@ -21,139 +22,94 @@ internal static class OperationHandler
     {
         OsdMap map = draft.Map;
         OsdId[] osds = SelectOsds(map, start);
-        OperationRecord[] overlapping =
-        [
-            .. draft.Operations.Active.Where(r =>
-                OperationTable.GetOsds(map, r).Intersect(osds).Any() || (r.Host == start.Host && r.Host != "")
-            ),
-        ];
-        if (Validate(draft, start, osds) is { } refusal)
+        ChangeResult? refusal = Validate(draft, start, osds);
+        if (refusal is not null)
         {
             return refusal;
         }
 
-        if (
-            overlapping is [var same]
-            && same.Kind == start.Kind
-            && OperationTable.GetOsds(map, same).SequenceEqual(osds)
-            && (!start.SkipDrain || same.Phase == OperationPhase.Stopping)
-        )
+        OperationRecord[] overlapping = [.. draft.Operations.Active.Where(other => Overlaps(map, other, start, osds))];
+        if (overlapping.Length == 1 && IsSameRequest(map, overlapping[0], start, osds))
         {
-            return ChangeResult.Ok($"operation {same.Id} is already in progress") with { Operation = same.Id };
+            ulong id = overlapping[0].Id;
+            return ChangeResult.Ok($"operation {id} is already in progress") with { Operation = id };
         }
 
-        // An operation may take over a drain of its OSDs, and a replacement may stop waiting for its own drain.
-        if (
-            overlapping.FirstOrDefault(r =>
-                (r.Kind != OperationKind.Drain && (r.Kind != start.Kind || !start.SkipDrain))
-                || OperationTable.GetOsds(map, r).Except(osds).Any()
-            ) is
-            { } other
-        )
+        OperationRecord? conflict = overlapping.FirstOrDefault(other => !CanTakeOver(map, other, start, osds));
+        if (conflict is not null)
         {
+            string conflictOsds = string.Join(", ", OperationTable.GetOsds(map, conflict));
             return ChangeResult.Refused(
                 ErrorCode.InUse,
-                $"operation {other.Id} of {other.Owner} is already working on {string.Join(", ", OperationTable.GetOsds(map, other))}; "
-                    + $"run 'cairn operation wait {other.Id}' or 'cairn operation cancel {other.Id}'"
+                $"operation {conflict.Id} of {conflict.Owner} is already working on {conflictOsds}; "
+                    + $"run 'cairn operation wait {conflict.Id}' or 'cairn operation cancel {conflict.Id}'"
             );
         }
 
         OperationRecord operation = Create(draft, start.Kind, owner);
-        (operation.Host, operation.Pgs) = (start.Host, start.Pgs);
+        operation.Host = start.Host;
+        operation.Pgs = start.Pgs;
+        foreach (OsdId osd in osds)
+        {
+            operation.Targets.Add(CreateTarget(draft, osd, overlapping));
+        }
 
-        // A completed drain still knows the weight that canceling must restore.
-        IEnumerable<OperationRecord> GetDrains(OsdId osd) =>
-            draft
-                .Operations.Records.Values.Reverse()
-                .Where(r =>
-                    r is { Kind: OperationKind.Drain, Phase: OperationPhase.Completed }
-                    && OperationTable.GetOsds(map, r).Contains(osd)
-                    && map.Crush.Tree.GetWeight(osd.Value) == 0
-                );
-        operation.Targets.AddRange(
-            osds.Select(osd =>
-                overlapping
-                    .Concat(GetDrains(osd))
-                    .SelectMany(static r => r.Targets)
-                    .FirstOrDefault(t => t.Osd == osd.Value)
-                    ?.Clone()
-                ?? new OperationTarget { Osd = osd.Value, Uuid = WireGuid.Write(map.GetOsd(osd)!.Uuid) }
-            )
-        );
-        if (start.Kind == OperationKind.Replace && (start.SkipDrain || !map.IsUp(osds[0])))
+        if (SkipsDrain(map, start, osds))
         {
             operation.Phase = OperationPhase.Stopping;
         }
         else
         {
-            BeginDrain(draft, operation, zeroWeight: start.Kind != OperationKind.Replace || start.ZeroWeight);
+            DrainEditor.Begin(draft, operation, start);
         }
 
-        Array.ForEach(overlapping, r =>
-            End(draft, r, OperationPhase.Canceled, $"replaced by operation {operation.Id}")
-        );
+        foreach (OperationRecord replaced in overlapping)
+        {
+            End(draft, replaced, OperationPhase.Canceled, $"replaced by operation {operation.Id}");
+        }
+
         draft.Operations = draft.Operations.With(operation);
         return ChangeResult.Ok($"started operation {operation.Id}") with { Operation = operation.Id };
     }
 
+    /// <summary>
+    /// Applies a step that the leader has decided on: the operation either starts stopping or completes.
+    /// </summary>
     public static ChangeResult Advance(Draft draft, OperationStep step)
     {
-        if (draft.Operations.Active.FirstOrDefault(r => r.Id == step.Id) is not { } operation)
+        OperationRecord? operation = draft.Operations.Active.FirstOrDefault(record => record.Id == step.Id);
+        if (operation is null)
         {
             return ChangeResult.NotFound(ErrorCode.NotFound, $"operation {step.Id} is not in progress");
         }
 
-        if (FindHostChange(draft.Map, operation) is { } change)
+        string? hostChange = FindHostChange(draft.Map, operation);
+        if (hostChange is not null)
         {
-            return ChangeResult.Refused(ErrorCode.ConcurrentChange, change);
+            return ChangeResult.Refused(ErrorCode.ConcurrentChange, hostChange);
         }
 
-        OsdId[] osds = OperationTable.GetOsds(draft.Map, operation);
         if (step.Phase == OperationPhase.Stopping)
         {
-            draft.Operations = draft.Operations.With(
-                new OperationRecord(operation) { Phase = OperationPhase.Stopping }
-            );
+            OperationRecord stopping = new(operation) { Phase = OperationPhase.Stopping };
+            draft.Operations = draft.Operations.With(stopping);
             return ChangeResult.Ok();
         }
 
+        OsdId[] osds = OperationTable.GetOsds(draft.Map, operation);
         if (operation.Kind != OperationKind.Drain && osds.Any(draft.Map.IsUp))
         {
             return ChangeResult.Refused(ErrorCode.OsdUp, "an OSD has been started again");
         }
 
-        List<string> results = [];
-        foreach (
-            OsdId osd in operation.Kind == OperationKind.Drain
-                ? []
-                : osds.Where(o => operation.Kind != OperationKind.Replace || !draft.Map.GetOsd(o)!.Destroyed)
-        )
-        {
-            results.Add(
-                (
-                    operation.Kind == OperationKind.Replace
-                        ? OsdLifecycleHandler.Destroy(draft, new OsdDestroy { Osd = osd.Value, Confirm = true })
-                        : OsdLifecycleHandler.Remove(draft, new OsdRemove { Osd = osd.Value, Confirm = true })
-                ).Message
-            );
-        }
-
-        // Without an entry in the CRUSH map, the replacement adds itself with its own weight instead of inheriting
-        // zero.
-        string? item =
-            operation is { Kind: OperationKind.Replace, Targets: [{ HasCrushWeight: true }] } && osds is [var replaced]
-                ? $"{replaced}"
-            : draft.Map.Crush.Tree.FindBucket(operation.Host) is { Items.Length: 0 } ? operation.Host
-            : null;
-        results.AddRange(item is null ? [] : [TryRemoveItem(draft, item)]);
-        End(draft, operation, OperationPhase.Completed, ClusterLogRecorder.Truncate(string.Join("; ", results)));
-        ClusterLogRecorder.RecordCompletion(draft, operation, osds);
+        Complete(draft, operation, osds);
         return ChangeResult.Ok();
     }
 
     public static ChangeResult Cancel(Draft draft, OperationCancel cancel, string entity)
     {
-        if (draft.Operations.Records.GetValueOrDefault(cancel.Id) is not { } operation)
+        OperationRecord? operation = draft.Operations.Records.GetValueOrDefault(cancel.Id);
+        if (operation is null)
         {
             return ChangeResult.NotFound(
                 ErrorCode.NotFound,
@@ -162,42 +118,24 @@ internal static class OperationHandler
         }
 
         OsdId[] osds = OperationTable.GetOsds(draft.Map, operation);
-        string? reason = operation switch
-        {
-            { Phase: OperationPhase.Canceled } or { Phase: OperationPhase.Completed, Kind: not OperationKind.Drain } =>
-                "it has already ended",
-            { Kind: OperationKind.RotateCa } => "run 'cairn auth rotate-ca --abort' instead",
-            _ when draft.Operations.Active.FirstOrDefault(r =>
-                    r.Id != cancel.Id && OperationTable.GetOsds(draft.Map, r).Intersect(osds).Any()
-                )
-                    is { } other => $"operation {other.Id} is now working on its OSDs",
-            { Phase: OperationPhase.Stopping } when osds.Any(draft.Map.IsUp) && !cancel.Force =>
-                "its OSDs have been asked to stop, and may do so at any moment; wait until they are down, or use --force",
-            _ => null,
-        };
+        string? reason = GetCancelRefusalReason(draft, operation, osds, cancel);
         if (reason is not null)
         {
             return ChangeResult.Refused(ErrorCode.Refused, $"cannot cancel operation {cancel.Id}: {reason}");
         }
 
-        // A weight that an administrator has set in the meantime is kept.
-        OperationTarget[] targets = [.. operation.Targets.Where(t => osds.Contains(new OsdId(t.Osd)))];
-        SetCrushWeights(
-            draft,
-            targets.Where(t => t.HasCrushWeight && draft.Map.Crush.Tree.GetWeight(t.Osd) == 0),
-            static t => t.CrushWeight
-        );
-        foreach (OperationTarget target in targets.Where(static t => t.WasIn))
+        OperationTarget[] targets = [.. operation.Targets.Where(target => osds.Contains(new OsdId(target.Osd)))];
+        DrainEditor.Undo(draft, targets);
+        End(draft, operation, OperationPhase.Canceled, $"canceled by {entity}");
+
+        string message = $"canceled operation {cancel.Id}";
+        OsdId[] down = [.. osds.Where(osd => !draft.Map.IsUp(osd))];
+        if (down.Length > 0)
         {
-            OsdStateHandler.MarkIn(draft, new OsdIn { Osds = { target.Osd } });
+            message += $"; to use {string.Join(", ", down)} again, start the daemon(s)";
         }
 
-        End(draft, operation, OperationPhase.Canceled, $"canceled by {entity}");
-        OsdId[] down = [.. osds.Where(o => !draft.Map.IsUp(o))];
-        return ChangeResult.Ok(
-            $"canceled operation {cancel.Id}"
-                + (down.Length == 0 ? "" : $"; to use {string.Join(", ", down)} again, start the daemon(s)")
-        );
+        return ChangeResult.Ok(message);
     }
 
     /// <summary>
@@ -205,52 +143,85 @@ internal static class OperationHandler
     /// </summary>
     public static void TrackCaRotation(Draft draft, TrustedCaList? before, string entity)
     {
-        if (draft.Map.Revocations.TrustedCas is not { } after || after.Equals(before))
+        TrustedCaList? after = draft.Map.Revocations.TrustedCas;
+        if (after is null || after.Equals(before))
         {
             return;
         }
 
-        OperationRecord operation = draft.Operations.Active.FirstOrDefault(static r => r.Kind == OperationKind.RotateCa)
-            ?? Create(draft, OperationKind.RotateCa, entity);
+        OperationRecord? operation = draft.Operations.Active.FirstOrDefault(static r =>
+            r.Kind == OperationKind.RotateCa
+        );
+        operation ??= Create(draft, OperationKind.RotateCa, entity);
         draft.Operations = draft.Operations.With(operation);
-        if (after is { Next.IsEmpty: true, Previous.IsEmpty: true })
+
+        bool hasEnded = after.Next.IsEmpty && after.Previous.IsEmpty;
+        if (!hasEnded)
         {
-            bool isComplete = before is { Previous.IsEmpty: false } && before.Current == after.Current;
-            End(
-                draft,
-                operation,
-                isComplete ? OperationPhase.Completed : OperationPhase.Canceled,
-                isComplete ? "" : $"aborted by {entity}"
-            );
+            return;
+        }
+
+        bool hasDroppedOldCa = before is not null && !before.Previous.IsEmpty && before.Current == after.Current;
+        if (hasDroppedOldCa)
+        {
+            End(draft, operation, OperationPhase.Completed, outcome: "");
+        }
+        else
+        {
+            End(draft, operation, OperationPhase.Canceled, $"aborted by {entity}");
         }
     }
 
-    /// <returns>
-    /// Null unless the operation removes a host that no longer has exactly the OSDs for which it was approved.
-    /// </returns>
+    /// <summary>
+    /// Checks that a host that is being removed still has exactly the OSDs for which that was approved.
+    /// </summary>
+    /// <returns>The problem, or null if there is none or the operation does not remove a host.</returns>
     public static string? FindHostChange(OsdMap map, OperationRecord operation)
     {
-        HashSet<OsdId> changed =
-        [
-            .. SelectOsds(map, new OperationStart { Kind = operation.Kind, Host = operation.Host }),
-        ];
-        changed.SymmetricExceptWith(OperationTable.GetOsds(map, operation));
-        return operation.Kind != OperationKind.RemoveHost || changed.Count == 0
-            ? null
-            : $"{string.Join(", ", changed.Order())} joined or left {operation.Host} during its removal; "
-                + $"run 'cairn operation cancel {operation.Id}', and start again";
+        if (operation.Kind != OperationKind.RemoveHost)
+        {
+            return null;
+        }
+
+        HashSet<OsdId> joinedOrLeft = [.. GetOsdsOfHost(map, operation.Host)];
+        joinedOrLeft.SymmetricExceptWith(OperationTable.GetOsds(map, operation));
+        if (joinedOrLeft.Count == 0)
+        {
+            return null;
+        }
+
+        return $"{string.Join(", ", joinedOrLeft.Order())} joined or left {operation.Host} during its removal; "
+            + $"run 'cairn operation cancel {operation.Id}', and start again";
     }
 
-    public static OsdId[] SelectOsds(OsdMap map, OperationStart start) => [.. (
-                start.Kind != OperationKind.RemoveHost ? start.Osds
-                : map.Crush.Tree.FindBucket(start.Host) is { } host
-                    ? map.Crush.Tree.GetDevicesUnder(host.Id).Where(id => map.GetOsd(new OsdId(id)) is not null)
-                : []
-            ).Distinct().Order().Select(static id => new OsdId(id))];
+    /// <summary>Returns the OSDs that a request applies to, in ascending order and without duplicates.</summary>
+    public static OsdId[] SelectOsds(OsdMap map, OperationStart start)
+    {
+        IEnumerable<OsdId> osds =
+            start.Kind == OperationKind.RemoveHost
+                ? GetOsdsOfHost(map, start.Host)
+                : start.Osds.Select(static id => new OsdId(id));
+        return [.. osds.Distinct().Order()];
+    }
+
+    /// <summary>Whether a request replaces an OSD without draining it, because it says so or the OSD is down.</summary>
+    public static bool SkipsDrain(OsdMap map, OperationStart start, OsdId[] osds) =>
+        start.Kind == OperationKind.Replace && (start.SkipDrain || !map.IsUp(osds[0]));
+
+    private static IEnumerable<OsdId> GetOsdsOfHost(OsdMap map, string hostName)
+    {
+        CrushBucket? host = map.Crush.Tree.FindBucket(hostName);
+        if (host is null)
+        {
+            return [];
+        }
+
+        IEnumerable<OsdId> devices = map.Crush.Tree.GetDevicesUnder(host.Id).Select(static id => new OsdId(id));
+        return devices.Where(osd => map.GetOsd(osd) is not null);
+    }
 
     private static ChangeResult? Validate(Draft draft, OperationStart start, OsdId[] osds)
     {
-        CrushTree tree = draft.Map.Crush.Tree;
         bool isWellFormed = start.Kind switch
         {
             OperationKind.Replace => osds.Length == 1 && start.Host == "",
@@ -263,10 +234,7 @@ internal static class OperationHandler
             return ChangeResult.Invalid("the operation's type does not match its OSDs or its host");
         }
 
-        if (
-            start.Kind == OperationKind.RemoveHost
-            && (tree.FindBucket(start.Host) is not { } host || tree.GetTypeName(host.Id) != "host")
-        )
+        if (start.Kind == OperationKind.RemoveHost && !IsHost(draft.Map.Crush.Tree, start.Host))
         {
             return ChangeResult.NotFound(
                 ErrorCode.HostNotFound,
@@ -274,59 +242,204 @@ internal static class OperationHandler
             );
         }
 
-        OsdId[] unknown = [.. osds.Where(o => draft.Map.GetOsd(o) is null)];
-        return unknown.Length > 0
-            ? ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{unknown[0].Value} does not exist")
-            : null;
+        foreach (OsdId osd in osds)
+        {
+            if (draft.Map.GetOsd(osd) is null)
+            {
+                return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{osd.Value} does not exist");
+            }
+        }
+
+        return null;
+    }
+
+    private static bool IsHost(CrushTree tree, string name)
+    {
+        CrushBucket? bucket = tree.FindBucket(name);
+        return bucket is not null && tree.GetTypeName(bucket.Id) == "host";
+    }
+
+    /// <summary>Whether an existing operation works on one of the requested OSDs, or on the requested host.</summary>
+    private static bool Overlaps(OsdMap map, OperationRecord existing, OperationStart start, OsdId[] osds)
+    {
+        bool hasSameHost = existing.Host != "" && existing.Host == start.Host;
+        return WorksOnAny(map, existing, osds) || hasSameHost;
+    }
+
+    private static bool WorksOnAny(OsdMap map, OperationRecord operation, OsdId[] osds) =>
+        OperationTable.GetOsds(map, operation).Intersect(osds).Any();
+
+    /// <summary>Whether an existing operation already does what the request asks for.</summary>
+    private static bool IsSameRequest(OsdMap map, OperationRecord existing, OperationStart start, OsdId[] osds)
+    {
+        if (existing.Kind != start.Kind || !OperationTable.GetOsds(map, existing).SequenceEqual(osds))
+        {
+            return false;
+        }
+
+        bool cutsDrainShort = start.SkipDrain && existing.Phase != OperationPhase.Stopping;
+        return !cutsDrainShort;
     }
 
     /// <summary>
-    /// With a CRUSH weight of zero, data moves only once. An OSD that is only marked out still contributes to its
-    /// host's weight, and data would move again when it is removed. That is what a replacement wants, because the new
-    /// disk takes the same place.
+    /// Whether a request can supersede an existing operation. It may take over a drain, and a replacement may stop
+    /// waiting for its own drain. In both cases, the request must include all OSDs of the existing operation.
     /// </summary>
-    private static void BeginDrain(Draft draft, OperationRecord operation, bool zeroWeight)
+    private static bool CanTakeOver(OsdMap map, OperationRecord existing, OperationStart start, OsdId[] osds)
     {
-        OperationTarget[] weighted =
-        [
-            .. operation.Targets.Where(t => zeroWeight && draft.Map.Crush.Tree.GetWeight(t.Osd) > 0),
-        ];
-        Array.ForEach(weighted, t => t.CrushWeight = draft.Map.Crush.Tree.GetWeight(t.Osd)!.Value);
-        SetCrushWeights(draft, weighted, static _ => 0);
-        OsdId[] osds = OperationTable.GetOsds(draft.Map, operation);
-        if (operation.Kind == OperationKind.Drain)
+        bool skipsOwnDrain = existing.Kind == start.Kind && start.SkipDrain;
+        if (existing.Kind != OperationKind.Drain && !skipsOwnDrain)
         {
-            // An upmap would keep a PG on an OSD that is in, whatever its weight.
-            IEnumerable<PgId> pinned = draft
-                .Map.PgUpmapItems.Where(p => p.Value.Any(i => osds.Contains(i.To)))
-                .Select(static p => p.Key);
-            draft.Map = draft.Map with { PgUpmapItems = draft.Map.PgUpmapItems.RemoveRange(pinned) };
-            return;
+            return false;
         }
 
-        foreach (OperationTarget target in operation.Targets)
-        {
-            target.WasIn |= draft.GetOsd(new OsdId(target.Osd))!.In;
-        }
-
-        _ =
-            osds.Length == 0
-                ? null
-                : OsdStateHandler.MarkOut(draft, new OsdOut { Osds = { osds.Select(static o => o.Value) } });
+        return OperationTable.GetOsds(map, existing).All(osds.Contains);
     }
 
-    private static void SetCrushWeights(
+    /// <summary>
+    /// Creates the target of a new operation. If an earlier operation has already drained the OSD, its target is
+    /// copied, because it has the weight that canceling must restore. That includes a drain that has completed.
+    /// </summary>
+    private static OperationTarget CreateTarget(Draft draft, OsdId osd, OperationRecord[] overlapping)
+    {
+        IEnumerable<OperationRecord> earlier = overlapping.Concat(GetCompletedDrains(draft, osd));
+        OperationTarget? inherited = earlier
+            .SelectMany(static operation => operation.Targets)
+            .FirstOrDefault(target => target.Osd == osd.Value);
+        if (inherited is not null)
+        {
+            return inherited.Clone();
+        }
+
+        Guid uuid = draft.Map.GetOsd(osd)!.Uuid;
+        return new OperationTarget { Osd = osd.Value, Uuid = WireGuid.Write(uuid) };
+    }
+
+    /// <summary>Returns the completed drains of an OSD, newest first, if its CRUSH weight is still zero.</summary>
+    private static IEnumerable<OperationRecord> GetCompletedDrains(Draft draft, OsdId osd)
+    {
+        OsdMap map = draft.Map;
+        bool isStillDrained = map.Crush.Tree.GetWeight(osd.Value) == 0;
+        if (!isStillDrained)
+        {
+            return [];
+        }
+
+        IEnumerable<OperationRecord> newestFirst = draft.Operations.Records.Values.Reverse();
+        return newestFirst
+            .Where(static operation => operation is { Kind: OperationKind.Drain, Phase: OperationPhase.Completed })
+            .Where(drain => OperationTable.GetOsds(map, drain).Contains(osd));
+    }
+
+    /// <summary>Destroys or removes the OSDs if the kind of operation calls for it, and ends the operation.</summary>
+    private static void Complete(Draft draft, OperationRecord operation, OsdId[] osds)
+    {
+        List<string> messages = [];
+        if (operation.Kind == OperationKind.Replace)
+        {
+            DestroyOsds(draft, osds, messages);
+        }
+        else if (operation.Kind != OperationKind.Drain)
+        {
+            RemoveOsds(draft, osds, messages);
+        }
+
+        string? crushItem = FindCrushItemToRemove(draft.Map, operation, osds);
+        if (crushItem is not null)
+        {
+            string message = TryRemoveItem(draft, crushItem);
+            messages.Add(message);
+        }
+
+        string outcome = ClusterLogRecorder.Truncate(string.Join("; ", messages));
+        End(draft, operation, OperationPhase.Completed, outcome);
+        ClusterLogRecorder.RecordCompletion(draft, operation, osds);
+    }
+
+    private static void DestroyOsds(Draft draft, OsdId[] osds, List<string> messages)
+    {
+        foreach (OsdId osd in osds)
+        {
+            if (draft.Map.GetOsd(osd)!.Destroyed)
+            {
+                continue;
+            }
+
+            ChangeResult result = OsdLifecycleHandler.Destroy(
+                draft,
+                new OsdDestroy { Osd = osd.Value, Confirm = true }
+            );
+            messages.Add(result.Message);
+        }
+    }
+
+    private static void RemoveOsds(Draft draft, OsdId[] osds, List<string> messages)
+    {
+        foreach (OsdId osd in osds)
+        {
+            ChangeResult result = OsdLifecycleHandler.Remove(draft, new OsdRemove { Osd = osd.Value, Confirm = true });
+            messages.Add(result.Message);
+        }
+    }
+
+    /// <summary>
+    /// Returns the name of the CRUSH item that a completing operation removes, or null if there is none.
+    /// </summary>
+    private static string? FindCrushItemToRemove(OsdMap map, OperationRecord operation, OsdId[] osds)
+    {
+        // Without an entry in the CRUSH map, the replacement adds itself with its own weight instead of inheriting
+        // zero.
+        bool hasZeroedWeight = operation.Targets.Count == 1 && operation.Targets[0].HasCrushWeight;
+        if (operation.Kind == OperationKind.Replace && hasZeroedWeight && osds.Length == 1)
+        {
+            return osds[0].ToString();
+        }
+
+        CrushBucket? host = map.Crush.Tree.FindBucket(operation.Host);
+        bool isHostEmpty = host is not null && host.Items.Length == 0;
+        return isHostEmpty ? operation.Host : null;
+    }
+
+    /// <summary>Returns the reason why an operation cannot be canceled, or null if it can.</summary>
+    private static string? GetCancelRefusalReason(
         Draft draft,
-        IEnumerable<OperationTarget> targets,
-        Func<OperationTarget, uint> getWeight
+        OperationRecord operation,
+        OsdId[] osds,
+        OperationCancel cancel
     )
     {
-        CrushEditor editor = new(draft.Map.Crush);
-        OperationTarget[] changed = [.. targets];
-        Array.ForEach(changed, t => editor.Reweight(draft.Map.Crush.Tree.GetName(t.Osd), getWeight(t)));
-        draft.Map = changed.Length == 0 ? draft.Map : draft.Map with { Crush = editor.ToMap() };
+        // A completed drain can still be canceled, which restores the weights of its OSDs.
+        bool isIrreversible = operation.Phase == OperationPhase.Completed && operation.Kind != OperationKind.Drain;
+        if (operation.Phase == OperationPhase.Canceled || isIrreversible)
+        {
+            return "it has already ended";
+        }
+
+        if (operation.Kind == OperationKind.RotateCa)
+        {
+            return "run 'cairn auth rotate-ca --abort' instead";
+        }
+
+        foreach (OperationRecord other in draft.Operations.Active)
+        {
+            if (other.Id != cancel.Id && WorksOnAny(draft.Map, other, osds))
+            {
+                return $"operation {other.Id} is now working on its OSDs";
+            }
+        }
+
+        if (operation.Phase == OperationPhase.Stopping && osds.Any(draft.Map.IsUp) && !cancel.Force)
+        {
+            return "its OSDs have been asked to stop, and may do so at any moment; "
+                + "wait until they are down, or use --force";
+        }
+
+        return null;
     }
 
+    /// <summary>
+    /// Removes an item from the CRUSH map if possible, and returns a message that describes the result.
+    /// </summary>
     private static string TryRemoveItem(Draft draft, string item)
     {
         try
@@ -352,13 +465,14 @@ internal static class OperationHandler
             Phase = OperationPhase.Running,
         };
 
-    private static void End(Draft draft, OperationRecord operation, OperationPhase phase, string outcome) =>
-        draft.Operations = draft.Operations.With(
-            new OperationRecord(operation)
-            {
-                Phase = phase,
-                EndedUnixMs = Math.Max(1, draft.StampUnixMs),
-                Outcome = outcome,
-            }
-        );
+    private static void End(Draft draft, OperationRecord operation, OperationPhase phase, string outcome)
+    {
+        OperationRecord ended = new(operation)
+        {
+            Phase = phase,
+            EndedUnixMs = Math.Max(1, draft.StampUnixMs),
+            Outcome = outcome,
+        };
+        draft.Operations = draft.Operations.With(ended);
+    }
 }

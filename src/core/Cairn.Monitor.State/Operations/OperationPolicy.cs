@@ -11,6 +11,9 @@ namespace Cairn.Monitor.State.Operations;
 /// </summary>
 public static class OperationPolicy
 {
+    /// <summary>The highest progress that is shown for an operation that has not completed.</summary>
+    private const double MaxProgress = 0.99;
+
     /// <summary>Determines what an operation that is in progress does next.</summary>
     /// <param name="isShuttingDown">Whether an OSD that is down may still have its disk open.</param>
     public static OperationPlan Plan(
@@ -23,168 +26,308 @@ public static class OperationPolicy
         OsdMap map = state.Map!;
         if (operation.Kind == OperationKind.RotateCa)
         {
-            int step = map.Revocations.TrustedCas is { Next.IsEmpty: false } ? 1 : 2;
-            return new(step / 3.0, $"step {step} of 3 is complete; run 'cairn auth rotate-ca' for the next one");
+            return PlanCaRotation(map);
         }
 
         OsdId[] osds = OperationTable.GetOsds(map, operation);
-        int left = CountPgs(osds, seen);
-        double progress = Math.Min(
-            0.99,
-            operation.Phase == OperationPhase.Stopping
-                ? 1
-                : 1 - ((double)left / Math.Max(Math.Max(operation.Pgs, left), 1))
-        );
-        string? CheckDrained() =>
-            SafeToDestroyChecker.Check(map, osds, seen.Pgs) is var verdict && verdict.Code == ErrorCode.OsdHasPgs
-                ? $"{left} PG(s) still mapped to {string.Join(", ", osds)}"
-                : verdict.Reason;
-        OperationPlan StepUnless(string? blocker, OperationPhase phase) =>
-            blocker is not null
-                ? new(progress, blocker)
-                : new(progress, "")
-                {
-                    Step = new Change
-                    {
-                        OperationStep = new() { Id = operation.Id, Phase = phase },
-                        CheckedRevision = state.SafetyRevision,
-                    },
-                };
-
-        if (
-            (OperationHandler.FindHostChange(map, operation) ?? FindMonitor(map, operation.Host, osds, seen)) is
-            { } change
-        )
+        int pgsLeft = CountPgs(osds, seen);
+        double progress = GetProgress(operation, pgsLeft);
+        string? hostBlocker = OperationHandler.FindHostChange(map, operation)
+            ?? FindMonitor(map, operation.Host, osds, seen);
+        if (hostBlocker is not null)
         {
-            return new(progress, change);
+            return new OperationPlan(progress, hostBlocker);
         }
 
+        // The operation first waits until its OSDs are drained. That completes a drain; all other kinds then stop them.
         if (operation.Phase == OperationPhase.Running)
         {
-            // An OSD that fails while it is drained for replacement has nothing more to contribute. One in maintenance
-            // will be back.
-            bool hasFailed =
-                operation.Kind == OperationKind.Replace
-                && !osds.Any(o =>
-                    map.IsUp(o) || state.InMaintenance.Contains(o) || state.GetOsdRecord(o).DownByCommand
-                );
-            return StepUnless(
-                hasFailed ? null : CheckDrained(),
-                operation.Kind == OperationKind.Drain ? OperationPhase.Completed : OperationPhase.Stopping
-            );
+            string? drainBlocker = HasReplacedOsdFailed(state, operation, osds)
+                ? null
+                : CheckDrained(map, osds, pgsLeft, seen);
+            if (drainBlocker is not null)
+            {
+                return new OperationPlan(progress, drainBlocker);
+            }
+
+            bool isOnlyDrain = operation.Kind == OperationKind.Drain;
+            OperationPhase next = isOnlyDrain ? OperationPhase.Completed : OperationPhase.Stopping;
+            return PlanStep(state, operation, next, progress);
         }
 
-        if (osds.Where(map.IsUp).ToArray() is { Length: > 0 } running)
+        OsdId[] running = [.. osds.Where(map.IsUp)];
+        if (running.Length > 0)
         {
-            // Another OSD may have failed since the approval.
-            return SafetyPolicy.CheckOkToStop(state, running, [], seen).Reason is { } unsafeReason
-                ? new(progress, $"cannot stop {string.Join(", ", running)} yet: {unsafeReason}")
-                : new(progress, $"{string.Join(", ", running)} still running") { OsdsToStop = running };
+            return PlanStop(state, running, seen, progress);
         }
 
-        return StepUnless(
-            osds.Where(isShuttingDown).ToArray() is [var closing, ..] ? $"{closing} is still shutting down"
-                : operation.Kind != OperationKind.Replace ? CheckDrained()
-                : osds is [var osd] && !map.GetOsd(osd)!.Destroyed ? DrainChecker.CheckDiscard(map, osd, seen.Pgs)
-                : null,
-            OperationPhase.Completed
-        );
+        OsdId[] shuttingDown = [.. osds.Where(isShuttingDown)];
+        if (shuttingDown.Length > 0)
+        {
+            return new OperationPlan(progress, $"{shuttingDown[0]} is still shutting down");
+        }
+
+        // Completing the operation destroys or removes the OSDs, so their data must no longer be needed.
+        string? dataBlocker =
+            operation.Kind == OperationKind.Replace
+                ? CheckReplaceable(map, osds, seen)
+                : CheckDrained(map, osds, pgsLeft, seen);
+        if (dataBlocker is not null)
+        {
+            return new OperationPlan(progress, dataBlocker);
+        }
+
+        return PlanStep(state, operation, OperationPhase.Completed, progress);
     }
 
+    /// <summary>
+    /// Checks whether an operation can start, and fills in the fields of the command that the leader decides:
+    /// <c>Pgs</c> and <c>ZeroWeight</c>.
+    /// </summary>
+    /// <returns>The refusal, or null if the command can be proposed.</returns>
     internal static ChangeResult? CheckStart(MonitorState state, Command command, ClusterObservation seen)
     {
-        (OsdMap map, OperationStart start) = (state.Map!, command.OperationStart);
+        OsdMap map = state.Map!;
+        OperationStart start = command.OperationStart;
         OsdId[] osds = OperationHandler.SelectOsds(map, start);
-        (start.Pgs, start.ZeroWeight) = ((uint)CountPgs(osds, seen), false);
-        if (
-            SafetyPolicy.TryApply(state, command) is not { } draft
-            || ReferenceEquals(draft.Operations, state.Operations)
-        )
+        start.Pgs = (uint)CountPgs(osds, seen);
+        start.ZeroWeight = false;
+
+        // No check is needed if the state machine will refuse the command, or if the operation is already in progress.
+        Draft? draft = SafetyPolicy.TryApply(state, command);
+        if (draft is null || ReferenceEquals(draft.Operations, state.Operations))
         {
             return null;
         }
 
-        if (FindMonitor(map, start.Host, osds, seen) is { } monitor)
+        string? monitorBlocker = FindMonitor(map, start.Host, osds, seen);
+        if (monitorBlocker is not null)
         {
             return ChangeResult.Refused(
                 ErrorCode.InUse,
-                $"{monitor}, or remove only the OSDs with 'cairn osd retire {start.Host}'. Nothing was changed"
+                $"{monitorBlocker}, or remove only the OSDs with 'cairn osd retire {start.Host}'. Nothing was changed"
             );
         }
 
-        if (start is { Kind: OperationKind.Replace, SkipDrain: false } && state.GetOsdRecord(osds[0]).DownByCommand)
+        if (start.Kind == OperationKind.Replace && !start.SkipDrain)
         {
-            return ChangeResult.Refused(
-                ErrorCode.OsdDown,
-                $"{osds[0]} was marked down by a command, and its disk may be healthy. Nothing was changed; let it rejoin so that it can "
-                    + "be drained (see 'cairn health detail'), or use --now to replace it without draining"
-            );
+            ChangeResult? refusal = CheckNotDownOnPurpose(state, osds[0]);
+            if (refusal is not null)
+            {
+                return refusal;
+            }
         }
 
-        if (
-            start is { Kind: OperationKind.Replace, SkipDrain: false }
-            && !map.IsUp(osds[0])
-            && state.InMaintenance.Contains(osds[0])
-        )
+        if (OperationHandler.SkipsDrain(map, start, osds))
         {
-            return ChangeResult.Refused(
-                ErrorCode.OsdDown,
-                $"{osds[0]} is down for maintenance, and its disk may be healthy. Nothing was changed; start it so that it can be drained, "
-                    + "or use --now to replace it without draining"
-            );
-        }
-
-        if (start.Kind == OperationKind.Replace && (start.SkipDrain || !map.IsUp(osds[0])))
-        {
-            return
-                map.IsUp(osds[0])
-                && (
-                    DrainChecker.CheckDiscard(map, osds[0], seen.Pgs)
-                    ?? SafetyPolicy.CheckOkToStop(state, osds, [], seen).Reason
-                )
-                    is { } needed
-                ? ChangeResult.Refused(
-                    ErrorCode.UnsafeToStop,
-                    $"cannot replace {osds[0]}: {needed}. Nothing was changed"
-                )
-                : null;
+            return CheckReplaceWithoutDrain(state, osds[0], seen);
         }
 
         // CRUSH gives up on a PG after too many attempts hit an OSD that is out, which happens if that OSD has much of
-        // the weight.
-        if (
+        // the weight. A replacement then has to set the OSD's CRUSH weight to zero as well.
+        bool needsZeroWeight =
             start.Kind == OperationKind.Replace
-            && DrainChecker.CheckPlacement(map, draft.Map, mustBecomeClean: true) is not null
-        )
+            && DrainChecker.CheckPlacement(map, draft.Map, mustBecomeClean: true) is not null;
+        if (needsZeroWeight)
         {
             start.ZeroWeight = true;
             draft = SafetyPolicy.TryApply(state, command) ?? draft;
         }
 
-        string? reason =
-            (start.Kind == OperationKind.Drain && start.Force) || osds.Length == 0
-                ? null
-                : DrainChecker.CheckPlacement(map, draft.Map, start.Kind != OperationKind.Drain)
-                    ?? DrainChecker.CheckCapacity(draft.Map, seen)
-                    ?? SafetyPolicy.CheckTargets(state, draft.Map);
-        string hint = start.Kind switch
+        bool isForcedDrain = start.Kind == OperationKind.Drain && start.Force;
+        if (isForcedDrain || osds.Length == 0)
+        {
+            return null;
+        }
+
+        return CheckRemainingOsds(state, draft.Map, start.Kind, seen);
+    }
+
+    private static OperationPlan PlanCaRotation(OsdMap map)
+    {
+        bool hasNextCa = map.Revocations.TrustedCas is { Next.IsEmpty: false };
+        int step = hasNextCa ? 1 : 2;
+        return new OperationPlan(
+            Progress: step / 3.0,
+            Blocker: $"step {step} of 3 is complete; run 'cairn auth rotate-ca' for the next one"
+        );
+    }
+
+    /// <summary>Returns the plan that moves an operation to its next phase.</summary>
+    private static OperationPlan PlanStep(
+        MonitorState state,
+        OperationRecord operation,
+        OperationPhase next,
+        double progress
+    )
+    {
+        Change step = new()
+        {
+            OperationStep = new OperationStep { Id = operation.Id, Phase = next },
+            CheckedRevision = state.SafetyRevision,
+        };
+        return new OperationPlan(progress, Blocker: "") { Step = step };
+    }
+
+    /// <summary>
+    /// Returns the plan that stops the OSDs if that is still safe. Another OSD may have failed since the operation was
+    /// approved.
+    /// </summary>
+    private static OperationPlan PlanStop(MonitorState state, OsdId[] running, ClusterObservation seen, double progress)
+    {
+        string names = string.Join(", ", running);
+        SafetyVerdict verdict = SafetyPolicy.CheckOkToStop(state, running, monitors: [], seen);
+        if (verdict.Reason is not null)
+        {
+            return new OperationPlan(progress, $"cannot stop {names} yet: {verdict.Reason}");
+        }
+
+        return new OperationPlan(progress, $"{names} still running") { OsdsToStop = running };
+    }
+
+    /// <summary>Returns the fraction of the PGs that have left the operation's OSDs.</summary>
+    private static double GetProgress(OperationRecord operation, int pgsLeft)
+    {
+        if (operation.Phase == OperationPhase.Stopping)
+        {
+            return MaxProgress;
+        }
+
+        long totalPgs = Math.Max(operation.Pgs, pgsLeft);
+        double fractionLeft = (double)pgsLeft / Math.Max(totalPgs, 1);
+        return Math.Min(MaxProgress, 1 - fractionLeft);
+    }
+
+    /// <summary>
+    /// Whether an OSD has failed while it was drained for replacement, and therefore has nothing more to contribute. An
+    /// OSD that is in maintenance or was marked down by a command has not failed, and will be back.
+    /// </summary>
+    private static bool HasReplacedOsdFailed(MonitorState state, OperationRecord operation, OsdId[] osds)
+    {
+        bool MayBeHealthy(OsdId osd) =>
+            state.Map!.IsUp(osd) || state.InMaintenance.Contains(osd) || state.GetOsdRecord(osd).DownByCommand;
+
+        return operation.Kind == OperationKind.Replace && !osds.Any(MayBeHealthy);
+    }
+
+    /// <summary>Returns the reason why the data of the OSDs may still be needed, or null if they are drained.</summary>
+    private static string? CheckDrained(OsdMap map, OsdId[] osds, int pgsLeft, ClusterObservation seen)
+    {
+        SafetyVerdict verdict = SafeToDestroyChecker.Check(map, osds, seen.Pgs);
+        if (verdict.Code == ErrorCode.OsdHasPgs)
+        {
+            return $"{pgsLeft} PG(s) still mapped to {string.Join(", ", osds)}";
+        }
+
+        return verdict.Reason;
+    }
+
+    /// <summary>Returns the reason why the stopped OSD of a replacement cannot be destroyed yet, or null.</summary>
+    private static string? CheckReplaceable(OsdMap map, OsdId[] osds, ClusterObservation seen)
+    {
+        // The OSD may have been removed or destroyed in the meantime.
+        if (osds.Length != 1 || map.GetOsd(osds[0])!.Destroyed)
+        {
+            return null;
+        }
+
+        return DrainChecker.CheckDiscard(map, osds[0], seen.Pgs);
+    }
+
+    /// <summary>
+    /// Refuses to replace an OSD that is down on purpose. It would be replaced without a drain, although its disk may
+    /// be healthy.
+    /// </summary>
+    private static ChangeResult? CheckNotDownOnPurpose(MonitorState state, OsdId osd)
+    {
+        if (state.GetOsdRecord(osd).DownByCommand)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.OsdDown,
+                $"{osd} was marked down by a command, and its disk may be healthy. Nothing was changed; "
+                    + "let it rejoin so that it can be drained (see 'cairn health detail'), "
+                    + "or use --now to replace it without draining"
+            );
+        }
+
+        if (!state.Map!.IsUp(osd) && state.InMaintenance.Contains(osd))
+        {
+            return ChangeResult.Refused(
+                ErrorCode.OsdDown,
+                $"{osd} is down for maintenance, and its disk may be healthy. Nothing was changed; "
+                    + "start it so that it can be drained, or use --now to replace it without draining"
+            );
+        }
+
+        return null;
+    }
+
+    /// <summary>Refuses to stop and replace a running OSD without a drain if a PG still needs it.</summary>
+    private static ChangeResult? CheckReplaceWithoutDrain(MonitorState state, OsdId osd, ClusterObservation seen)
+    {
+        OsdMap map = state.Map!;
+        if (!map.IsUp(osd))
+        {
+            return null;
+        }
+
+        string? reason = DrainChecker.CheckDiscard(map, osd, seen.Pgs);
+        reason ??= SafetyPolicy.CheckOkToStop(state, [osd], monitors: [], seen).Reason;
+        if (reason is null)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(ErrorCode.UnsafeToStop, $"cannot replace {osd}: {reason}. Nothing was changed");
+    }
+
+    /// <summary>Refuses to drain OSDs if the remaining ones cannot take over their PGs.</summary>
+    /// <param name="after">The map in which the drain has begun.</param>
+    private static ChangeResult? CheckRemainingOsds(
+        MonitorState state,
+        OsdMap after,
+        OperationKind kind,
+        ClusterObservation seen
+    )
+    {
+        string? reason = DrainChecker.CheckPlacement(state.Map!, after, mustBecomeClean: kind != OperationKind.Drain);
+        reason ??= DrainChecker.CheckCapacity(after, seen);
+        reason ??= SafetyPolicy.CheckTargets(state, after);
+        if (reason is null)
+        {
+            return null;
+        }
+
+        string hint = kind switch
         {
             OperationKind.Drain => "use --force to drain anyway",
             OperationKind.Replace => "use --now to skip draining and backfill the new disk from the other replicas",
             _ => "add more OSDs first",
         };
-        return reason is null
-            ? null
-            : ChangeResult.Refused(ErrorCode.InsufficientCapacity, $"{reason}. Nothing was changed; {hint}");
+        return ChangeResult.Refused(ErrorCode.InsufficientCapacity, $"{reason}. Nothing was changed; {hint}");
     }
 
+    /// <summary>Returns a message if a monitor runs on the host that is to be removed, and otherwise null.</summary>
     /// <param name="host">The host that is to be removed, or an empty string.</param>
-    private static string? FindMonitor(OsdMap map, string host, OsdId[] osds, ClusterObservation seen) =>
-        host.Length > 0
-        && seen.GetColocatedMonitors(map, osds).Concat(seen.GetMonitorsOnHost(host)).FirstOrDefault() is { } monitor
-            ? $"cannot remove {host}: it hosts mon.{monitor}. Add a monitor on another host and run 'cairn mon rm {monitor}' first"
-            : null;
+    private static string? FindMonitor(OsdMap map, string host, OsdId[] osds, ClusterObservation seen)
+    {
+        if (host.Length == 0)
+        {
+            return null;
+        }
 
+        string? monitor = seen.GetColocatedMonitors(map, osds).FirstOrDefault();
+        monitor ??= seen.GetMonitorsOnHost(host).FirstOrDefault();
+        if (monitor is null)
+        {
+            return null;
+        }
+
+        return $"cannot remove {host}: it hosts mon.{monitor}. "
+            + $"Add a monitor on another host and run 'cairn mon rm {monitor}' first";
+    }
+
+    /// <summary>Counts the PGs whose up set or acting set includes one of the OSDs.</summary>
     private static int CountPgs(OsdId[] osds, ClusterObservation seen) =>
         seen.Pgs.Count(v => v.Mapping.Acting.Any(osds.Contains) || v.Mapping.Up.Any(osds.Contains));
 }

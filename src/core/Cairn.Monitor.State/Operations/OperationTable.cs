@@ -19,23 +19,33 @@ public sealed record OperationTable(ImmutableSortedDictionary<ulong, OperationRe
     public ulong NextId => Records.Keys.LastOrDefault() + 1;
 
     /// <summary>Returns an operation's OSDs, except those that have been removed or replaced in the meantime.</summary>
-    public static OsdId[] GetOsds(OsdMap map, OperationRecord operation) =>
-        [
-            .. operation
-                .Targets.Where(t => map.GetOsd(new OsdId(t.Osd))?.Uuid == WireGuid.Read(t.Uuid))
-                .Select(static t => new OsdId(t.Osd)),
-        ];
+    public static OsdId[] GetOsds(OsdMap map, OperationRecord operation)
+    {
+        List<OsdId> osds = [];
+        foreach (OperationTarget target in operation.Targets)
+        {
+            OsdId osd = new(target.Osd);
+            if (map.GetOsd(osd)?.Uuid == WireGuid.Read(target.Uuid))
+            {
+                osds.Add(osd);
+            }
+        }
+
+        return [.. osds];
+    }
 
     /// <summary>Returns the OSDs that an operation may stop at any moment.</summary>
     public IEnumerable<OsdId> GetStopping(OsdMap map) =>
         Active.Where(static r => r.Phase == OperationPhase.Stopping).SelectMany(r => GetOsds(map, r));
 
+    /// <summary>Adds or replaces a record, and drops the oldest of the other records that have ended.</summary>
     internal OperationTable With(OperationRecord operation)
     {
-        ImmutableSortedDictionary<ulong, OperationRecord> all = Records.SetItem(operation.Id, operation);
-        IEnumerable<OperationRecord> ended = all.Values.Where(r =>
-            r.Phase >= OperationPhase.Completed && r.Id != operation.Id
-        );
-        return new(all.RemoveRange(ended.SkipLast(MaxEnded - 1).Select(static r => r.Id)));
+        ImmutableSortedDictionary<ulong, OperationRecord> records = Records.SetItem(operation.Id, operation);
+        IEnumerable<ulong> otherEndedIds = records
+            .Values.Where(record => record.Phase >= OperationPhase.Completed && record.Id != operation.Id)
+            .Select(static record => record.Id);
+        IEnumerable<ulong> droppedIds = otherEndedIds.SkipLast(MaxEnded - 1);
+        return new OperationTable(records.RemoveRange(droppedIds));
     }
 }

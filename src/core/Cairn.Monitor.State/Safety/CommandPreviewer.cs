@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Commands;
+using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 using Action = Cairn.Maps.Commands.Command.ActionOneofCase;
 
@@ -17,7 +18,7 @@ public sealed record CommandPreview(string? Refusal, OsdMap After, int MovedPgs 
 /// </summary>
 public static class CommandPreviewer
 {
-    /// <summary>The commands that are cheap to apply, and whose effect the result can describe.</summary>
+    /// <summary>Whether a command is cheap to apply, and has an effect that a preview can describe.</summary>
     public static bool Supports(Command command) =>
         command.ActionCase
             is Action.OperationStart
@@ -29,38 +30,90 @@ public static class CommandPreviewer
 
     public static CommandPreview Preview(MonitorState state, Command command, ClusterObservation seen)
     {
-        (OsdMap before, command) = (state.Map!, new Command(command) { Id = WireGuid.Write(Guid.Empty) });
-        Draft draft = new(state, before, new Limits(), state.ActiveFeatureLevel);
-        ChangeResult result = SafetyPolicy.Check(state, new() { Command = command }, seen)
-            ?? CommandDispatcher.Apply(draft, command, "");
-        if (result.Status != CommandStatus.Ok)
+        // The safety check fills in fields of the command, so it gets a copy.
+        Command copy = new(command) { Id = WireGuid.Write(Guid.Empty) };
+        OsdMap before = state.Map!;
+        ChangeResult? refusal = SafetyPolicy.Check(state, new Change { Command = copy }, seen);
+        if (refusal is not null)
         {
-            return new(result.Message, before);
+            return new CommandPreview(refusal.Message, before);
         }
 
-        (Func<PgId, OsdId[]> was, Func<PgId, OsdId[]> will) = (
-            SafetyPolicy.GetEventualPlacement(before),
-            SafetyPolicy.GetEventualPlacement(draft.Map)
-        );
+        Draft draft = new(state, before, new Limits(), state.ActiveFeatureLevel);
+        ChangeResult result = CommandDispatcher.Apply(draft, copy, entity: "");
+        if (result.Status != CommandStatus.Ok)
+        {
+            return new CommandPreview(result.Message, before);
+        }
 
-        // The data of a replaced disk is copied even if its PGs stay where they are.
-        int? replaced = command.OperationStart is { Kind: OperationKind.Replace, Osds: [var id] } ? id : null;
+        if (copy.PoolCreate is not null)
+        {
+            return new CommandPreview(Refusal: null, draft.Map);
+        }
 
-        // A shard moves whenever its position does, but replicas are interchangeable.
-        (int Copies, long Bytes)[] moves =
-        [
-            .. from view in command.PoolCreate is null ? seen.Pgs : []
-            let shards = before.Pools[view.Pg.Pool].DataShards
-            let old = was(view.Pg)
-            let copies = will(view.Pg)
-                .Where(
-                    (osd, i) =>
-                        osd.Value == replaced || (shards > 0 ? Array.IndexOf(old, osd) != i : !old.Contains(osd))
-                )
-                .Count()
-            where copies > 0
-            select (copies, (long)((view.Stat?.Bytes ?? 0) + (view.Stat?.SnapshotBytes ?? 0)) / Math.Max(1, shards)),
-        ];
-        return new(null, draft.Map, moves.Length, moves.Sum(static m => m.Copies * m.Bytes));
+        return PreviewMovement(before, draft.Map, FindReplacedOsd(copy), seen.Pgs);
+    }
+
+    private static OsdId? FindReplacedOsd(Command command)
+    {
+        OperationStart? start = command.OperationStart;
+        if (start is { Kind: OperationKind.Replace } && start.Osds.Count == 1)
+        {
+            return new OsdId(start.Osds[0]);
+        }
+
+        return null;
+    }
+
+    /// <summary>Adds up the PGs and the bytes that would be copied if one map followed another.</summary>
+    private static CommandPreview PreviewMovement(
+        OsdMap before,
+        OsdMap after,
+        OsdId? replaced,
+        IReadOnlyList<PgView> pgs
+    )
+    {
+        Func<PgId, OsdId[]> placeBefore = SafetyPolicy.GetEventualPlacement(before);
+        Func<PgId, OsdId[]> placeAfter = SafetyPolicy.GetEventualPlacement(after);
+        int movedPgs = 0;
+        long movedBytes = 0;
+        foreach (PgView view in pgs)
+        {
+            Pool pool = before.Pools[view.Pg.Pool];
+            int copies = CountNewCopies(pool, placeBefore(view.Pg), placeAfter(view.Pg), replaced);
+            if (copies == 0)
+            {
+                continue;
+            }
+
+            long pgBytes = view.Stat is null ? 0 : (long)(view.Stat.Bytes + view.Stat.SnapshotBytes);
+            long bytesPerCopy = pgBytes / Math.Max(1, pool.DataShards);
+            long bytes = copies * bytesPerCopy;
+            movedPgs++;
+            movedBytes = checked(movedBytes + bytes);
+        }
+
+        return new CommandPreview(Refusal: null, after, movedPgs, movedBytes);
+    }
+
+    /// <summary>Counts the replicas or shards of a PG that have to be copied to their OSDs.</summary>
+    private static int CountNewCopies(Pool pool, OsdId[] oldOsds, OsdId[] newOsds, OsdId? replaced)
+    {
+        int copies = 0;
+        for (int position = 0; position < newOsds.Length; position++)
+        {
+            // A shard moves whenever its position does, but replicas are interchangeable.
+            OsdId osd = newOsds[position];
+            int oldPosition = Array.IndexOf(oldOsds, osd);
+            bool hasMoved = pool.DataShards > 0 ? oldPosition != position : oldPosition < 0;
+
+            // The data of a replaced disk is copied even if its PGs stay where they are.
+            if (hasMoved || osd == replaced)
+            {
+                copies++;
+            }
+        }
+
+        return copies;
     }
 }

@@ -15,81 +15,53 @@ internal static class DrainChecker
     /// <returns>The reason why CRUSH cannot place the PGs, or null if it can.</returns>
     public static string? CheckPlacement(OsdMap before, OsdMap after, bool mustBecomeClean)
     {
-        (Func<PgId, OsdId[]> was, Func<PgId, OsdId[]> will) = (
-            SafetyPolicy.GetEventualPlacement(before),
-            SafetyPolicy.GetEventualPlacement(after)
-        );
-        PgId[] undersized =
-        [
-            .. after
-                .EnumeratePgs()
-                .Where(pg =>
-                    will(pg).Length is var count
-                    && count < after.Pools[pg.Pool].Size
-                    && (mustBecomeClean || count < was(pg).Length)
-                ),
-        ];
-        return undersized.Length == 0
-            ? null
-            : $"{undersized.Length} PG(s) (for example {undersized[0]}) would become undersized, "
-                + "because CRUSH cannot map them to enough other OSDs";
+        Func<PgId, OsdId[]> placeBefore = SafetyPolicy.GetEventualPlacement(before);
+        Func<PgId, OsdId[]> placeAfter = SafetyPolicy.GetEventualPlacement(after);
+        List<PgId> undersized = [];
+        foreach (PgId pg in after.EnumeratePgs())
+        {
+            int placed = placeAfter(pg).Length;
+            if (placed >= after.Pools[pg.Pool].Size)
+            {
+                continue;
+            }
+
+            if (mustBecomeClean || placed < placeBefore(pg).Length)
+            {
+                undersized.Add(pg);
+            }
+        }
+
+        if (undersized.Count == 0)
+        {
+            return null;
+        }
+
+        return $"{undersized.Count} PG(s) (for example {undersized[0]}) would become undersized, "
+            + "because CRUSH cannot map them to enough other OSDs";
     }
 
     /// <param name="before">
     /// If given, OSDs that this map would fill anyway are accepted as long as it gets no worse.
     /// </param>
     /// <returns>The reason why the data does not fit, or null if it does.</returns>
-    public static string? CheckCapacity(OsdMap after, ClusterObservation seen, OsdMap? before = null) =>
-        EstimateFullest(after, seen) is var (full, osd)
-        && full > after.BackfillfullRatio
-        && (before is null || full > EstimateFullest(before, seen).Full)
-            ? $"{osd} would be {100 * full:0}% full, which exceeds backfillfull_ratio ({after.BackfillfullRatio:0.##})"
-            : null;
-
-    /// <summary>
-    /// Estimates the highest eventual utilization among the OSDs that have yet to receive data. It adds up the PGs that
-    /// each will hold, so it does not matter which OSDs are down or how far recovery has come.
-    /// </summary>
-    private static (double Full, OsdId Osd) EstimateFullest(OsdMap map, ClusterObservation seen)
+    public static string? CheckCapacity(OsdMap after, ClusterObservation seen, OsdMap? before = null)
     {
-        Dictionary<OsdId, OsdStat> stats = seen
-            .Osds.Where(static s => s.CapacityBytes > 0)
-            .ToDictionary(static s => new OsdId(s.Osd));
-
-        // A PG's logical size includes holes and excludes omap, so it serves only to divide the real usage of the OSDs
-        // that hold it.
-        double GetShare(PgView view) =>
-            1.0
-            + (
-                ((view.Stat?.Bytes ?? 0) + (view.Stat?.SnapshotBytes ?? 0))
-                / Math.Max(1.0, map.Pools[view.Pg.Pool].DataShards)
-            );
-        Dictionary<OsdId, double> shares = seen
-            .Pgs.SelectMany(static v => v.CompleteReplicas, (v, osd) => (osd, GetShare(v)))
-            .AggregateBy(static s => s.osd, 0.0, static (sum, s) => sum + s.Item2)
-            .ToDictionary();
-        Func<PgId, OsdId[]> place = SafetyPolicy.GetEventualPlacement(map);
-        (Dictionary<OsdId, double> used, HashSet<OsdId> receiving) = ([], []);
-        foreach (PgView view in seen.Pgs)
+        (double utilization, OsdId osd) = EstimateFullest(after, seen);
+        bool isTooFull = utilization > after.BackfillfullRatio;
+        if (!isTooFull)
         {
-            OsdId[] holders = [.. view.CompleteReplicas];
-            double[] sizes =
-            [
-                .. holders
-                    .Where(stats.ContainsKey)
-                    .Select(o => stats[o].UsedBytes * GetShare(view) / shares[o])
-                    .Order(),
-            ];
-            foreach (OsdId target in place(view.Pg).Where(stats.ContainsKey))
-            {
-                used[target] =
-                    used.GetValueOrDefault(target)
-                    + (sizes.Length == 0 ? GetShare(view) : sizes[(sizes.Length - 1) / 2]);
-                _ = !holders.Contains(target) && receiving.Add(target);
-            }
+            return null;
         }
 
-        return receiving.Select(o => (used[o] / stats[o].CapacityBytes, o)).DefaultIfEmpty().Max();
+        bool getsWorse = before is null || utilization > EstimateFullest(before, seen).Utilization;
+        if (!getsWorse)
+        {
+            return null;
+        }
+
+        return $"{osd} would be {100 * utilization:0}% full, "
+            + $"which exceeds backfillfull_ratio ({after.BackfillfullRatio:0.##})";
     }
 
     /// <summary>
@@ -100,21 +72,134 @@ internal static class DrainChecker
     /// <returns>The reason why the data is still needed, or null if it is not.</returns>
     public static string? CheckDiscard(OsdMap map, OsdId osd, IEnumerable<PgView> pgs)
     {
-        string? GetBlocker(PgView view) =>
-            view.Stat is not { ObjectsUnfound: 0 } stat
-            || (view.States & (PgStates.Active | PgStates.Stale)) != PgStates.Active
-                ? $"{view.Pg}, which is {view.State}"
-            // An OSD that is down is not in any acting set, but may still have the only good replica.
-            : stat.ScrubErrors > (ulong)stat.ScrubErrorsByOsd.Where(c => c.Osd == osd.Value).Sum(static c => c.Errors)
-                ? $"{view.Pg}, which has inconsistent replicas on other OSDs (run 'cairn scrub --repair {view.Pg}')"
-            : view.CompleteReplicas.Count(o => o != osd) is var count
-            && map.Pools[view.Pg.Pool].MinSize is var min
-            && count < min
-                ? $"{view.Pg}, which has {count} complete replica(s) on other OSDs (min_size is {min})"
-            : null;
-        string[] dependent = [.. pgs.Select(GetBlocker).OfType<string>()];
-        return dependent.Length == 0
-            ? null
-            : $"{dependent.Length} PG(s) may still depend on {osd}, for example {dependent[0]}";
+        string[] dependent = [.. pgs.Select(view => DescribeDependency(map, osd, view)).OfType<string>()];
+        if (dependent.Length == 0)
+        {
+            return null;
+        }
+
+        return $"{dependent.Length} PG(s) may still depend on {osd}, for example {dependent[0]}";
+    }
+
+    /// <summary>Describes why a PG may still need the data of an OSD, or returns null if it does not.</summary>
+    private static string? DescribeDependency(OsdMap map, OsdId osd, PgView view)
+    {
+        PgStat? stat = view.Stat;
+        bool isActive = view.States.HasFlag(PgStates.Active) && !view.States.HasFlag(PgStates.Stale);
+        if (stat is null || stat.ObjectsUnfound > 0 || !isActive)
+        {
+            return $"{view.Pg}, which is {view.State}";
+        }
+
+        // An OSD that is down is not in any acting set, but may still have the only good replica.
+        long errorsOnOsd = stat
+            .ScrubErrorsByOsd.Where(count => count.Osd == osd.Value)
+            .Sum(static count => count.Errors);
+        if (stat.ScrubErrors > (ulong)errorsOnOsd)
+        {
+            return $"{view.Pg}, which has inconsistent replicas on other OSDs (run 'cairn scrub --repair {view.Pg}')";
+        }
+
+        int otherReplicas = view.CompleteReplicas.Count(replica => replica != osd);
+        int minSize = map.Pools[view.Pg.Pool].MinSize;
+        if (otherReplicas < minSize)
+        {
+            return $"{view.Pg}, which has {otherReplicas} complete replica(s) on other OSDs (min_size is {minSize})";
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Estimates the highest eventual utilization among the OSDs that have yet to receive data. It adds up the PGs that
+    /// each will hold, so it does not matter which OSDs are down or how far recovery has come.
+    /// </summary>
+    /// <returns>The utilization and its OSD. The utilization is 0 if no OSD receives data.</returns>
+    private static (double Utilization, OsdId Osd) EstimateFullest(OsdMap map, ClusterObservation seen)
+    {
+        Dictionary<OsdId, OsdStat> stats = seen
+            .Osds.Where(static stat => stat.CapacityBytes > 0)
+            .ToDictionary(static stat => new OsdId(stat.Osd));
+        Dictionary<OsdId, double> logicalBytesByOsd = SumLogicalBytesByOsd(map, seen.Pgs);
+        Func<PgId, OsdId[]> place = SafetyPolicy.GetEventualPlacement(map);
+
+        Dictionary<OsdId, double> eventualBytes = [];
+        HashSet<OsdId> receivers = [];
+        foreach (PgView view in seen.Pgs)
+        {
+            OsdId[] holders = [.. view.CompleteReplicas];
+            double replicaBytes = EstimateReplicaBytes(GetLogicalBytes(map, view), holders, stats, logicalBytesByOsd);
+            foreach (OsdId target in place(view.Pg).Where(stats.ContainsKey))
+            {
+                eventualBytes[target] = eventualBytes.GetValueOrDefault(target) + replicaBytes;
+                if (!holders.Contains(target))
+                {
+                    receivers.Add(target);
+                }
+            }
+        }
+
+        if (receivers.Count == 0)
+        {
+            return default;
+        }
+
+        // The tuples are compared by utilization first.
+        return receivers.Max(osd => (eventualBytes[osd] / stats[osd].CapacityBytes, osd));
+    }
+
+    /// <summary>
+    /// Estimates the space that one replica of a PG takes. A PG's logical size includes holes and excludes omap, so it
+    /// serves only to divide the real usage of each OSD among the PGs on it. The estimate is the median over the OSDs
+    /// that hold the PG, or the logical size if none of them has reported.
+    /// </summary>
+    private static double EstimateReplicaBytes(
+        double logicalBytes,
+        OsdId[] holders,
+        Dictionary<OsdId, OsdStat> stats,
+        Dictionary<OsdId, double> logicalBytesByOsd
+    )
+    {
+        List<double> estimates = [];
+        foreach (OsdId holder in holders)
+        {
+            if (stats.TryGetValue(holder, out OsdStat? stat))
+            {
+                estimates.Add(stat.UsedBytes * logicalBytes / logicalBytesByOsd[holder]);
+            }
+        }
+
+        if (estimates.Count == 0)
+        {
+            return logicalBytes;
+        }
+
+        estimates.Sort();
+        return estimates[(estimates.Count - 1) / 2];
+    }
+
+    /// <summary>Returns the total logical size of the complete replicas on each OSD.</summary>
+    private static Dictionary<OsdId, double> SumLogicalBytesByOsd(OsdMap map, IReadOnlyList<PgView> pgs)
+    {
+        Dictionary<OsdId, double> totals = [];
+        foreach (PgView view in pgs)
+        {
+            foreach (OsdId osd in view.CompleteReplicas)
+            {
+                totals[osd] = totals.GetValueOrDefault(osd) + GetLogicalBytes(map, view);
+            }
+        }
+
+        return totals;
+    }
+
+    /// <summary>
+    /// Returns the logical size of one replica or shard of a PG, plus one byte so that it is never 0.
+    /// </summary>
+    private static double GetLogicalBytes(OsdMap map, PgView view)
+    {
+        ulong pgBytes = view.Stat is null ? 0 : view.Stat.Bytes + view.Stat.SnapshotBytes;
+        double dataShards = Math.Max(1.0, map.Pools[view.Pg.Pool].DataShards);
+        return 1.0 + (pgBytes / dataShards);
     }
 }

@@ -21,45 +21,45 @@ public static class OkToStopChecker
             return SafetyVerdict.Safe; // They are already down.
         }
 
-        List<string> inactive = [],
-            affected = [];
+        List<string> inactive = [];
+        List<string> affected = [];
         foreach (PgView view in pgs)
         {
             if (!view.States.HasFlag(PgStates.Active) || view.States.HasFlag(PgStates.Stale))
             {
                 inactive.Add($"pg {view.Pg} is {view.State}");
+                continue;
             }
-            else if (
-                CountRemainingReplicas(view, stopping) is { } remaining
-                && map.Pools[view.Pg.Pool].MinSize is var min
-                && remaining < min
-            )
+
+            // The permission to stop outlasts a backfill, so the up set is checked as well as the acting set.
+            string? problem = CheckActingSet(map, view, stopping);
+            problem ??= CheckPlacement(map, view.Pg, view.Mapping.Up, requested: stopping, stopping);
+            if (problem is not null)
             {
-                string replicas = remaining == 1 ? "replica" : "replicas";
-                affected.Add(
-                    $"pg {view.Pg} ({view.State}) would have {remaining} complete {replicas} left, but its pool's min_size is {min}"
-                );
-            }
-            else if (CheckPlacement(map, view.Pg, view.Mapping.Up, stopping, stopping) is { } problem)
-            {
-                affected.Add(problem); // The permission to stop outlasts the backfill.
+                affected.Add(problem);
             }
         }
 
-        return affected.Count > 0
-                ? SafetyVerdict.CreateUnsafe(
-                    ErrorCode.UnsafeToStop,
-                    $"{affected.Count} PG(s) would become inactive; for example, pg {FormatFirstExample(affected)}",
-                    [.. affected, .. inactive]
-                )
-            : inactive.Count > 0
-                ? SafetyVerdict.CreateUnsafe(
-                    ErrorCode.PgUnavailable,
-                    $"{inactive.Count} PG(s) are already inactive, and their recovery might depend on the specified OSDs; for example, "
-                        + $"pg {FormatFirstExample(inactive)}",
-                    [.. inactive]
-                )
-            : SafetyVerdict.Safe;
+        if (affected.Count > 0)
+        {
+            return SafetyVerdict.CreateUnsafe(
+                ErrorCode.UnsafeToStop,
+                $"{affected.Count} PG(s) would become inactive; for example, {affected[0]}",
+                [.. affected, .. inactive]
+            );
+        }
+
+        if (inactive.Count > 0)
+        {
+            return SafetyVerdict.CreateUnsafe(
+                ErrorCode.PgUnavailable,
+                $"{inactive.Count} PG(s) are already inactive, and their recovery might depend on the specified OSDs; "
+                    + $"for example, {inactive[0]}",
+                [.. inactive]
+            );
+        }
+
+        return SafetyVerdict.Safe;
     }
 
     /// <summary>
@@ -72,19 +72,42 @@ public static class OkToStopChecker
         IEnumerable<OsdId> placed,
         OsdId[] requested,
         OsdId[] stopping
-    ) =>
-        placed.Any(requested.Contains)
-        && placed.Count(o => o.IsValid && !stopping.Contains(o)) is var remaining
-        && map.Pools[pg.Pool].MinSize is var min
-        && remaining < min
-            ? $"pg {pg} would be mapped to only {remaining} OSD(s) that keep running, but its pool's min_size is {min}"
-            : null;
+    )
+    {
+        if (!placed.Any(requested.Contains))
+        {
+            return null;
+        }
 
-    /// <returns>
-    /// The number of complete replicas that would remain, or null if none of this PG's OSDs is stopping.
-    /// </returns>
-    private static int? CountRemainingReplicas(PgView view, OsdId[] stopping) =>
-        view.Mapping.Acting.Any(stopping.Contains) ? view.CompleteReplicas.Count(o => !stopping.Contains(o)) : null;
+        int remaining = placed.Count(osd => osd.IsValid && !stopping.Contains(osd));
+        int minSize = map.Pools[pg.Pool].MinSize;
+        if (remaining >= minSize)
+        {
+            return null;
+        }
 
-    private static string FormatFirstExample(List<string> lines) => lines[0]["pg ".Length..];
+        return $"pg {pg} would be mapped to only {remaining} OSD(s) that keep running, "
+            + $"but its pool's min_size is {minSize}";
+    }
+
+    /// <summary>Checks that a PG keeps min_size complete replicas, if a member of its acting set is stopping.</summary>
+    /// <returns>The problem, or null.</returns>
+    private static string? CheckActingSet(OsdMap map, PgView view, OsdId[] stopping)
+    {
+        if (!view.Mapping.Acting.Any(stopping.Contains))
+        {
+            return null;
+        }
+
+        int remaining = view.CompleteReplicas.Count(osd => !stopping.Contains(osd));
+        int minSize = map.Pools[view.Pg.Pool].MinSize;
+        if (remaining >= minSize)
+        {
+            return null;
+        }
+
+        string replicas = remaining == 1 ? "replica" : "replicas";
+        return $"pg {view.Pg} ({view.State}) would have {remaining} complete {replicas} left, "
+            + $"but its pool's min_size is {minSize}";
+    }
 }

@@ -22,15 +22,23 @@ public static class OsdHostResolver
     /// <param name="reports">The reports of all OSDs.</param>
     public static string[] GetHostNames(OsdMap map, IEnumerable<OsdId> osds, IEnumerable<OsdStat> reports)
     {
-        HashSet<string> hosts = [.. GetCrushHosts(map, osds)];
-        IEnumerable<string> reportedHosts = reports
-            .GroupBy(static r => r.Host, static r => new OsdId(r.Osd))
-            .Where(reported =>
-                reported.Key.Length > 0
-                && GetCrushHosts(map, reported).ToArray() is [string only]
-                && hosts.Contains(only)
-            )
-            .Select(static reported => reported.Key);
-        return [.. hosts.Union(reportedHosts)];
+        HashSet<string> crushHosts = [.. GetCrushHosts(map, osds)];
+        List<string> reportedHosts = [];
+        var osdsByReportedHost = reports.GroupBy(static report => report.Host, static report => new OsdId(report.Osd));
+        foreach (IGrouping<string, OsdId> host in osdsByReportedHost)
+        {
+            if (host.Key.Length == 0)
+            {
+                continue;
+            }
+
+            string[] crushNames = [.. GetCrushHosts(map, host)];
+            if (crushNames.Length == 1 && crushHosts.Contains(crushNames[0]))
+            {
+                reportedHosts.Add(host.Key);
+            }
+        }
+
+        return [.. crushHosts.Union(reportedHosts)];
     }
 }

@@ -14,21 +14,29 @@ public static class QuorumSafetyChecker
         string[] present = [.. inQuorum.Order(StringComparer.Ordinal)];
         string[] remaining = [.. present.Except(stopping)];
         int needed = (members.Count / 2) + 1;
-        return remaining.Length >= needed || remaining.Length == present.Length
-            ? SafetyVerdict.Safe
-            : SafetyVerdict.CreateUnsafe(
-                ErrorCode.QuorumAtRisk,
-                $"quorum would be lost: it requires {needed} of {members.Count} monitor(s), "
-                    + $"but {(remaining.Length == 0 ? "" : "only ")}{FormatNames(remaining)} would remain",
-                [
-                    .. members
-                        .Except(present)
-                        .Order(StringComparer.Ordinal)
-                        .Select(m => $"mon.{m} is already out of quorum"),
-                ]
-            );
+        bool isQuorumUnchanged = remaining.Length == present.Length;
+        if (remaining.Length >= needed || isQuorumUnchanged)
+        {
+            return SafetyVerdict.Safe;
+        }
+
+        IEnumerable<string> absent = members.Except(present).Order(StringComparer.Ordinal);
+        return SafetyVerdict.CreateUnsafe(
+            ErrorCode.QuorumAtRisk,
+            $"quorum would be lost: it requires {needed} of {members.Count} monitor(s), "
+                + $"but {DescribeRemaining(remaining)} would remain",
+            [.. absent.Select(name => $"mon.{name} is already out of quorum")]
+        );
     }
 
-    private static string FormatNames(string[] remaining) =>
-        remaining.Length == 0 ? "none" : string.Join(", ", remaining.Select(m => $"mon.{m}"));
+    private static string DescribeRemaining(string[] remaining)
+    {
+        if (remaining.Length == 0)
+        {
+            return "none";
+        }
+
+        string names = string.Join(", ", remaining.Select(name => $"mon.{name}"));
+        return $"only {names}";
+    }
 }

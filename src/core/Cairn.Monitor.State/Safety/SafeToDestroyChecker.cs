@@ -15,51 +15,31 @@ public static class SafeToDestroyChecker
 {
     public static SafetyVerdict Check(OsdMap map, IEnumerable<OsdId> osds, IEnumerable<PgView> pgs)
     {
-        // An OSD that never served, or was already destroyed, holds no data.
-        OsdId[] withData =
-        [
-            .. osds.Where(o => map.GetOsd(o) is { Destroyed: false } state && state.UpFrom != Epoch.None),
-        ];
+        OsdId[] withData = [.. osds.Where(osd => MayHaveData(map.GetOsd(osd)))];
         if (withData.Length == 0)
         {
             return SafetyVerdict.Safe;
         }
 
-        const PgStates Settled = PgStates.Active | PgStates.Clean;
-        PgView[] all = [.. pgs];
-        PgView[] mapped = [.. all.Where(v => v.Mapping.Acting.Concat(v.Mapping.Up).Any(withData.Contains))];
+        PgView[] allPgs = [.. pgs];
+        PgView[] mapped = [.. allPgs.Where(view => withData.Any(osd => IsMappedTo(view, osd)))];
         if (mapped.Length > 0)
         {
-            OsdId[] inUse =
-            [
-                .. withData.Where(o => mapped.Any(v => v.Mapping.Acting.Contains(o) || v.Mapping.Up.Contains(o))),
-            ];
-            int[] stillIn = [.. inUse.Where(o => map.GetOsd(o)!.In).Select(o => o.Value)];
-            return SafetyVerdict.CreateUnsafe(
-                ErrorCode.OsdHasPgs,
-                $"{mapped.Length} PG(s) are still mapped to {string.Join(", ", inUse)}: "
-                    + (
-                        stillIn.Length > 0
-                            ? $"run 'cairn osd out {string.Join(' ', stillIn)}' to migrate them to other OSDs"
-                            : "wait until they have been migrated; see 'cairn status'"
-                    ),
-                [
-                    .. mapped.Select(v =>
-                        $"pg {v.Pg} is {v.State}, acting [{string.Join(",", v.Mapping.Acting.Select(o => o.Value))}]"
-                    ),
-                ]
-            );
+            return CreateStillMappedVerdict(map, withData, mapped);
         }
 
-        PgView[] unclean = [.. all.Where(v => (v.States & (Settled | PgStates.Stale)) != Settled)];
-        return unclean.Length == 0
-            ? SafetyVerdict.Safe
-            : SafetyVerdict.CreateUnsafe(
+        PgView[] unclean = [.. allPgs.Where(static view => !IsKnownClean(view))];
+        if (unclean.Length > 0)
+        {
+            return SafetyVerdict.CreateUnsafe(
                 ErrorCode.UnsafeToDestroy,
                 $"{unclean.Length} PG(s) are not clean, including {unclean[0].Pg} ({unclean[0].State}), "
                     + $"and may need data that is stored only on {string.Join(", ", withData)}",
-                [.. unclean.Select(v => $"pg {v.Pg} is {v.State}")]
+                [.. unclean.Select(view => $"pg {view.Pg} is {view.State}")]
             );
+        }
+
+        return SafetyVerdict.Safe;
     }
 
     /// <summary>
@@ -70,10 +50,52 @@ public static class SafeToDestroyChecker
     /// can make the others roll them back. Once a PG has been activated without the OSD, its replica is merely out of
     /// date. All PGs are checked, because a stopped OSD stores the objects of a new PG in its parent.
     /// </remarks>
-    public static SafetyVerdict CheckOfflineDiscard(OsdMap map, IEnumerable<OsdId> osds, IEnumerable<PgView> pgs) =>
-        osds.Select(osd => map.IsUp(osd) ? $"{osd} is still marked up" : DrainChecker.CheckDiscard(map, osd, pgs))
-            .FirstOrDefault(static reason => reason is not null)
-            is { } first
-            ? SafetyVerdict.CreateUnsafe(ErrorCode.PgUnavailable, first)
-            : SafetyVerdict.Safe;
+    public static SafetyVerdict CheckOfflineDiscard(OsdMap map, IEnumerable<OsdId> osds, IEnumerable<PgView> pgs)
+    {
+        foreach (OsdId osd in osds)
+        {
+            if (map.IsUp(osd))
+            {
+                return SafetyVerdict.CreateUnsafe(ErrorCode.PgUnavailable, $"{osd} is still marked up");
+            }
+
+            string? reason = DrainChecker.CheckDiscard(map, osd, pgs);
+            if (reason is not null)
+            {
+                return SafetyVerdict.CreateUnsafe(ErrorCode.PgUnavailable, reason);
+            }
+        }
+
+        return SafetyVerdict.Safe;
+    }
+
+    /// <summary>An OSD that never served, or was already destroyed, holds no data.</summary>
+    private static bool MayHaveData(OsdState? osd) => osd is { Destroyed: false } && osd.UpFrom != Epoch.None;
+
+    private static bool IsMappedTo(PgView view, OsdId osd) =>
+        view.Mapping.Acting.Contains(osd) || view.Mapping.Up.Contains(osd);
+
+    private static bool IsKnownClean(PgView view) =>
+        view.States.HasFlag(PgStates.Active | PgStates.Clean) && !view.States.HasFlag(PgStates.Stale);
+
+    private static SafetyVerdict CreateStillMappedVerdict(OsdMap map, OsdId[] osds, PgView[] mapped)
+    {
+        OsdId[] inUse = [.. osds.Where(osd => mapped.Any(view => IsMappedTo(view, osd)))];
+        int[] stillIn = [.. inUse.Where(osd => map.GetOsd(osd)!.In).Select(osd => osd.Value)];
+        string advice =
+            stillIn.Length > 0
+                ? $"run 'cairn osd out {string.Join(' ', stillIn)}' to migrate them to other OSDs"
+                : "wait until they have been migrated; see 'cairn status'";
+        return SafetyVerdict.CreateUnsafe(
+            ErrorCode.OsdHasPgs,
+            $"{mapped.Length} PG(s) are still mapped to {string.Join(", ", inUse)}: {advice}",
+            [.. mapped.Select(DescribeMappedPg)]
+        );
+    }
+
+    private static string DescribeMappedPg(PgView view)
+    {
+        string acting = string.Join(",", view.Mapping.Acting.Select(osd => osd.Value));
+        return $"pg {view.Pg} is {view.State}, acting [{acting}]";
+    }
 }

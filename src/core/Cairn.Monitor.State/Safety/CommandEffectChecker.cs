@@ -1,0 +1,147 @@
+using Cairn.Maps;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Stats;
+
+namespace Cairn.Monitor.State.Safety;
+
+/// <summary>
+/// Judges a command by its effect, by comparing the current map with the one that the command would produce. The
+/// command must not take any PG below min_size, either at once or after its data has moved, and the data must fit.
+/// </summary>
+internal sealed class CommandEffectChecker
+{
+    private readonly MonitorState _state;
+    private readonly OsdMap _before;
+    private readonly OsdMap _after;
+    private readonly Func<PgId, OsdId[]> _placeBefore;
+    private readonly Func<PgId, OsdId[]> _placeAfter;
+    private readonly StoppingOsds _stoppingBefore;
+
+    // These OSDs may stop at any moment once the command has been applied.
+    private readonly HashSet<OsdId> _stoppingAfter;
+
+    // The command marks a running OSD down or allows it to stop, and that OSD had no permission to stop before.
+    private readonly bool _stopsOsd;
+
+    /// <param name="after">The map that the command would produce.</param>
+    public CommandEffectChecker(MonitorState state, OsdMap after)
+    {
+        _state = state;
+        _before = state.Map!;
+        _after = after;
+        _placeBefore = SafetyPolicy.GetEventualPlacement(_before);
+        _placeAfter = SafetyPolicy.GetEventualPlacement(after);
+        _stoppingBefore = new StoppingOsds(
+            InMaintenance: [.. state.InMaintenance],
+            Leaving: [.. state.Operations.GetStopping(_before)]
+        );
+
+        MonitorState stateAfter = state with { Map = after };
+        OsdId[] enteringMaintenance = [.. stateAfter.InMaintenance.Except(_stoppingBefore.All)];
+        _stoppingAfter = [.. _stoppingBefore.All, .. enteringMaintenance];
+        _stopsOsd = enteringMaintenance.Any(_before.IsUp) || MarksDownUnexpectedOsd();
+    }
+
+    /// <returns>The refusal, or null if the command is safe.</returns>
+    public ChangeResult? Check(ClusterObservation seen)
+    {
+        foreach (PgView view in seen.Pgs)
+        {
+            ChangeResult? refusal = CheckServingReplicas(view) ?? CheckEventualPlacement(view.Pg);
+            if (refusal is not null)
+            {
+                return refusal;
+            }
+        }
+
+        string? targetProblem = SafetyPolicy.CheckTargets(_state, _after);
+        if (targetProblem is not null)
+        {
+            return Refuse(ErrorCode.PlacementImpossible, targetProblem);
+        }
+
+        string? capacityProblem = DrainChecker.CheckCapacity(_after, seen, _before);
+        if (capacityProblem is not null)
+        {
+            return Refuse(ErrorCode.InsufficientCapacity, capacityProblem);
+        }
+
+        return null;
+    }
+
+    /// <summary>Whether the command marks down an OSD that has no permission to stop.</summary>
+    private bool MarksDownUnexpectedOsd()
+    {
+        for (int id = 0; id < _before.Osds.Length; id++)
+        {
+            OsdId osd = new(id);
+            if (_before.IsUp(osd) && !_after.IsUp(osd) && !_stoppingAfter.Contains(osd))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>
+    /// Checks that a PG keeps min_size complete replicas if the command stops an OSD or raises min_size.
+    /// </summary>
+    private ChangeResult? CheckServingReplicas(PgView view)
+    {
+        int oldMinSize = _before.Pools[view.Pg.Pool].MinSize;
+        int newMinSize = _after.Pools[view.Pg.Pool].MinSize;
+
+        // A PG that is short of complete replicas may depend on any OSD, including one that it is no longer mapped to.
+        // Stopping an OSD therefore concerns every PG.
+        bool isAffected = _stopsOsd || newMinSize > oldMinSize;
+        if (!isAffected)
+        {
+            return null;
+        }
+
+        // While a PG is peering, its acting set may include empty OSDs, so only complete replicas count. The acting set
+        // is trusted only for a PG that has not been reported, so that a new pool can be configured at once.
+        bool trustsActingSet = view.Stat is null && !_stopsOsd;
+        IEnumerable<OsdId> replicas = trustsActingSet ? view.Mapping.Acting : view.CompleteReplicas;
+        int serving = replicas.Count(osd => _after.IsUp(osd) && !_stoppingAfter.Contains(osd));
+        if (serving >= newMinSize)
+        {
+            return null;
+        }
+
+        return Refuse(
+            ErrorCode.UnsafeToStop,
+            $"pg {view.Pg} ({view.State}) would have {serving} replica(s) left that are known to be complete"
+                + $"{_stoppingBefore.Describe(_before)}, which is below its pool's min_size of {newMinSize}"
+        );
+    }
+
+    /// <summary>
+    /// Checks that CRUSH still finds min_size OSDs for a PG. A PG that is already short of them must not get worse.
+    /// </summary>
+    private ChangeResult? CheckEventualPlacement(PgId pg)
+    {
+        int newMinSize = _after.Pools[pg.Pool].MinSize;
+        int placed = _placeAfter(pg).Length;
+        if (placed >= newMinSize)
+        {
+            return null;
+        }
+
+        int oldShortfall = _before.Pools[pg.Pool].MinSize - _placeBefore(pg).Length;
+        int newShortfall = newMinSize - placed;
+        if (newShortfall <= oldShortfall)
+        {
+            return null;
+        }
+
+        return Refuse(
+            ErrorCode.PlacementImpossible,
+            $"pg {pg} would be mapped to only {placed} OSD(s), which is below its pool's min_size of {newMinSize}"
+        );
+    }
+
+    private static ChangeResult Refuse(ErrorCode code, string reason) =>
+        ChangeResult.Refused(code, $"{reason}. Nothing was changed; use --force to proceed");
+}
