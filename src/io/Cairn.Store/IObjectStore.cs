@@ -134,7 +134,10 @@ public interface IObjectStore : IObjectCatalog, IAsyncDisposable
     Task<StoreFailedException> Failed { get; }
 }
 
-/// <summary>Receives commit notifications. It is called on the store's commit thread and must not block.</summary>
+/// <summary>
+/// Receives commit notifications. It is called on the thread that completes the commit, such as the store's commit
+/// thread or an event loop, and must not block.
+/// </summary>
 public interface ICommitSink
 {
     void OnCommitted(PgId pg, ulong token);
@@ -177,11 +180,14 @@ public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte
 
     public void Dispose()
     {
-        if (Interlocked.Exchange(ref _release, null) is { } release)
+        Action<byte[]>? releaseArray = Interlocked.Exchange(ref _release, null);
+        if (releaseArray is null)
         {
-            _deferred?.Dispose();
-            release(array);
+            return;
         }
+
+        _deferred?.Dispose();
+        releaseArray(array);
     }
 }
 

@@ -18,10 +18,10 @@ public sealed class LatencyMeter
     /// <param name="startedAt">The <see cref="Stopwatch"/> timestamp when the disk operation began.</param>
     public void Record(long startedAt)
     {
-        uint at = _recorded;
-        _samplesUs[at % MaxSamples] = (uint)
-            Math.Clamp(Stopwatch.GetElapsedTime(startedAt).TotalMicroseconds, 1, uint.MaxValue);
-        Volatile.Write(ref _recorded, at + 1);
+        uint index = _recorded;
+        double elapsedUs = Stopwatch.GetElapsedTime(startedAt).TotalMicroseconds;
+        _samplesUs[index % MaxSamples] = (uint)Math.Clamp(elapsedUs, 1, uint.MaxValue);
+        Volatile.Write(ref _recorded, index + 1);
     }
 
     /// <summary>
@@ -32,13 +32,18 @@ public sealed class LatencyMeter
         uint recorded = Volatile.Read(ref _recorded);
         uint count = Math.Min(recorded - _consumed, MaxSamples);
         _consumed = recorded;
-        uint[] times = new uint[count];
-        for (uint i = 0; i < count; i++)
+        if (count == 0)
         {
-            times[i] = _samplesUs[(recorded - 1 - i) % MaxSamples];
+            return 0;
         }
 
-        Array.Sort(times);
-        return count == 0 ? 0 : times[count / 2];
+        uint[] recentUs = new uint[count];
+        for (uint i = 0; i < count; i++)
+        {
+            recentUs[i] = _samplesUs[(recorded - 1 - i) % MaxSamples];
+        }
+
+        Array.Sort(recentUs);
+        return recentUs[count / 2];
     }
 }

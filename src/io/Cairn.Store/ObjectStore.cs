@@ -23,6 +23,8 @@ public sealed class ObjectStore : IObjectStore
 {
     private const int MinSegmentBytes = 512 << 10;
     private const int MinWalFileBytes = 256 << 10;
+    private const int MinCapacityBytes = 16 << 20;
+
     private readonly EngineContext _engine;
     private readonly CommitQueue _commits;
     private readonly MaintenanceLoop _maintenance;
@@ -94,11 +96,13 @@ public sealed class ObjectStore : IObjectStore
             _engine.Cache.MaxBytes = maxBytes;
         }
 
-        for (bool more = true; more; )
+        // The lock is released after each slab, so that a large reduction does not hold it for long.
+        bool hasMore = true;
+        while (hasMore)
         {
             lock (_engine.StoreLock)
             {
-                more = _engine.Cache.ShrinkByOneSlab();
+                hasMore = _engine.Cache.ShrinkByOneSlab();
             }
         }
     }
@@ -149,13 +153,13 @@ public sealed class ObjectStore : IObjectStore
     ) => _submitter.Submit(pg, transaction, sink, token, shouldCache, more);
 
     public Task? Prefetch(PgId pg, StoreTransaction transaction) =>
-        _engine.IndexReader.Prefetch((_engine.Catalog, pg, transaction), static s =>
-            TransactionPrefetcher.Prefetch(s.Catalog, s.pg, s.transaction)
+        _engine.IndexReader.Prefetch((_engine.Catalog, pg, transaction), static state =>
+            TransactionPrefetcher.Prefetch(state.Catalog, state.pg, state.transaction)
         );
 
     public Task? Prefetch(PgId pg, ObjectId id, IReadOnlyList<ObjectOp> steps) =>
-        _engine.IndexReader.Prefetch((_engine.Catalog, pg, id, steps), static s =>
-            TransactionPrefetcher.Prefetch(s.Catalog, s.pg, s.id, s.steps)
+        _engine.IndexReader.Prefetch((_engine.Catalog, pg, id, steps), static state =>
+            TransactionPrefetcher.Prefetch(state.Catalog, state.pg, state.id, state.steps)
         );
 
     public void Kick() => _commits.Kick();
@@ -171,7 +175,7 @@ public sealed class ObjectStore : IObjectStore
         ValueTask durable = waiter.Task;
         try
         {
-            Submit(pg, transaction, waiter, 0);
+            Submit(pg, transaction, waiter, token: 0);
         }
         catch (Exception e)
         {
@@ -179,7 +183,13 @@ public sealed class ObjectStore : IObjectStore
             return ValueTask.FromException(e);
         }
 
-        return cancellationToken.CanBeCanceled ? new ValueTask(durable.AsTask().WaitAsync(cancellationToken)) : durable;
+        if (!cancellationToken.CanBeCanceled)
+        {
+            return durable;
+        }
+
+        Task cancelableWait = durable.AsTask().WaitAsync(cancellationToken);
+        return new ValueTask(cancelableWait);
     }
 
     public ValueTask<StoreBuffer?> ReadAsync(
@@ -249,7 +259,8 @@ public sealed class ObjectStore : IObjectStore
     /// </summary>
     public async ValueTask DisposeAsync()
     {
-        if (Interlocked.Exchange(ref _disposed, 1) != 0)
+        bool wasDisposed = Interlocked.Exchange(ref _disposed, 1) != 0;
+        if (wasDisposed)
         {
             return;
         }
@@ -267,6 +278,7 @@ public sealed class ObjectStore : IObjectStore
         }
 
         await StopAsync();
+
         try
         {
             if (!_engine.HasFailed)
@@ -285,40 +297,29 @@ public sealed class ObjectStore : IObjectStore
     internal static void Create(IBlockStorage storage, StoreIdentity identity, StoreOptions options)
     {
         long capacity = options.CapacityBytes;
-        if (capacity < 16 << 20 && options.SegmentBytes == 0)
+        if (capacity < MinCapacityBytes && options.SegmentBytes == 0)
         {
             throw new ArgumentException($"a store of {capacity} bytes is too small; the minimum is 16 MiB");
         }
 
-        int segmentBytes =
-            options.SegmentBytes > 0 ? options.SegmentBytes : ClampToPowerOfTwo(capacity / 256, 1 << 20, 32 << 20);
-        int walFileBytes =
-            options.WalFileBytes > 0
-                ? options.WalFileBytes
-                : Math.Min(ClampToPowerOfTwo(capacity / 128, 1 << 20, 16 << 20), segmentBytes);
-        if (
-            !BitOperations.IsPow2(segmentBytes)
-            || segmentBytes < MinSegmentBytes
-            || walFileBytes % IBlockFile.BlockSize != 0
-            || walFileBytes < MinWalFileBytes
-        )
-        {
-            throw new ArgumentException(
-                $"the segment size must be a power of two of at least {MinSegmentBytes} bytes, "
-                    + $"and the WAL file size must be a multiple of the block size and at least {MinWalFileBytes} bytes"
-            );
-        }
+        int segmentBytes = ChooseSegmentBytes(options);
+        int walFileBytes = ChooseWalFileBytes(options, segmentBytes);
+        ValidateFileSizes(segmentBytes, walFileBytes);
+        ulong salt = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
 
-        ulong salt = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
-        new Manifest(Checkpoint: 0, Sequence: 0, WalFile: 1, WalSequence: 1, NextTable: 1, Runs: []).Write(storage);
-        foreach (string subdirectory in (string[])["wal", "data", "index"])
+        var manifest = new Manifest(Checkpoint: 0, Sequence: 0, WalFile: 1, WalSequence: 1, NextTable: 1, Runs: []);
+        manifest.Write(storage);
+
+        string[] subdirectories = ["wal", "data", "index"];
+        foreach (string subdirectory in subdirectories)
         {
             storage.Open(subdirectory + "/.keep", create: true).Dispose();
             storage.SyncDirectory(subdirectory);
         }
 
-        // Write the superblock last: the store does not exist until it has one.
-        new Superblock(identity, salt, capacity, segmentBytes, walFileBytes).Write(storage);
+        // The superblock is written last, because the store does not exist until it has one.
+        var superblock = new Superblock(identity, salt, capacity, segmentBytes, walFileBytes);
+        superblock.Write(storage);
     }
 
     internal static ObjectStore Open(IBlockStorage storage, StoreOptions options)
@@ -374,6 +375,45 @@ public sealed class ObjectStore : IObjectStore
         await _commits.DisposeAsync();
     }
 
-    private static int ClampToPowerOfTwo(long value, int min, int max) =>
-        (int)Math.Clamp((long)BitOperations.RoundUpToPowerOf2((ulong)value), min, max);
+    private static int ChooseSegmentBytes(StoreOptions options)
+    {
+        if (options.SegmentBytes > 0)
+        {
+            return options.SegmentBytes;
+        }
+
+        return ClampToPowerOfTwo(options.CapacityBytes / 256, min: 1 << 20, max: 32 << 20);
+    }
+
+    private static int ChooseWalFileBytes(StoreOptions options, int segmentBytes)
+    {
+        if (options.WalFileBytes > 0)
+        {
+            return options.WalFileBytes;
+        }
+
+        int preferredBytes = ClampToPowerOfTwo(options.CapacityBytes / 128, min: 1 << 20, max: 16 << 20);
+        return Math.Min(preferredBytes, segmentBytes);
+    }
+
+    private static void ValidateFileSizes(int segmentBytes, int walFileBytes)
+    {
+        bool isSegmentSizeValid = BitOperations.IsPow2(segmentBytes) && segmentBytes >= MinSegmentBytes;
+        bool isWalFileSizeValid = walFileBytes % IBlockFile.BlockSize == 0 && walFileBytes >= MinWalFileBytes;
+        if (!isSegmentSizeValid || !isWalFileSizeValid)
+        {
+            throw new ArgumentException(
+                $"the segment size must be a power of two of at least {MinSegmentBytes} bytes, "
+                    + "and the WAL file size must be a multiple of the block size "
+                    + $"and at least {MinWalFileBytes} bytes"
+            );
+        }
+    }
+
+    /// <summary>Rounds a value up to a power of two, and limits the result to the given range.</summary>
+    private static int ClampToPowerOfTwo(long value, int min, int max)
+    {
+        long powerOfTwo = (long)BitOperations.RoundUpToPowerOf2((ulong)value);
+        return (int)Math.Clamp(powerOfTwo, min, max);
+    }
 }

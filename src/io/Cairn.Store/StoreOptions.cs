@@ -3,6 +3,11 @@ namespace Cairn.Store;
 /// <summary>The layout and memory limits of a store. Configured in the <c>[osd]</c> section.</summary>
 public sealed record StoreOptions
 {
+    /// <summary>The onode cache gets one entry for this many bytes of the memory target.</summary>
+    private const int TargetBytesPerOnode = 10 << 10;
+
+    private const int MaxDerivedOnodes = 1 << 20;
+
     /// <summary><c>osd_store_size</c>: the capacity of the store in bytes. Fixed at mkfs.</summary>
     public long CapacityBytes { get; init; } = 10L << 30;
 
@@ -142,6 +147,6 @@ public sealed record StoreOptions
             MaxInFlightBytes = bytes / 8,
             MaxStagedBytes = bytes / 16,
             MaxReadBytes = bytes / 16,
-            OnodeCacheSize = (int)Math.Min(bytes / (10 << 10), 1 << 20),
+            OnodeCacheSize = (int)Math.Min(bytes / TargetBytesPerOnode, MaxDerivedOnodes),
         };
 }

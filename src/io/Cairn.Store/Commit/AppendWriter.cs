@@ -12,12 +12,14 @@ namespace Cairn.Store.Commit;
 internal sealed class AppendWriter
 {
     private readonly HashSet<IBlockFile> _files = [];
-    private readonly List<IoBuffer> _pieces = [];
     private readonly List<MemoryHandle> _pinned = [];
     private readonly List<AlignedBuffer> _copies = [];
-    private Segment? _segment;
-    private int _from;
-    private int _to;
+
+    // These fields describe the run of contiguous appends that will become the next write.
+    private readonly List<IoBuffer> _runPieces = [];
+    private Segment? _runSegment;
+    private int _runStart;
+    private int _runEnd;
 
     /// <summary>
     /// Adds appends to a write group. Their memory must not change until <see cref="Complete"/> is called.
@@ -26,18 +28,20 @@ internal sealed class AppendWriter
     {
         foreach (PendingAppend append in appends)
         {
-            if (append.Segment != _segment || append.Position != _to)
+            bool continuesRun = append.Segment == _runSegment && append.Position == _runEnd;
+            if (!continuesRun)
             {
-                Flush(group);
-                _segment = append.Segment;
-                _from = _to = append.Position;
+                FlushRun(group);
+                _runSegment = append.Segment;
+                _runStart = append.Position;
+                _runEnd = append.Position;
             }
 
-            _pieces.Add(PinAligned(append));
-            _to += append.Length;
+            _runPieces.Add(PinAligned(append));
+            _runEnd += append.Length;
         }
 
-        Flush(group);
+        FlushRun(group);
     }
 
     /// <summary>Releases the memory of the appends. Must be called after the group has completed.</summary>
@@ -46,34 +50,58 @@ internal sealed class AppendWriter
     /// </param>
     public void Complete(bool sync)
     {
-        _pinned.ForEach(static p => p.Dispose());
-        _pinned.Clear();
-        _copies.ForEach(static c => c.Dispose());
-        _copies.Clear();
-        foreach (IBlockFile file in sync ? _files : [])
+        ReleaseMemory();
+
+        if (sync)
         {
-            file.Sync();
+            foreach (IBlockFile file in _files)
+            {
+                file.Sync();
+            }
         }
 
         _files.Clear();
     }
 
-    private void Flush(WriteGroup group)
+    private void ReleaseMemory()
     {
-        if (_segment is { File: { } file })
+        foreach (MemoryHandle handle in _pinned)
         {
-            file.Write(_from, CollectionsMarshal.AsSpan(_pieces), group);
+            handle.Dispose();
+        }
+
+        _pinned.Clear();
+
+        foreach (AlignedBuffer copy in _copies)
+        {
+            copy.Dispose();
+        }
+
+        _copies.Clear();
+    }
+
+    /// <summary>Adds the current run, if there is one, to the group as a single write.</summary>
+    private void FlushRun(WriteGroup group)
+    {
+        IBlockFile? file = _runSegment?.File;
+        if (file is not null)
+        {
+            file.Write(_runStart, CollectionsMarshal.AsSpan(_runPieces), group);
             _files.Add(file);
         }
 
-        _pieces.Clear();
-        _segment = null;
+        _runPieces.Clear();
+        _runSegment = null;
     }
 
+    /// <summary>
+    /// Returns the bytes of an append at a fixed, block-aligned address, and copies them if necessary.
+    /// </summary>
     private unsafe IoBuffer PinAligned(PendingAppend append)
     {
         MemoryHandle pinned = append.Pin();
         _pinned.Add(pinned);
+
         var bytes = new ReadOnlySpan<byte>(pinned.Pointer, append.Length);
         if (BulkData.IsAligned(bytes))
         {

@@ -27,9 +27,11 @@ internal readonly struct BulkData
     public Span<byte> Copy => _copy is null ? default : _copy.Span;
 
     /// <summary>Whether the bytes can be written with <c>O_DIRECT</c> from their current address.</summary>
-    public static unsafe bool IsAligned(ReadOnlySpan<byte> bytes) =>
-        ((nuint)Unsafe.AsPointer(ref MemoryMarshal.GetReference(bytes)) | (uint)bytes.Length) % IBlockFile.BlockSize
-        == 0;
+    public static unsafe bool IsAligned(ReadOnlySpan<byte> bytes)
+    {
+        nuint address = (nuint)Unsafe.AsPointer(ref MemoryMarshal.GetReference(bytes));
+        return address % IBlockFile.BlockSize == 0 && bytes.Length % IBlockFile.BlockSize == 0;
+    }
 
     public ReadOnlySpan<byte> Slice(int offset, int length) =>
         _copy is null ? _borrowed.Span.Slice(offset, length) : _copy.Span.Slice(offset, length);
@@ -38,6 +40,7 @@ internal readonly struct BulkData
     public MemoryHandle Pin(int offset, int length) =>
         _copy is null ? _borrowed.Slice(offset, length).Pin() : _copy.Pin(offset);
 
+    /// <summary>Returns the copy, if there is one, to the pool.</summary>
     public void Return(AlignedBufferPool buffers)
     {
         if (_copy is not null)

@@ -17,8 +17,8 @@ internal sealed class BulkWriter : IAsyncDisposable
     /// </summary>
     private const int MaxBytesPerSync = 16 << 20;
 
-    private readonly Action<List<PendingTransaction>> _written;
-    private readonly Action<Exception> _failed;
+    private readonly Action<List<PendingTransaction>> _onWritten;
+    private readonly Action<Exception> _onFailed;
     private readonly bool _syncs;
     private readonly int _threadThresholdBytes;
     private readonly object _lock = new();
@@ -47,8 +47,8 @@ internal sealed class BulkWriter : IAsyncDisposable
     {
         _syncs = syncs;
         _threadThresholdBytes = threadThresholdBytes;
-        _written = written;
-        _failed = failed;
+        _onWritten = written;
+        _onFailed = failed;
         new Thread(Run) { IsBackground = true, Name = "store-bulk" }.Start();
     }
 
@@ -120,7 +120,7 @@ internal sealed class BulkWriter : IAsyncDisposable
         }
         catch (Exception e)
         {
-            _failed(e);
+            _onFailed(e);
         }
         finally
         {
@@ -128,16 +128,21 @@ internal sealed class BulkWriter : IAsyncDisposable
         }
     }
 
+    /// <summary>Syncs a written batch if that is required, reports it as written, and clears the list.</summary>
     private void Complete(List<PendingTransaction> batch, AppendWriter writer)
     {
-        if (batch.Count > 0)
+        if (batch.Count == 0)
         {
-            writer.Complete(_syncs);
-            _written(batch);
-            batch.Clear();
+            return;
         }
+
+        writer.Complete(sync: _syncs);
+        _onWritten(batch);
+        batch.Clear();
     }
 
+    /// <summary>Waits until there is enough data for the dedicated thread, and moves it to the batch.</summary>
+    /// <returns>False if the thread must exit.</returns>
     private bool WaitForBatch(List<PendingTransaction> batch)
     {
         lock (_lock)
@@ -157,16 +162,15 @@ internal sealed class BulkWriter : IAsyncDisposable
         }
     }
 
+    /// <summary>Moves the oldest queued transactions to the batch. The caller holds the lock.</summary>
     private void DequeueBatch(List<PendingTransaction> batch)
     {
-        for (
-            int bytes = 0;
-            bytes < MaxBytesPerSync && _queue.TryDequeue(out PendingTransaction? transaction);
-            bytes += transaction.BulkBytes
-        )
+        int batchBytes = 0;
+        while (batchBytes < MaxBytesPerSync && _queue.TryDequeue(out PendingTransaction? transaction))
         {
             batch.Add(transaction);
             _queuedBytes -= transaction.BulkBytes;
+            batchBytes += transaction.BulkBytes;
         }
     }
 }

@@ -1,5 +1,3 @@
-using Cairn.Store.Wal;
-
 namespace Cairn.Store.Commit;
 
 /// <summary>The transactions that are waiting to be written, in order. Guarded by the commit queue's lock.</summary>
@@ -24,7 +22,12 @@ internal sealed class CommitBacklog(int maxBatchBytes, int maxUnwrittenBulkBytes
 
     public void Add(PendingTransaction transaction)
     {
-        if (_overflow.Count > 0 || !TryAdd(transaction))
+        // A transaction must not overtake the older ones in the overflow queue.
+        if (!HasOverflow && CanJoinNextBatch(transaction))
+        {
+            Next.Add(transaction);
+        }
+        else
         {
             _overflow.Enqueue(transaction);
         }
@@ -34,8 +37,9 @@ internal sealed class CommitBacklog(int maxBatchBytes, int maxUnwrittenBulkBytes
     /// <returns>Whether the batch has any transaction.</returns>
     public bool TryFillNextBatch()
     {
-        while (_overflow.TryPeek(out PendingTransaction? first) && TryAdd(first))
+        while (_overflow.TryPeek(out PendingTransaction? oldest) && CanJoinNextBatch(oldest))
         {
+            Next.Add(oldest);
             _overflow.Dequeue();
         }
 
@@ -52,17 +56,22 @@ internal sealed class CommitBacklog(int maxBatchBytes, int maxUnwrittenBulkBytes
 
     public void Dispose() => Next.Dispose();
 
-    private bool TryAdd(PendingTransaction transaction)
+    private bool CanJoinNextBatch(PendingTransaction transaction)
     {
-        WalBatchBuffer buffer = Next.Buffer;
-        bool isReady =
+        bool isBulkReady =
             transaction.IsBulkWritten || Next.UnwrittenBulkBytes + transaction.BulkBytes <= maxUnwrittenBulkBytes;
-        bool fits = Next.Count == 0 || buffer.Length + transaction.RecordBytes + transaction.BlockBytes < maxBatchBytes;
-        if (isReady && fits)
+        if (!isBulkReady)
         {
-            Next.Add(transaction);
+            return false;
         }
 
-        return isReady && fits;
+        // An empty batch accepts a transaction of any size.
+        if (Next.Count == 0)
+        {
+            return true;
+        }
+
+        int batchBytes = Next.Buffer.Length + transaction.RecordBytes + transaction.BlockBytes;
+        return batchBytes < maxBatchBytes;
     }
 }

@@ -24,13 +24,24 @@ internal sealed class CommitBatch : IDisposable
 
     public void Add(PendingTransaction transaction)
     {
-        HasBulk |= !transaction.Bulk.IsEmpty;
-        WaiterCount += transaction.Sink is CommitWaiter ? 1 : 0;
+        if (!transaction.Bulk.IsEmpty)
+        {
+            HasBulk = true;
+        }
+
+        if (transaction.Sink is CommitWaiter)
+        {
+            WaiterCount++;
+        }
+
         transaction.CopyTo(Buffer);
         Transactions.Add(transaction);
     }
 
-    /// <summary>Notifies the submitters that their transactions are durable.</summary>
+    /// <summary>
+    /// Notifies the submitters that their transactions are durable. Sinks are called on this thread. Waiters are
+    /// collected in groups, and every group but the last is queued to the thread pool.
+    /// </summary>
     /// <param name="onNotified">See <see cref="WaiterBatch.Rent"/>.</param>
     /// <returns>The last group of waiters, which have not been notified yet, or null if there are none.</returns>
     public WaiterBatch? NotifyCommitted(Func<WaiterBatch, WaiterBatch?> onNotified, long round)
@@ -60,7 +71,8 @@ internal sealed class CommitBatch : IDisposable
     {
         Transactions.Clear();
         Buffer.Clear();
-        (HasBulk, WaiterCount) = (false, 0);
+        HasBulk = false;
+        WaiterCount = 0;
     }
 
     public void Dispose() => Buffer.Dispose();

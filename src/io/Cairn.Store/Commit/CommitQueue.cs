@@ -24,6 +24,9 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     /// </summary>
     private const int MaxUnwrittenBulkBytes = 1 << 20;
 
+    /// <summary>The size limit for a batch of several transactions, unless the WAL files require a lower one.</summary>
+    private const int MaxBatchBytes = 2 << 20;
+
     /// <summary>
     /// How many times the commit thread defers a batch for a submitter that has announced more transactions. It cannot
     /// wait indefinitely, because there may always be an active submitter.
@@ -37,8 +40,8 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
 
     private readonly EngineContext _engine;
     private readonly BulkWriter _bulk;
-    private readonly WalCommitter _commit;
-    private readonly CommitBacklog _waiting;
+    private readonly WalCommitter _committer;
+    private readonly CommitBacklog _backlog;
     private readonly NotificationRound _round = new();
     private readonly Action _committed;
     private readonly Func<WaiterBatch, WaiterBatch?> _onWaitersNotified;
@@ -54,8 +57,11 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     private SleepState _sleepState;
     private LifecycleState _lifecycleState;
 
-    /// <summary>The ring that is writing the current batch, and the location of the write.</summary>
-    private (DiskRing Ring, FileLocation Location) _ringWrite;
+    /// <summary>The ring that is writing the current batch, or that wrote the last one.</summary>
+    private DiskRing? _ring;
+
+    /// <summary>The location to which the ring writes the batch.</summary>
+    private FileLocation _ringLocation;
 
     /// <summary>
     /// Whether the last submitter has announced more transactions. Waiting for them saves a disk write.
@@ -70,11 +76,15 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         _committed = committed;
         _onWaitersNotified = OnWaitersNotified;
         Pool = new PendingTransactionPool(engine.Buffers);
-        int maxUnwrittenBulkBytes = engine.Storage.HasSharedSync ? MaxUnwrittenBulkBytes : 0;
+
+        // Bulk data can be written together with its batch only if the sync of the WAL also covers the segments.
+        bool hasSharedSync = engine.Storage.HasSharedSync;
+        int maxUnwrittenBulkBytes = hasSharedSync ? MaxUnwrittenBulkBytes : 0;
         var wal = new WalWriter(engine.Superblock.Salt, engine.Superblock.WalFileBytes, engine.WalFileManager);
-        _waiting = new CommitBacklog(Math.Min(2 << 20, wal.MaxRecordBytes), maxUnwrittenBulkBytes);
-        _bulk = new BulkWriter(syncs: !engine.Storage.HasSharedSync, maxUnwrittenBulkBytes, OnBulkWritten, Stop);
-        _commit = new WalCommitter(engine, wal, _bulk, WaitForBulkWrites);
+        _backlog = new CommitBacklog(Math.Min(MaxBatchBytes, wal.MaxRecordBytes), maxUnwrittenBulkBytes);
+        _bulk = new BulkWriter(syncs: !hasSharedSync, maxUnwrittenBulkBytes, OnBulkWritten, Stop);
+        _committer = new WalCommitter(engine, wal, _bulk, WaitForBulkWrites);
+
         new Thread(Run) { IsBackground = true, Name = "store-commit" }.Start();
     }
 
@@ -99,7 +109,7 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     /// <summary>What the commit thread waits for.</summary>
     private enum SleepState
     {
-        /// <summary>Not waiting: it will check the queue before it sleeps again.</summary>
+        /// <summary>Not waiting. The thread will check the queue before it sleeps again.</summary>
         Awake,
 
         /// <summary>Waiting for the end of a <see cref="NotificationRound"/> or of the notifier's commit.</summary>
@@ -115,13 +125,18 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     private enum LifecycleState
     {
         Open,
+
+        /// <summary>The store is closing or has failed, and the commit thread has not exited yet.</summary>
         Stopping,
+
+        /// <summary>The commit thread has exited, so new transactions are rejected.</summary>
         Stopped,
     }
 
     /// <summary>What the commit thread does next.</summary>
     private enum CommitThreadAction
     {
+        Sleep,
         Commit,
         Seal,
         PollRing,
@@ -130,38 +145,46 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
 
     public PendingTransactionPool Pool { get; }
 
-    public LatencyMeter Latency => _commit.Latency;
+    public LatencyMeter Latency => _committer.Latency;
 
-    public int MaxRecordBytes => _commit.Wal.MaxRecordBytes;
+    public int MaxRecordBytes => _committer.Wal.MaxRecordBytes;
 
-    public bool IsWalFileHalfFull => _commit.Wal.IsHalfFull;
+    public bool IsWalFileHalfFull => _committer.Wal.IsHalfFull;
 
     /// <summary>
     /// The number of bytes submitted but not yet durable. This and <see cref="InFlight"/> increase only while the
     /// store's lock is held.
     /// </summary>
-    public long InFlightBytes => _commit.InFlightBytes;
+    public long InFlightBytes => _committer.InFlightBytes;
 
-    public int InFlight => _commit.InFlight;
+    public int InFlight => _committer.InFlight;
 
-    public ulong DurableSequence => _commit.DurableSequence;
+    public ulong DurableSequence => _committer.DurableSequence;
 
     /// <summary>The number of bytes written to the WAL since the last checkpoint began.</summary>
-    public long WalBytes => _commit.WalBytes;
+    public long WalBytes => _committer.WalBytes;
 
     /// <summary>
     /// The number of bytes that commits have written to the WAL and segments since the store was opened.
     /// </summary>
-    public long BytesWritten => _commit.BytesWritten;
+    public long BytesWritten => _committer.BytesWritten;
+
+    private bool IsOpen => _lifecycleState == LifecycleState.Open;
+
+    /// <summary>Whether more transactions have been announced, and they could still join the next batch.</summary>
+    private bool ShouldWaitForMore => _moreExpected && !_backlog.HasOverflow;
 
     private bool IsOnRing => _writerKind is WriterKind.Ring or WriterKind.UnattendedRing;
 
-    /// <summary>Whether the next batch will not be written until it is explicitly dispatched.</summary>
+    /// <summary>
+    /// Whether no batch is being written and the commit thread is asleep. The next batch is then not written until it
+    /// is explicitly dispatched.
+    /// </summary>
     private bool IsIdle =>
-        _writerKind == WriterKind.None && _sleepState is SleepState.TimedWait or SleepState.IndefiniteWait;
+        _writerKind == WriterKind.None && _sleepState is (SleepState.TimedWait or SleepState.IndefiniteWait);
 
     /// <summary>Resets the WAL byte count at the start of a checkpoint.</summary>
-    public void ResetWalBytes() => _commit.ResetWalBytes();
+    public void ResetWalBytes() => _committer.ResetWalBytes();
 
     /// <summary>
     /// Submits a transaction. The caller holds the store's lock, so transactions are queued in the order in which they
@@ -173,15 +196,10 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     /// </param>
     public void Enqueue(PendingTransaction transaction, bool more)
     {
-        _commit.RecordSubmitted(transaction);
+        _committer.RecordSubmitted(transaction);
         lock (_lock)
         {
-            if (_lifecycleState == LifecycleState.Stopped)
-            {
-                throw _engine.Failed.IsCompleted
-                    ? _engine.Failed.Result
-                    : new StoreFailedException("the store is closed");
-            }
+            ThrowIfStopped();
 
             transaction.IsBulkWritten = transaction.Bulk.IsEmpty;
             if (!transaction.IsBulkWritten)
@@ -190,13 +208,15 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
             }
 
             _moreExpected = more;
-            _waiting.Add(transaction);
-            if (!more && IsIdle && _waiting.Next.Count > 0)
+            _backlog.Add(transaction);
+
+            if (!more && IsIdle && _backlog.Next.Count > 0)
             {
                 WakeCommitThread();
             }
-            else if (_sleepState == SleepState.Standby && _round.ShouldEndCommitDelay(_waiting.Next.Count))
+            else if (_sleepState == SleepState.Standby && _round.ShouldEndCommitDelay(_backlog.Next.Count))
             {
+                // The batch is now large enough for the commit thread to stop waiting for the notification round.
                 Monitor.Pulse(_lock);
             }
         }
@@ -210,11 +230,14 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
             return;
         }
 
-        bool startOnRing;
+        bool startOnRing = false;
         lock (_lock)
         {
             _moreExpected = false;
-            startOnRing = IsIdle && DispatchNextBatch();
+            if (IsIdle)
+            {
+                startOnRing = DispatchNextBatch();
+            }
         }
 
         if (startOnRing)
@@ -236,7 +259,7 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
                 _writerKind = WriterKind.UnattendedRing;
                 WakeCommitThread();
             }
-            else if (IsIdle && _waiting.Next.Count > 0)
+            else if (IsIdle && _backlog.Next.Count > 0)
             {
                 WakeCommitThread();
             }
@@ -245,19 +268,20 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
 
     public async ValueTask DisposeAsync()
     {
-        Stop(null);
+        Stop(failure: null);
         await _exited.Task;
         await _bulk.DisposeAsync();
-        _commit.Dispose();
-        _waiting.Dispose();
+        _committer.Dispose();
+        _backlog.Dispose();
     }
 
     void IRingWaiter.OnCompleted(int result)
     {
         try
         {
-            _commit.EndRingWrite(_ringWrite.Location, result);
-            CompleteBatch()?.QueueToThreadPool();
+            _committer.EndRingWrite(_ringLocation, result);
+            WaiterBatch? waiters = CompleteBatch();
+            waiters?.QueueToThreadPool();
         }
         catch (Exception e)
         {
@@ -267,6 +291,21 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         FinishRingWrite();
     }
 
+    private void ThrowIfStopped()
+    {
+        if (_lifecycleState != LifecycleState.Stopped)
+        {
+            return;
+        }
+
+        if (_engine.Failed.IsCompleted)
+        {
+            throw _engine.Failed.Result;
+        }
+
+        throw new StoreFailedException("the store is closed");
+    }
+
     /// <summary>
     /// Dispatches the next batch to the caller's ring if possible, or else to the commit thread. The caller holds the
     /// lock.
@@ -274,37 +313,47 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     /// <returns>True if the caller must call <see cref="BeginRingWrite"/> after releasing the lock.</returns>
     private bool DispatchNextBatch()
     {
-        if (!_waiting.TryFillNextBatch())
+        if (!_backlog.TryFillNextBatch())
         {
             return false;
         }
 
-        if (
-            DiskRing.Current is not { } ring
-            || _lifecycleState != LifecycleState.Open
-            || _engine.HasFailed
-            || _commit.FindRingWriteLocation(_waiting.Next) is not { } location
-        )
+        DiskRing? ring = DiskRing.Current;
+        if (ring is null || !IsOpen || _engine.HasFailed)
         {
             WakeCommitThread();
             return false;
         }
 
-        _ringWrite = (ring, location);
+        FileLocation? location = _committer.FindRingWriteLocation(_backlog.Next);
+        if (location is null)
+        {
+            WakeCommitThread();
+            return false;
+        }
+
+        _ring = ring;
+        _ringLocation = location.Value;
         AssignBatchToWriter(WriterKind.Ring);
+
+        // The commit thread needs a short timeout, because it must watch the ring and seal the WAL afterwards.
         if (_sleepState == SleepState.IndefiniteWait)
         {
-            WakeCommitThread(); // The commit thread must watch the ring, and seal the WAL afterwards.
+            WakeCommitThread();
         }
 
         return true;
     }
 
+    /// <summary>
+    /// Starts the write that <see cref="DispatchNextBatch"/> has assigned to the ring. The caller does not hold the
+    /// lock.
+    /// </summary>
     private void BeginRingWrite()
     {
         try
         {
-            _commit.BeginRingWrite(_ringWrite.Ring, _ringWrite.Location, this);
+            _committer.BeginRingWrite(_ring!, _ringLocation, this);
         }
         catch (Exception e)
         {
@@ -313,18 +362,20 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         }
     }
 
+    /// <summary>Ends the ring's turn as the writer, and passes the next batch on if it is ready.</summary>
     private void FinishRingWrite()
     {
         bool startNext = false;
         lock (_lock)
         {
-            bool isAttended = _writerKind == WriterKind.Ring && _lifecycleState == LifecycleState.Open;
+            bool isAttended = _writerKind == WriterKind.Ring && IsOpen;
             _writerKind = WriterKind.None;
+
             if (!isAttended)
             {
                 WakeCommitThread();
             }
-            else if (IsIdle && (!_moreExpected || _waiting.HasOverflow))
+            else if (IsIdle && !ShouldWaitForMore)
             {
                 startNext = DispatchNextBatch();
             }
@@ -336,18 +387,27 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         }
     }
 
+    /// <summary>Makes the next batch the current one, and records its writer. The caller holds the lock.</summary>
     private void AssignBatchToWriter(WriterKind writerKind)
     {
         _writerKind = writerKind;
-        _commit.Batch = _waiting.SwapNextBatch(_commit.Batch);
+        _committer.Batch = _backlog.SwapNextBatch(_committer.Batch);
     }
 
+    /// <summary>Makes the commit thread check the queue again. The caller holds the lock.</summary>
     private void WakeCommitThread()
     {
-        _sleepState = _sleepState == SleepState.Standby ? SleepState.Standby : SleepState.Awake;
+        // Only the commit thread itself ends its standby, once it has seen that no notifier will write.
+        if (_sleepState != SleepState.Standby)
+        {
+            _sleepState = SleepState.Awake;
+        }
+
         Monitor.PulseAll(_lock);
     }
 
+    /// <summary>Asks the commit thread to exit. The caller does not hold the lock.</summary>
+    /// <param name="failure">The error that fails the store, or null if the store is being closed.</param>
     private void Stop(Exception? failure)
     {
         if (failure is not null)
@@ -357,7 +417,11 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
 
         lock (_lock)
         {
-            _lifecycleState = _lifecycleState == LifecycleState.Open ? LifecycleState.Stopping : _lifecycleState;
+            if (IsOpen)
+            {
+                _lifecycleState = LifecycleState.Stopping;
+            }
+
             WakeCommitThread();
         }
     }
@@ -366,16 +430,21 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     {
         lock (_lock)
         {
-            transactions.ForEach(static t => t.IsBulkWritten = true);
+            foreach (PendingTransaction transaction in transactions)
+            {
+                transaction.IsBulkWritten = true;
+            }
+
             Monitor.PulseAll(_lock);
         }
     }
 
+    /// <summary>Blocks the writer until all bulk data of the current batch has been written.</summary>
     private void WaitForBulkWrites()
     {
         lock (_lock)
         {
-            while (!_commit.Batch.Transactions.TrueForAll(static t => t.IsBulkWritten))
+            while (!_committer.Batch.Transactions.TrueForAll(static t => t.IsBulkWritten))
             {
                 _engine.ThrowIfFailed();
                 Monitor.Wait(_lock);
@@ -387,25 +456,11 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
     {
         try
         {
-            for (
-                CommitThreadAction commitThreadAction;
-                (commitThreadAction = WaitForAction()) != CommitThreadAction.Exit;
-
-            )
+            CommitThreadAction action = WaitForAction();
+            while (action != CommitThreadAction.Exit)
             {
-                switch (commitThreadAction)
-                {
-                    case CommitThreadAction.Commit:
-                        _commit.Write();
-                        CompleteBatch()?.QueueToThreadPool();
-                        break;
-                    case CommitThreadAction.Seal:
-                        _commit.WriteSealBatch();
-                        break;
-                    default:
-                        _ringWrite.Ring.Poll(waitMs: 1);
-                        break;
-                }
+                Perform(action);
+                action = WaitForAction();
             }
         }
         catch (Exception e)
@@ -419,43 +474,81 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         }
     }
 
+    private void Perform(CommitThreadAction action)
+    {
+        switch (action)
+        {
+            case CommitThreadAction.Commit:
+                _committer.Write();
+                WaiterBatch? waiters = CompleteBatch();
+                waiters?.QueueToThreadPool();
+                break;
+            case CommitThreadAction.Seal:
+                _committer.WriteSealBatch();
+                break;
+            case CommitThreadAction.PollRing:
+                _ring!.Poll(waitMs: 1);
+                break;
+        }
+    }
+
+    /// <summary>
+    /// Ends the commit thread's turn as the writer, if it had one, and sleeps until there is work for it.
+    /// </summary>
+    /// <returns>Any action except <see cref="CommitThreadAction.Sleep"/>.</returns>
     private CommitThreadAction WaitForAction()
     {
         lock (_lock)
         {
-            _writerKind = _writerKind == WriterKind.CommitThread ? WriterKind.None : _writerKind;
-            WaitForNotifier();
-            int deferrals = 0;
-            CommitThreadAction? commitThreadAction;
-            while ((commitThreadAction = GetNextAction(waitsForMore: deferrals < MaxDeferrals)) is null)
+            if (_writerKind == WriterKind.CommitThread)
             {
-                TimeSpan time = IsOnRing ? RingPollInterval : GetTimeUntilSeal();
-                _sleepState =
-                    time != Timeout.InfiniteTimeSpan && time <= RingPollInterval
-                        ? SleepState.TimedWait
-                        : SleepState.IndefiniteWait;
-                bool isPulsed = Monitor.Wait(_lock, time);
-                deferrals += _sleepState == SleepState.Awake ? 1 : 0;
+                _writerKind = WriterKind.None;
+            }
+
+            WaitForNotifier();
+
+            int deferrals = 0;
+            while (true)
+            {
+                CommitThreadAction action = ClaimNextAction(mayDefer: deferrals < MaxDeferrals);
+                if (action != CommitThreadAction.Sleep)
+                {
+                    return action;
+                }
+
+                TimeSpan timeout = IsOnRing ? RingPollInterval : GetTimeUntilSeal();
+                bool isShortWait = timeout != Timeout.InfiniteTimeSpan && timeout <= RingPollInterval;
+                _sleepState = isShortWait ? SleepState.TimedWait : SleepState.IndefiniteWait;
+                bool wasPulsed = Monitor.Wait(_lock, timeout);
+
+                // The state is Awake only if another thread has asked this one to check the queue.
+                if (_sleepState == SleepState.Awake)
+                {
+                    deferrals++;
+                }
+
                 _sleepState = SleepState.Awake;
-                if (!isPulsed && IsOnRing)
+                if (!wasPulsed && IsOnRing)
                 {
                     return CommitThreadAction.PollRing;
                 }
             }
-
-            return commitThreadAction.Value;
         }
     }
 
-    /// <returns>Null if there is nothing to do yet.</returns>
-    private CommitThreadAction? GetNextAction(bool waitsForMore)
+    /// <summary>
+    /// Decides what the commit thread does next, and makes it the writer if that is a commit or a seal. The caller
+    /// holds the lock.
+    /// </summary>
+    /// <param name="mayDefer">Whether the next batch may still wait for transactions that have been announced.</param>
+    private CommitThreadAction ClaimNextAction(bool mayDefer)
     {
+        // A ring write must complete even if the disk has failed, because the kernel may still be reading the batch's
+        // memory.
         if (IsOnRing)
         {
-            // This applies even if the disk has failed, because the kernel may still be reading the batch's memory.
-            return _writerKind == WriterKind.UnattendedRing || _lifecycleState != LifecycleState.Open
-                ? CommitThreadAction.PollRing
-                : null;
+            bool mustReap = _writerKind == WriterKind.UnattendedRing || !IsOpen;
+            return mustReap ? CommitThreadAction.PollRing : CommitThreadAction.Sleep;
         }
 
         if (_engine.HasFailed)
@@ -463,69 +556,92 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
             return CommitThreadAction.Exit;
         }
 
-        if (_waiting.TryFillNextBatch())
+        if (_backlog.TryFillNextBatch())
         {
-            if (_moreExpected && waitsForMore && !_waiting.HasOverflow && _lifecycleState == LifecycleState.Open)
+            if (mayDefer && IsOpen && ShouldWaitForMore)
             {
-                return null;
+                return CommitThreadAction.Sleep;
             }
 
             AssignBatchToWriter(WriterKind.CommitThread);
             return CommitThreadAction.Commit;
         }
 
-        // All submitted transactions become durable before the store stops.
-        if (_waiting.Count > 0)
+        // Any remaining transactions are waiting for their bulk data. They must become durable before the store stops.
+        if (_backlog.Count > 0)
         {
-            return null;
+            return CommitThreadAction.Sleep;
         }
 
-        if (
-            _commit.UnsealedSince is not null
-            && (_lifecycleState != LifecycleState.Open || GetTimeUntilSeal() == TimeSpan.Zero)
-        )
+        if (ShouldSealNow())
         {
             _writerKind = WriterKind.CommitThread;
             return CommitThreadAction.Seal;
         }
 
-        return _lifecycleState == LifecycleState.Open ? null : CommitThreadAction.Exit;
+        return IsOpen ? CommitThreadAction.Sleep : CommitThreadAction.Exit;
+    }
+
+    /// <summary>
+    /// Whether the last batch is unsealed, and the store is stopping or has been idle for long enough.
+    /// </summary>
+    private bool ShouldSealNow()
+    {
+        if (_committer.UnsealedSince is null)
+        {
+            return false;
+        }
+
+        return !IsOpen || GetTimeUntilSeal() == TimeSpan.Zero;
     }
 
     private TimeSpan GetTimeUntilSeal()
     {
-        TimeSpan after = _engine.Options.WalSealDelay;
-        if (_commit.UnsealedSince is not { } since || after == Timeout.InfiniteTimeSpan)
+        TimeSpan sealDelay = _engine.Options.WalSealDelay;
+        long? unsealedSince = _committer.UnsealedSince;
+        if (unsealedSince is null || sealDelay == Timeout.InfiniteTimeSpan)
         {
             return Timeout.InfiniteTimeSpan;
         }
 
-        // Waiting transactions will follow the last batch, which makes a seal unnecessary. Monitor.Wait has millisecond
-        // resolution.
-        TimeSpan left = _waiting.Count > 0 ? after : after - Stopwatch.GetElapsedTime(since);
-        return TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(left.TotalMilliseconds)));
+        // Waiting transactions will follow the last batch, which makes a seal unnecessary. The delay therefore counts
+        // down only while there are none.
+        TimeSpan remaining = sealDelay;
+        if (_backlog.Count == 0)
+        {
+            remaining -= Stopwatch.GetElapsedTime(unsealedSince.Value);
+        }
+
+        // The time is rounded up, because Monitor.Wait has millisecond resolution.
+        double milliseconds = Math.Ceiling(remaining.TotalMilliseconds);
+        return TimeSpan.FromMilliseconds(Math.Max(0, milliseconds));
     }
 
-    /// <summary>Waits while a notifier is the writer, or is about to become the writer.</summary>
+    /// <summary>
+    /// Waits while a notifier is the writer, or is about to become the writer. A notification round that takes too long
+    /// is abandoned. The caller holds the lock.
+    /// </summary>
     private void WaitForNotifier()
     {
         _sleepState = SleepState.Standby;
-        long round = -1;
-        long since = 0;
-        while (_writerKind == WriterKind.Notifier || (!IsOnRing && _round.ShouldDelayCommit(_waiting.Next.Count)))
+
+        long timedRound = -1;
+        long timedSince = 0;
+        while (MustStandBy())
         {
-            if (_writerKind == WriterKind.Notifier || _round.Number != round)
+            if (HasNotifierProgressed(timedRound))
             {
-                round = _round.Number;
-                since = Stopwatch.GetTimestamp();
+                timedRound = _round.Number;
+                timedSince = Stopwatch.GetTimestamp();
             }
 
             Monitor.Wait(_lock, NotificationRound.MaxDuration);
-            if (
-                _writerKind != WriterKind.Notifier
-                && _round.Number == round
-                && Stopwatch.GetElapsedTime(since) >= NotificationRound.MaxDuration
-            )
+            if (HasNotifierProgressed(timedRound))
+            {
+                continue;
+            }
+
+            if (Stopwatch.GetElapsedTime(timedSince) >= NotificationRound.MaxDuration)
             {
                 _round.StartNextRound();
             }
@@ -533,6 +649,22 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
 
         _sleepState = SleepState.Awake;
     }
+
+    /// <summary>
+    /// Whether a notifier is writing, or the next batch should wait for the submitters that are being notified.
+    /// </summary>
+    private bool MustStandBy()
+    {
+        if (_writerKind == WriterKind.Notifier)
+        {
+            return true;
+        }
+
+        return !IsOnRing && _round.ShouldDelayCommit(_backlog.Next.Count);
+    }
+
+    /// <summary>Whether a notifier is writing, or the given notification round has been replaced by another.</summary>
+    private bool HasNotifierProgressed(long round) => _writerKind == WriterKind.Notifier || _round.Number != round;
 
     /// <summary>
     /// Writes the next batch, unless another thread is doing so. Called by the thread that has just notified the
@@ -544,25 +676,16 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         lock (_lock)
         {
             _round.RemoveWaiters(notified);
-            if (!_round.IsComplete || _sleepState != SleepState.Standby || _writerKind != WriterKind.None)
+            if (!TryBecomeWriter())
             {
                 return null;
             }
-
-            if (!_round.HasFewSubmitters || !_waiting.TryFillNextBatch() || _engine.HasFailed)
-            {
-                Monitor.Pulse(_lock);
-                return null;
-            }
-
-            _round.StartNextRound();
-            AssignBatchToWriter(WriterKind.Notifier);
         }
 
         WaiterBatch? waiters = null;
         try
         {
-            _commit.Write();
+            _committer.Write();
             waiters = CompleteBatch();
         }
         catch (Exception e)
@@ -573,7 +696,11 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         lock (_lock)
         {
             _writerKind = WriterKind.None;
-            if (_round.IsComplete || !_round.HasFewSubmitters)
+
+            // If this thread has a few waiters to notify, it will be back for the next batch, so the commit thread can
+            // stay on standby.
+            bool willWriteAgain = !_round.IsComplete && _round.HasFewSubmitters;
+            if (!willWriteAgain)
             {
                 Monitor.Pulse(_lock);
             }
@@ -582,15 +709,47 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         return waiters;
     }
 
-    /// <summary>Notifies the submitters that the batch is durable, and clears the batch.</summary>
+    /// <summary>
+    /// Assigns the next batch to the calling notifier, if it should write it. The caller holds the lock.
+    /// </summary>
+    private bool TryBecomeWriter()
+    {
+        // A notifier may write only after the last waiter has been notified, and while the commit thread stands by.
+        if (!_round.IsComplete || _sleepState != SleepState.Standby || _writerKind != WriterKind.None)
+        {
+            return false;
+        }
+
+        bool hasBatchToWrite = false;
+        if (_round.HasFewSubmitters)
+        {
+            hasBatchToWrite = _backlog.TryFillNextBatch();
+        }
+
+        if (!hasBatchToWrite || _engine.HasFailed)
+        {
+            // The round is over and no notifier will write, so the commit thread can leave its standby.
+            Monitor.Pulse(_lock);
+            return false;
+        }
+
+        _round.StartNextRound();
+        AssignBatchToWriter(WriterKind.Notifier);
+        return true;
+    }
+
+    /// <summary>
+    /// Notifies the submitters that the batch is durable, and clears the batch. The caller is the writer, and does not
+    /// hold the lock.
+    /// </summary>
     /// <returns>The last group of waiters, which the caller must notify or queue, or null if there are none.</returns>
     private WaiterBatch? CompleteBatch()
     {
-        CommitBatch batch = _commit.Batch;
+        CommitBatch batch = _committer.Batch;
         long round;
         lock (_lock)
         {
-            _round.AddWaiters(batch.WaiterCount, _waiting.Count);
+            _round.AddWaiters(batch.WaiterCount, _backlog.Count);
             round = _round.Number;
         }
 
@@ -601,7 +760,7 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
         return waiters;
     }
 
-    /// <summary>Fails all remaining waiters after the store has stopped.</summary>
+    /// <summary>Rejects further transactions, and fails the waiters of those that have not become durable.</summary>
     private void FailPendingWaiters()
     {
         lock (_lock)
@@ -609,14 +768,13 @@ internal sealed class CommitQueue : IAsyncDisposable, IRingWaiter
             _lifecycleState = LifecycleState.Stopped;
         }
 
-        foreach (
-            CommitWaiter waiter in _commit
-                .Batch.Transactions.Concat(_waiting.All)
-                .Select(static t => t.Sink)
-                .OfType<CommitWaiter>()
-        )
+        IEnumerable<PendingTransaction> unfinished = _committer.Batch.Transactions.Concat(_backlog.All);
+        foreach (PendingTransaction transaction in unfinished)
         {
-            ThreadPool.UnsafeQueueUserWorkItem(_ => waiter.Fail(_engine.Failed.Result), null);
+            if (transaction.Sink is CommitWaiter waiter)
+            {
+                ThreadPool.UnsafeQueueUserWorkItem(_ => waiter.Fail(_engine.Failed.Result), state: null);
+            }
         }
     }
 }

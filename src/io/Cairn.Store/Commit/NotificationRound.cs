@@ -51,7 +51,18 @@ internal sealed class NotificationRound
         HasFewSubmitters = _unnotified + waitingTransactions <= MaxWaitersPerThread;
     }
 
-    public void RemoveWaiters(WaiterBatch notified) => _unnotified -= notified.Round == Number ? notified.Count : 0;
+    public void RemoveWaiters(WaiterBatch notified)
+    {
+        if (notified.Round == Number)
+        {
+            _unnotified -= notified.Count;
+        }
+    }
 
-    public void StartNextRound() => (Number, _unnotified) = (Number + 1, 0);
+    /// <summary>Starts a new round, which does not count the waiters that have not been notified yet.</summary>
+    public void StartNextRound()
+    {
+        Number++;
+        _unnotified = 0;
+    }
 }

@@ -15,14 +15,18 @@ namespace Cairn.Store.Commit;
 /// </summary>
 internal sealed class PendingTransaction
 {
+    private const int InitialHeaderBytes = 512;
+    private const int InitialPrefixBytes = 64;
     private const int MaxRetainedBufferBytes = 64 << 10;
-    private int _recordDataBytes;
+
+    /// <summary>The size of the staged data that is stored in the WAL record itself, rather than in blocks.</summary>
+    private int _inlineDataBytes;
 
     /// <summary>The transaction's operations, encoded.</summary>
-    public ArrayBufferWriter<byte> Header { get; private set; } = new(512);
+    public ArrayBufferWriter<byte> Header { get; private set; } = new(InitialHeaderBytes);
 
     /// <summary>The start of the WAL record: the location of the data and the length of the header.</summary>
-    public ArrayBufferWriter<byte> RecordPrefix { get; private set; } = new(64);
+    public ArrayBufferWriter<byte> RecordPrefix { get; private set; } = new(InitialPrefixBytes);
 
     /// <summary>The operations that write data, in order.</summary>
     public List<PreparedWrite> Writes { get; } = [];
@@ -59,7 +63,7 @@ internal sealed class PendingTransaction
     public ulong Token { get; private set; }
 
     /// <summary>The length of the WAL record, excluding the data blocks.</summary>
-    public int RecordBytes => RecordPrefix.WrittenCount + Header.WrittenCount + _recordDataBytes;
+    public int RecordBytes => RecordPrefix.WrittenCount + Header.WrittenCount + _inlineDataBytes;
 
     /// <summary>The memory that the transaction uses until it is durable.</summary>
     public long Bytes => RecordBytes + BlockBytes + Bulk.Capacity;
@@ -77,31 +81,44 @@ internal sealed class PendingTransaction
 
     public void AddStagedWrite(WriteData write, StagedBlob blob)
     {
-        Writes.Add(new PreparedWrite(write, blob, []));
+        Writes.Add(new PreparedWrite(write, blob, Pieces: []));
         StagedBytes += blob.Length;
-        BlockBytes += blob.FillsBlocks ? blob.BlockBytes : 0;
-        _recordDataBytes += blob.FillsBlocks ? 0 : blob.Length;
+        if (blob.FillsBlocks)
+        {
+            BlockBytes += blob.BlockBytes;
+        }
+        else
+        {
+            _inlineDataBytes += blob.Length;
+        }
     }
 
     /// <summary>Copies the record and its data blocks to a WAL batch.</summary>
     public void CopyTo(WalBatchBuffer batch)
     {
-        Span<byte> record = batch.AddRecord(RecordBytes);
-        RecordPrefix.WrittenSpan.CopyTo(record);
-        record = record[RecordPrefix.WrittenCount..];
-        Header.WrittenSpan.CopyTo(record);
-        record = record[Header.WrittenCount..];
+        Span<byte> remaining = batch.AddRecord(RecordBytes);
+        RecordPrefix.WrittenSpan.CopyTo(remaining);
+        remaining = remaining[RecordPrefix.WrittenCount..];
+
+        Header.WrittenSpan.CopyTo(remaining);
+        remaining = remaining[Header.WrittenCount..];
+
         foreach (PreparedWrite write in Writes)
         {
-            switch (write.Staged)
+            StagedBlob? blob = write.Staged;
+            if (blob is null)
             {
-                case { FillsBlocks: true } blob:
-                    batch.AddBlocks(blob.Data, blob.Checksum);
-                    break;
-                case { } blob:
-                    blob.Data.CopyTo(record);
-                    record = record[blob.Length..];
-                    break;
+                continue;
+            }
+
+            if (blob.FillsBlocks)
+            {
+                batch.AddBlocks(blob.Data, blob.Checksum);
+            }
+            else
+            {
+                blob.Data.CopyTo(remaining);
+                remaining = remaining[blob.Length..];
             }
         }
     }
@@ -141,17 +158,18 @@ internal sealed class PendingTransaction
         Appends.Clear();
         StagedBytes = 0;
         BlockBytes = 0;
-        _recordDataBytes = 0;
+        _inlineDataBytes = 0;
         BulkBytes = 0;
         IsBulkWritten = true;
         Sink = null!;
     }
 
+    /// <summary>Empties a buffer for reuse, or replaces it if a large transaction has grown it too far.</summary>
     private static ArrayBufferWriter<byte> ResetBuffer(ArrayBufferWriter<byte> buffer)
     {
         if (buffer.Capacity > MaxRetainedBufferBytes)
         {
-            return new ArrayBufferWriter<byte>(512);
+            return new ArrayBufferWriter<byte>(InitialHeaderBytes);
         }
 
         buffer.ResetWrittenCount();

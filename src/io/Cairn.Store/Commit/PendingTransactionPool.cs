@@ -31,6 +31,7 @@ internal sealed class PendingTransactionPool(AlignedBufferPool buffers)
         }
     }
 
+    /// <summary>Returns all transactions of a batch to the pool, and clears the list.</summary>
     public void Return(List<PendingTransaction> batch)
     {
         foreach (PendingTransaction pending in batch)
@@ -40,7 +41,10 @@ internal sealed class PendingTransactionPool(AlignedBufferPool buffers)
 
         lock (_lock)
         {
-            batch.ForEach(AddToFreeList);
+            foreach (PendingTransaction pending in batch)
+            {
+                AddToFreeList(pending);
+            }
         }
 
         batch.Clear();

@@ -39,9 +39,9 @@ internal sealed class WaiterBatch : IThreadPoolWorkItem
 
     void IThreadPoolWorkItem.Execute()
     {
-        long end = Environment.TickCount64 + MaxRunMs;
+        long deadline = Environment.TickCount64 + MaxRunMs;
         WaiterBatch? next = Notify();
-        while (next is not null && Environment.TickCount64 < end)
+        while (next is not null && Environment.TickCount64 < deadline)
         {
             next = next.Notify();
         }
@@ -49,14 +49,17 @@ internal sealed class WaiterBatch : IThreadPoolWorkItem
         next?.QueueToThreadPool();
     }
 
+    /// <summary>Runs the continuations of the waiters, and returns this object to its pool.</summary>
+    /// <returns>The batch that this thread should notify next, or null if there is none.</returns>
     private WaiterBatch? Notify()
     {
         foreach (CommitWaiter waiter in _waiters)
         {
-            waiter.OnCommitted(default, 0);
+            waiter.OnCommitted(pg: default, token: 0);
         }
 
         WaiterBatch? next = _onNotified!(this);
+
         _waiters.Clear();
         Free.Enqueue(this);
         return next;

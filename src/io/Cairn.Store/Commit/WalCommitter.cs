@@ -11,14 +11,24 @@ namespace Cairn.Store.Commit;
 /// Makes one batch at a time durable and maintains the commit counters. Only the current writer of the
 /// <see cref="CommitQueue"/> may call its methods, but any thread may read the counters.
 /// </summary>
+/// <remarks>
+/// A batch counts as durable only after its bulk data and its WAL records have been written and synced. A crash before
+/// that loses only transactions that were never acknowledged: replay discards a torn batch, and
+/// <see cref="LastBatchVerifier"/> detects a batch that reached the disk without its bulk data.
+/// </remarks>
 internal sealed class WalCommitter : IDisposable
 {
     private readonly EngineContext _engine;
     private readonly BulkWriter _bulk;
     private readonly Action _waitForBulk;
     private readonly WriteGroup _writes = new();
+
+    /// <summary>The <see cref="Stopwatch"/> timestamp at which the write of the current batch began.</summary>
     private long _startedAt;
-    private int _written;
+
+    /// <summary>The size of the current batch in the WAL, including padding.</summary>
+    private int _batchBytes;
+
     private int _inFlight;
     private long _inFlightBytes;
     private long _walBytes;
@@ -30,7 +40,10 @@ internal sealed class WalCommitter : IDisposable
     /// </param>
     public WalCommitter(EngineContext engine, WalWriter wal, BulkWriter bulk, Action waitForBulk)
     {
-        (_engine, Wal, _bulk, _waitForBulk) = (engine, wal, bulk, waitForBulk);
+        _engine = engine;
+        Wal = wal;
+        _bulk = bulk;
+        _waitForBulk = waitForBulk;
         _durableSequence = engine.Sequence;
         _walBytes = engine.WalFileManager.InUseBytes;
         UnsealedSince = _walBytes > 0 ? Stopwatch.GetTimestamp() : null;
@@ -77,7 +90,7 @@ internal sealed class WalCommitter : IDisposable
             _bulk.BeginInlineWrite(_writes);
         }
 
-        _written = Wal.Write(Batch.Buffer, Batch.Transactions[0].Sequence, _writes);
+        _batchBytes = Wal.Write(Batch.Buffer, Batch.Transactions[0].Sequence, _writes);
         _writes.SubmitAndWait();
         if (Batch.HasBulk)
         {
@@ -100,7 +113,7 @@ internal sealed class WalCommitter : IDisposable
     public void BeginRingWrite(DiskRing ring, FileLocation location, IRingWaiter waiter)
     {
         _startedAt = Stopwatch.GetTimestamp();
-        _written = Wal.Reserve(Batch.Buffer, Batch.Transactions[0].Sequence);
+        _batchBytes = Wal.Reserve(Batch.Buffer, Batch.Transactions[0].Sequence);
         Batch.Buffer.WriteTo(ring, location, waiter);
     }
 
@@ -108,14 +121,14 @@ internal sealed class WalCommitter : IDisposable
     /// <exception cref="IOException">The disk has failed.</exception>
     public void EndRingWrite(FileLocation location, int result)
     {
-        if (result < 0 && -result is not (Posix.Interrupted or Posix.WouldBlock or Posix.Cancelled))
+        if (result < 0 && !IsRetryable(errno: -result))
         {
             throw Posix.CreateException("write", location.File.Name, -result);
         }
 
-        if (result != _written)
+        if (result != _batchBytes)
         {
-            // Short or interrupted write: write the same bytes to the same location again.
+            // The write was short or interrupted, so the same bytes are written to the same location again.
             Batch.Buffer.WriteTo(location.File, location.Offset, _writes);
             _writes.SubmitAndWait();
             location.File.Sync();
@@ -131,7 +144,7 @@ internal sealed class WalCommitter : IDisposable
     /// </summary>
     public void WriteSealBatch()
     {
-        _written = Wal.Write(Batch.Buffer, DurableSequence + 1, _writes);
+        _batchBytes = Wal.Write(Batch.Buffer, DurableSequence + 1, _writes);
         _writes.SubmitAndWait();
         Wal.Sync();
         UnsealedSince = null;
@@ -144,22 +157,29 @@ internal sealed class WalCommitter : IDisposable
         Batch.Dispose();
     }
 
+    private static bool IsRetryable(int errno) => errno is Posix.Interrupted or Posix.WouldBlock or Posix.Cancelled;
+
+    /// <summary>
+    /// Publishes that the batch is durable, and wakes the threads that wait for the counters to change.
+    /// </summary>
     private void MarkDurable()
     {
         Latency.Record(_startedAt);
-        long bytes = 0;
+
+        long completedBytes = 0;
         (int? slot, int position) = Wal.BlocksLocation;
         foreach (PendingTransaction transaction in Batch.Transactions)
         {
             // If the WAL file is a segment, this may be the permanent location of small writes.
             transaction.SetBlobLocations(slot, position);
             position += transaction.BlockBytes;
-            bytes += transaction.Bytes;
+            completedBytes += transaction.Bytes;
         }
 
         UnsealedSince = Stopwatch.GetTimestamp();
         RecordBytesWritten();
         Volatile.Write(ref _durableSequence, Batch.Transactions[^1].Sequence);
+
         if (Batch.HasBulk)
         {
             using (_engine.StoreLock.Enter())
@@ -168,19 +188,20 @@ internal sealed class WalCommitter : IDisposable
             }
         }
 
-        Interlocked.Add(ref _inFlightBytes, -bytes);
+        Interlocked.Add(ref _inFlightBytes, -completedBytes);
         Interlocked.Add(ref _inFlight, -Batch.Count);
         _engine.NotifyWaiters();
     }
 
     private void RecordBytesWritten()
     {
-        Interlocked.Add(ref _walBytes, _written);
-        Interlocked.Add(ref _bytesWritten, _written);
+        Interlocked.Add(ref _walBytes, _batchBytes);
+        Interlocked.Add(ref _bytesWritten, _batchBytes);
     }
 
     /// <summary>
-    /// Removes the pending appends, so that reads get the bulk data from disk instead of from memory.
+    /// Removes the pending appends, so that reads get the bulk data from disk instead of from memory. The caller holds
+    /// the store's lock.
     /// </summary>
     private void RemovePendingAppends()
     {

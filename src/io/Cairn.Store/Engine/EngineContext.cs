@@ -19,6 +19,20 @@ internal sealed class EngineContext : IDisposable
 {
     private const int StagedBytesFloor = 1 << 20;
 
+    /// <summary>Staged data may take this fraction of the capacity.</summary>
+    private const int StagedShareDivisor = 32;
+
+    /// <summary>The WAL between two checkpoints may take this fraction of the capacity.</summary>
+    private const int WalShareDivisor = 8;
+
+    /// <summary>The WAL between two checkpoints may take this fraction of a fast device.</summary>
+    private const int FastWalShareDivisor = 16;
+
+    /// <summary>However small the store is, the WAL may fill this many files between two checkpoints.</summary>
+    private const int MinWalFiles = 4;
+
+    private const int MinSegments = 8;
+
     /// <summary>
     /// The number of WAL files beyond those needed between two checkpoints, since the WAL keeps growing during a
     /// checkpoint.
@@ -44,43 +58,30 @@ internal sealed class EngineContext : IDisposable
         Superblock = superblock;
         Options = options;
         Manifest = manifest;
-        MaxStagedBytes = Math.Min(options.MaxStagedBytes, Math.Max(StagedBytesFloor, superblock.CapacityBytes / 32));
-        long walBudget = Math.Min(superblock.CapacityBytes / 8, (storage.FastBytes / 16) ?? long.MaxValue);
-        MaxWalBytes = Math.Min(options.MaxWalBytes, Math.Max(walBudget, 4L * superblock.WalFileBytes));
-        long metadataBytes = storage.FastBytes is null
-            ? MaxWalBytes + (superblock.CapacityBytes / StoreSpace.IndexShareDivisor)
-            : 0;
-        (Space, CleanerPacer, MergePacer) = (
-            new StoreSpace(this),
-            new WritePacer(StoreLock),
-            new WritePacer(StoreLock)
-        );
+
+        MaxStagedBytes = ComputeMaxStagedBytes();
+        MaxWalBytes = ComputeMaxWalBytes();
+        MaxChangeBytes = options.IndexMemoryBytes / 4;
         TableBytes =
             options.IndexTableBytes > 0 ? options.IndexTableBytes : Math.Min(superblock.SegmentBytes, MaxTableBytes);
-        MaxChangeBytes = options.IndexMemoryBytes / 4;
+
+        Space = new StoreSpace(this);
+        CleanerPacer = new WritePacer(StoreLock);
+        MergePacer = new WritePacer(StoreLock);
         Buffers = new AlignedBufferPool(options.MaxInFlightBytes / 4);
-        Segments = new SegmentTable(
-            storage,
-            superblock.SegmentBytes,
-            (int)Math.Max(8, (superblock.CapacityBytes - metadataBytes) / superblock.SegmentBytes),
-            metadataBytes
-        );
+        Segments = CreateSegmentTable();
+
         TableFiles = new TableFiles(storage, manifest.NextTable);
         Index = new IndexStore(TableFiles, Buffers, options.IndexMemoryBytes, options.IndexPool)
         {
             Runs = manifest.Runs,
         };
         IndexReader = new IndexReader(this);
+
         Cache = new DataBlockCache(options.MaxCacheBytes);
         Catalog = new StoreCatalog(Index, Segments, Staging, Cache, options.OnodeCacheSize);
         Applier = new TransactionApplier(Catalog, Index);
-        WalFileManager = new WalFileManager(
-            storage,
-            superblock.WalFileBytes,
-            (int)(MaxWalBytes / superblock.WalFileBytes) + SpareWalFiles,
-            storage.HasSharedSync && superblock.SegmentBytes >= superblock.WalFileBytes ? Segments : null,
-            StoreLock
-        );
+        WalFileManager = CreateWalFileManager();
         StagedBlobPool = new StagedBlobPool(MaxStagedBytes);
         ReadBufferPool = options.ReadBufferPool ?? new ReadBufferPool(options.MaxReadBytes);
     }
@@ -111,6 +112,7 @@ internal sealed class EngineContext : IDisposable
     /// <summary>The size of the changes to the index that triggers a checkpoint.</summary>
     public long MaxChangeBytes { get; set; }
 
+    /// <summary>The estimated size of the changes that the next checkpoint must write.</summary>
     public long ChangeBytes => Index.ChangeBytes + ((long)Catalog.DirtyCount * DirtyRecordBytes);
 
     /// <summary>Whether all further changes must wait for the next checkpoint to begin.</summary>
@@ -124,10 +126,14 @@ internal sealed class EngineContext : IDisposable
 
     public StoreSpace Space { get; }
 
-    /// <summary>Counts the bytes of data that are written.</summary>
+    /// <summary>
+    /// Slows writers down when the cleaner falls behind. It counts the bytes of data that are written.
+    /// </summary>
     public WritePacer CleanerPacer { get; }
 
-    /// <summary>Counts the bytes that are added to the index.</summary>
+    /// <summary>
+    /// Slows writers down when merging falls behind. It counts the bytes that are added to the index.
+    /// </summary>
     public WritePacer MergePacer { get; }
 
     public TableFiles TableFiles { get; }
@@ -182,7 +188,8 @@ internal sealed class EngineContext : IDisposable
             WriteManifest(manifest);
             lock (StoreLock)
             {
-                (Manifest, Index.Runs) = (manifest, manifest.Runs);
+                Manifest = manifest;
+                Index.Runs = manifest.Runs;
             }
         }
     }
@@ -210,10 +217,14 @@ internal sealed class EngineContext : IDisposable
     /// <returns>False if there is no such segment.</returns>
     public bool FreeSpaceForIndex(bool isUrgent)
     {
-        Segment? segment;
+        Segment? segment = null;
         lock (StoreLock)
         {
-            segment = Storage.FastBytes is null ? Segments.AcquireForDeletion(isUrgent) : null;
+            // If there is a fast device, the index is stored there and gains nothing from deleting a segment.
+            if (Storage.FastBytes is null)
+            {
+                segment = Segments.AcquireForDeletion(isUrgent);
+            }
         }
 
         if (segment is null)
@@ -247,6 +258,7 @@ internal sealed class EngineContext : IDisposable
             reason as StoreFailedException
             ?? new StoreFailedException($"unrecoverable error: {reason.Message}", reason);
         _failed.TrySetResult(failure);
+
         lock (StoreLock)
         {
             Monitor.PulseAll(StoreLock);
@@ -287,6 +299,47 @@ internal sealed class EngineContext : IDisposable
         Storage.Dispose();
     }
 
+    private long ComputeMaxStagedBytes()
+    {
+        long budget = Math.Max(StagedBytesFloor, Superblock.CapacityBytes / StagedShareDivisor);
+        return Math.Min(Options.MaxStagedBytes, budget);
+    }
+
+    private long ComputeMaxWalBytes()
+    {
+        long budget = Superblock.CapacityBytes / WalShareDivisor;
+        if (Storage.FastBytes is long fastBytes)
+        {
+            budget = Math.Min(budget, fastBytes / FastWalShareDivisor);
+        }
+
+        budget = Math.Max(budget, (long)MinWalFiles * Superblock.WalFileBytes);
+        return Math.Min(Options.MaxWalBytes, budget);
+    }
+
+    private SegmentTable CreateSegmentTable()
+    {
+        // Without a fast device, the WAL and the index share the capacity with the segments.
+        long metadataBytes = 0;
+        if (Storage.FastBytes is null)
+        {
+            metadataBytes = MaxWalBytes + (Superblock.CapacityBytes / StoreSpace.IndexShareDivisor);
+        }
+
+        long dataBytes = Superblock.CapacityBytes - metadataBytes;
+        int slotCount = (int)Math.Max(MinSegments, dataBytes / Superblock.SegmentBytes);
+        return new SegmentTable(Storage, Superblock.SegmentBytes, slotCount, metadataBytes);
+    }
+
+    private WalFileManager CreateWalFileManager()
+    {
+        int maxRetainedFiles = (int)(MaxWalBytes / Superblock.WalFileBytes) + SpareWalFiles;
+        bool canUseSegments = Storage.HasSharedSync && Superblock.SegmentBytes >= Superblock.WalFileBytes;
+        SegmentTable? segments = canUseSegments ? Segments : null;
+        return new WalFileManager(Storage, Superblock.WalFileBytes, maxRetainedFiles, segments, StoreLock);
+    }
+
+    /// <summary>Writes the manifest. If the disk is full, free segments are deleted until it fits.</summary>
     private void WriteManifest(Manifest manifest)
     {
         while (true)
@@ -298,7 +351,8 @@ internal sealed class EngineContext : IDisposable
             }
             catch (DiskFullException)
             {
-                if (!FreeSpaceForIndex(isUrgent: true))
+                bool freedSpace = FreeSpaceForIndex(isUrgent: true);
+                if (!freedSpace)
                 {
                     throw;
                 }

@@ -13,7 +13,10 @@ internal sealed class LastBatchVerifier
 {
     private const int ReadAttempts = 3;
 
+    /// <summary>The bulk data of the last batch that had a recorded transaction.</summary>
     private readonly List<Extent> _bulk = [];
+
+    /// <summary>The first sequence number of that batch, which identifies it.</summary>
     private ulong _firstSequence;
 
     /// <summary>Records a transaction while the WAL is being read.</summary>
@@ -29,10 +32,22 @@ internal sealed class LastBatchVerifier
     }
 
     /// <returns>Whether all bulk data of the last WAL batch is on disk.</returns>
-    public bool IsComplete(EngineContext engine, WalBatchLocation last) =>
-        !engine.Storage.HasSharedSync
-        || last.FirstSequence != _firstSequence
-        || _bulk.TrueForAll(extent => IsExtentIntact(engine, extent));
+    public bool IsComplete(EngineContext engine, WalBatchLocation last)
+    {
+        // Without a shared sync, bulk data is durable before the batch that refers to it is written.
+        if (!engine.Storage.HasSharedSync)
+        {
+            return true;
+        }
+
+        // No transaction of the last batch was recorded, so it is a seal or it was synced before the checkpoint.
+        if (last.FirstSequence != _firstSequence)
+        {
+            return true;
+        }
+
+        return _bulk.TrueForAll(extent => IsExtentIntact(engine, extent));
+    }
 
     /// <summary>Erases the batch, so that a later startup does not treat it as valid.</summary>
     public static void EraseBatch(IBlockStorage storage, WalBatchLocation batch)
@@ -46,27 +61,33 @@ internal sealed class LastBatchVerifier
 
     private static bool IsExtentIntact(EngineContext engine, Extent extent)
     {
-        int before = extent.Position % IBlockFile.BlockSize;
-        using var buffer = new AlignedBuffer(AlignedBuffer.RoundUp(before + extent.StoredLength));
-        for (int attempt = 1; ; attempt++)
+        int offsetInBlock = extent.Position % IBlockFile.BlockSize;
+        using var buffer = new AlignedBuffer(AlignedBuffer.RoundUp(offsetInBlock + extent.StoredLength));
+        if (!TryRead(engine, extent.Slot, extent.Position - offsetInBlock, buffer.Span))
+        {
+            // The disk has failed at the data's location, but not at the batch's.
+            return false;
+        }
+
+        uint[] checksums = ExtentLayout.ComputeChecksums(buffer.Span.Slice(offsetInBlock, extent.StoredLength));
+        return extent.Checksums.SequenceEqual(checksums);
+    }
+
+    private static bool TryRead(EngineContext engine, int slot, int position, Span<byte> blocks)
+    {
+        for (int attempt = 0; attempt < ReadAttempts; attempt++)
         {
             try
             {
-                engine.Segments.GetFile(extent.Slot).Read(extent.Position - before, buffer.Span);
-                break;
-            }
-            catch (IOException) when (attempt < ReadAttempts)
-            {
-                // The error may be transient.
+                engine.Segments.GetFile(slot).Read(position, blocks);
+                return true;
             }
             catch (IOException)
             {
-                return false; // The disk has failed at the data's location, but not at the batch's.
+                // The error may be transient, so the read is repeated a few times.
             }
         }
 
-        return extent.Checksums.SequenceEqual(
-            ExtentLayout.ComputeChecksums(buffer.Span.Slice(before, extent.StoredLength))
-        );
+        return false;
     }
 }

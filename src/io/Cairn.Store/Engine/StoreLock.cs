@@ -43,7 +43,10 @@ internal sealed class StoreLock
         }
     }
 
-    /// <summary>Releases the lock for a while. Startup runs the same code without holding it.</summary>
+    /// <summary>
+    /// Runs an action with the lock released, and then reacquires the lock. A caller that does not hold the lock, as
+    /// during startup, just runs the action.
+    /// </summary>
     public void RunUnlocked(Action action)
     {
         if (!Monitor.IsEntered(this))
@@ -59,6 +62,7 @@ internal sealed class StoreLock
         }
         finally
         {
+            // The scope is not needed, because the caller's own scope or lock statement releases the lock.
             _ = Enter();
         }
     }

@@ -1,3 +1,5 @@
+using Cairn.Store.Segments;
+
 namespace Cairn.Store.Engine;
 
 /// <summary>Accounts for the store's capacity. The OSD reads this before each write, so it takes no lock.</summary>
@@ -9,51 +11,66 @@ internal sealed class StoreSpace(EngineContext engine)
     /// <summary>The index may use this fraction of a single device before it takes space from the data.</summary>
     public const int IndexShareDivisor = 32;
 
-    /// <summary>
-    /// The size limit for the index runs on a fast device, or null if there is no such device. Writers stall once the
-    /// WAL has grown by twice its limit since a checkpoint began, and the earlier part is retained until the checkpoint
-    /// ends.
-    /// </summary>
-    private readonly long? _maxIndexBytes =
-        (engine.Storage.FastBytes - (4 * (engine.MaxWalBytes + engine.Superblock.WalFileBytes))) / IndexSpaceFactor;
+    /// <summary>The slots that do not count as capacity, in addition to those of the cleaner and the WAL.</summary>
+    private const int ExtraReservedSlots = 3;
+
+    /// <summary>The room, in segments, below which an index on a single device is out of space.</summary>
+    private const int MinIndexGrowthSegments = 8;
+
+    // These thresholds apply to IndexUsage.
+    private const double LargeIndexUsage = 0.25;
+    private const double NearlyFullIndexUsage = 0.75;
+    private const double OutOfSpaceIndexUsage = 1.25;
+
+    /// <summary>The size limit for the index runs on a fast device, or null if there is no such device.</summary>
+    private readonly long? _maxIndexBytes = ComputeMaxIndexBytes(engine);
 
     /// <summary>
     /// The fraction of the fast device's space for the index that is in use, or 0 if there is no fast device.
     /// </summary>
-    public double IndexUsage => _maxIndexBytes is { } max ? (double)engine.Manifest.RunBytes / Math.Max(max, 1) : 0;
+    public double IndexUsage => _maxIndexBytes is long max ? (double)engine.Manifest.RunBytes / Math.Max(max, 1) : 0;
 
     /// <summary>Whether the index makes up a noticeable part of the usage.</summary>
-    public bool IsIndexLarge => IndexUsage > 0.25 || ExcessIndexBytes > 0;
+    public bool IsIndexLarge => IndexUsage > LargeIndexUsage || ExcessIndexBytes > 0;
 
     /// <summary>Whether the index is so large that the space of deleted records should be reclaimed soon.</summary>
-    public bool IsIndexNearlyFull =>
-        IndexUsage > 0.75 || (ExcessIndexBytes > TotalBytes / 16 && UsedBytes > TotalBytes / 10 * 9);
+    public bool IsIndexNearlyFull => IndexUsage > NearlyFullIndexUsage || IsIndexCrowdingOutData;
 
     /// <summary>
     /// Whether the index has grown so far that little more than the next checkpoint and one step of a merge would fit.
     /// Removals get it there, because they are always accepted and a tombstone can be as large as its record.
     /// </summary>
-    public bool IsIndexOutOfSpace =>
-        IndexUsage > 1.25 || (ExcessIndexBytes > 0 && IndexGrowthBytes < 8L * engine.Segments.SegmentBytes);
+    public bool IsIndexOutOfSpace => IndexUsage > OutOfSpaceIndexUsage || (ExcessIndexBytes > 0 && !CanIndexGrow);
 
     /// <summary>The space that the index can get on a single device without waiting for the cleaner.</summary>
-    public long IndexGrowthBytes =>
-        _maxIndexBytes is null
-            ? Math.Min(engine.Storage.UnallocatedBytes, long.MaxValue / 2) + engine.Segments.SpareBytes
-            : long.MaxValue;
+    public long IndexGrowthBytes
+    {
+        get
+        {
+            if (HasFastDevice)
+            {
+                return long.MaxValue;
+            }
+
+            // The limit keeps the sum from overflowing.
+            long unallocatedBytes = Math.Min(engine.Storage.UnallocatedBytes, long.MaxValue / 2);
+            return unallocatedBytes + engine.Segments.SpareBytes;
+        }
+    }
 
     /// <summary>The maximum amount of data, and of index beyond its own share, that the store accepts.</summary>
     public long TotalBytes
     {
         get
         {
-            Segments.SegmentTable segments = engine.Segments;
-            long slots = Math.Min(
-                segments.PlannedSlots,
-                segments.SlotCount + (ExcessIndexBytes / segments.SegmentBytes)
-            );
-            slots -= segments.SlotsForCleaning + engine.WalFileManager.SegmentsHeld + 3;
-            return Math.Max(0, (long)(slots * segments.SegmentBytes * (1 - engine.Options.ReserveRatio)));
+            SegmentTable segments = engine.Segments;
+            long slotsWithIndex = segments.SlotCount + (ExcessIndexBytes / segments.SegmentBytes);
+            long slots = Math.Min(segments.PlannedSlots, slotsWithIndex);
+            long reservedSlots = segments.SlotsForCleaning + engine.WalFileManager.SegmentsHeld + ExtraReservedSlots;
+
+            long slotBytes = (slots - reservedSlots) * segments.SegmentBytes;
+            long usableBytes = (long)(slotBytes * (1 - engine.Options.ReserveRatio));
+            return Math.Max(0, usableBytes);
         }
     }
 
@@ -62,16 +79,57 @@ internal sealed class StoreSpace(EngineContext engine)
     /// that warnings are raised and writes are rejected before a checkpoint runs out of space. Data that is being moved
     /// may be counted twice or not at all.
     /// </summary>
-    public long UsedBytes =>
-        Math.Max(
-            engine.Segments.LiveBytes + engine.Staging.Bytes + ExcessIndexBytes,
-            IndexUsage > 0 ? (long)(TotalBytes * Math.Min(IndexUsage, 1)) : 0
-        );
+    public long UsedBytes
+    {
+        get
+        {
+            long dataDeviceBytes = engine.Segments.LiveBytes + engine.Staging.Bytes + ExcessIndexBytes;
+            long scaledFastDeviceBytes = IndexUsage > 0 ? (long)(TotalBytes * Math.Min(IndexUsage, 1)) : 0;
+            return Math.Max(dataDeviceBytes, scaledFastDeviceBytes);
+        }
+    }
 
+    /// <summary>
+    /// The space for new data. It is -1 if the fast device is full, so that even a transaction without data does not
+    /// fit.
+    /// </summary>
     public long AvailableBytes => IndexUsage >= 1 ? -1 : TotalBytes - UsedBytes;
 
-    private long ExcessIndexBytes =>
-        _maxIndexBytes is null
-            ? Math.Max(0, engine.Manifest.RunBytes - (engine.Superblock.CapacityBytes / IndexShareDivisor))
-            : 0;
+    private bool HasFastDevice => _maxIndexBytes is not null;
+
+    private bool CanIndexGrow => IndexGrowthBytes >= (long)MinIndexGrowthSegments * engine.Segments.SegmentBytes;
+
+    /// <summary>
+    /// Whether the index takes more than 1/16 of the space for data, in a store that is over 90% full.
+    /// </summary>
+    private bool IsIndexCrowdingOutData => ExcessIndexBytes > TotalBytes / 16 && UsedBytes > TotalBytes / 10 * 9;
+
+    /// <summary>The space that the index takes from the data on a single device, beyond its own share.</summary>
+    private long ExcessIndexBytes
+    {
+        get
+        {
+            if (HasFastDevice)
+            {
+                return 0;
+            }
+
+            long shareBytes = engine.Superblock.CapacityBytes / IndexShareDivisor;
+            return Math.Max(0, engine.Manifest.RunBytes - shareBytes);
+        }
+    }
+
+    private static long? ComputeMaxIndexBytes(EngineContext engine)
+    {
+        long? fastBytes = engine.Storage.FastBytes;
+        if (fastBytes is null)
+        {
+            return null;
+        }
+
+        // Writers stall once the WAL has grown by twice its limit since a checkpoint began, and the earlier part is
+        // retained until the checkpoint ends. The WAL can therefore reach four times its limit.
+        long walBytes = 4 * (engine.MaxWalBytes + engine.Superblock.WalFileBytes);
+        return (fastBytes.Value - walBytes) / IndexSpaceFactor;
+    }
 }

@@ -10,6 +10,7 @@ namespace Cairn.Store.Layout;
 /// <param name="Sequence">The sequence number of the last transaction that the runs include.</param>
 /// <param name="WalFile">The first WAL file that is still needed.</param>
 /// <param name="WalSequence">The sequence number of the first transaction in that file.</param>
+/// <param name="NextTable">The ID of the next index table that will be created.</param>
 /// <param name="Runs">The runs, oldest first.</param>
 internal sealed record Manifest(
     ulong Checkpoint,
@@ -49,6 +50,7 @@ internal sealed record Manifest(
         writer.WriteVarUInt(WalFile);
         writer.WriteVarUInt(WalSequence);
         writer.WriteVarUInt(NextTable);
+
         writer.WriteVarUInt((ulong)Runs.Count);
         foreach (IndexRun run in Runs)
         {
@@ -64,7 +66,8 @@ internal sealed record Manifest(
 
     public static Manifest Read(IBlockStorage storage)
     {
-        var reader = new ByteReader(MirroredFile.Read(storage, Name, Magic, Superblock.FormatVersion));
+        byte[] content = MirroredFile.Read(storage, Name, Magic, Superblock.FormatVersion);
+        var reader = new ByteReader(content);
         try
         {
             ulong checkpoint = reader.ReadVarUInt();
@@ -72,8 +75,10 @@ internal sealed record Manifest(
             ulong walFile = reader.ReadVarUInt();
             ulong walSequence = reader.ReadVarUInt();
             ulong nextTable = reader.ReadVarUInt();
+
+            int runCount = reader.ReadCount(MaxRuns);
             List<IndexRun> runs = [];
-            for (int i = reader.ReadCount(MaxRuns); i > 0; i--)
+            for (int i = 0; i < runCount; i++)
             {
                 runs.Add(ReadRun(ref reader));
             }
@@ -89,7 +94,8 @@ internal sealed record Manifest(
 
     private static IndexRun ReadRun(ref ByteReader reader)
     {
-        var tables = new IndexTable[reader.ReadCount(reader.Remaining)];
+        int tableCount = reader.ReadCount(reader.Remaining);
+        var tables = new IndexTable[tableCount];
         for (int i = 0; i < tables.Length; i++)
         {
             tables[i] = IndexTable.Decode(ref reader);

@@ -14,26 +14,30 @@ namespace Cairn.Store.Layout;
 /// </remarks>
 internal static class MirroredFile
 {
+    private const int VersionOffset = 8;
+    private const int ChecksumOffset = 12;
+    private const int LengthOffset = 16;
     private const int HeaderBytes = 20;
+    private const int MaxFileBytes = 64 << 20;
 
     public static void Write(IBlockStorage storage, string name, ulong magic, uint version, ReadOnlySpan<byte> content)
     {
-        int padded = AlignedBuffer.RoundUp(HeaderBytes + content.Length);
-        using var buffer = new AlignedBuffer(padded);
+        int copyBytes = AlignedBuffer.RoundUp(HeaderBytes + content.Length);
+        using var buffer = new AlignedBuffer(copyBytes);
         Span<byte> copy = buffer.Span;
         copy.Clear();
         BinaryPrimitives.WriteUInt64LittleEndian(copy, magic);
-        BinaryPrimitives.WriteUInt32LittleEndian(copy[8..], version);
-        BinaryPrimitives.WriteInt32LittleEndian(copy[16..], content.Length);
+        BinaryPrimitives.WriteUInt32LittleEndian(copy[VersionOffset..], version);
+        BinaryPrimitives.WriteInt32LittleEndian(copy[LengthOffset..], content.Length);
         content.CopyTo(copy[HeaderBytes..]);
-        BinaryPrimitives.WriteUInt32LittleEndian(copy[12..], Crc32C.Compute(copy[16..]));
+        BinaryPrimitives.WriteUInt32LittleEndian(copy[ChecksumOffset..], ComputeChecksum(copy));
 
         string temporary = name + ".new";
         storage.Delete(temporary);
         using (IBlockFile file = storage.Open(temporary, create: true))
         {
             file.Write(0, copy);
-            file.Write(padded, copy);
+            file.Write(copyBytes, copy);
             file.Sync();
         }
 
@@ -48,59 +52,82 @@ internal static class MirroredFile
     public static byte[] Read(IBlockStorage storage, string name, ulong magic, uint version)
     {
         using IBlockFile file = storage.Open(name, create: false);
-        int length = (int)Math.Min(file.Length, 64 << 20);
-        length -= length % (2 * IBlockFile.BlockSize);
-        if (length == 0)
+
+        // The file consists of two copies with the same number of whole blocks.
+        int fileBytes = (int)Math.Min(file.Length, MaxFileBytes);
+        fileBytes -= fileBytes % (2 * IBlockFile.BlockSize);
+        if (fileBytes == 0)
         {
             throw new StoreFailedException($"{name} is truncated ({file.Length} bytes)");
         }
 
         uint? unsupportedVersion = null;
         IOException? readError = null;
-        using var copy = new AlignedBuffer(length / 2);
-        for (int at = 0; at < length; at += length / 2)
+        int copyBytes = fileBytes / 2;
+        using var copy = new AlignedBuffer(copyBytes);
+        for (int offset = 0; offset < fileBytes; offset += copyBytes)
         {
             try
             {
-                file.Read(at, copy.Span);
-                if (TryParse(copy.Span, magic, version, ref unsupportedVersion) is { } parsed)
-                {
-                    return parsed;
-                }
+                file.Read(offset, copy.Span);
             }
             catch (IOException e)
             {
-                readError = e; // Try the other copy.
+                // The other copy may still be readable.
+                readError = e;
+                continue;
             }
+
+            if (!TryParse(copy.Span, magic, out uint foundVersion, out ReadOnlySpan<byte> content))
+            {
+                continue;
+            }
+
+            if (foundVersion == version)
+            {
+                return content.ToArray();
+            }
+
+            unsupportedVersion = foundVersion;
         }
 
-        throw unsupportedVersion is null
-            ? new StoreFailedException($"both copies of {name} are corrupt", readError)
-            : CreateVersionException(name, unsupportedVersion.Value, version);
+        if (unsupportedVersion is not null)
+        {
+            throw CreateVersionException(name, unsupportedVersion.Value, version);
+        }
+
+        throw new StoreFailedException($"both copies of {name} are corrupt", readError);
     }
 
-    private static byte[]? TryParse(ReadOnlySpan<byte> copy, ulong magic, uint version, ref uint? unsupportedVersion)
+    /// <returns>False if the copy is corrupt or belongs to another type of file.</returns>
+    private static bool TryParse(ReadOnlySpan<byte> copy, ulong magic, out uint version, out ReadOnlySpan<byte> content)
     {
-        int length = BinaryPrimitives.ReadInt32LittleEndian(copy[16..]);
-        if (
-            BinaryPrimitives.ReadUInt64LittleEndian(copy) != magic
-            || length < 0
-            || length > copy.Length - HeaderBytes
-            || BinaryPrimitives.ReadUInt32LittleEndian(copy[12..]) != Crc32C.Compute(copy[16..])
-        )
+        version = 0;
+        content = default;
+        if (BinaryPrimitives.ReadUInt64LittleEndian(copy) != magic)
         {
-            return null;
+            return false;
         }
 
-        uint found = BinaryPrimitives.ReadUInt32LittleEndian(copy[8..]);
-        if (found != version)
+        int length = BinaryPrimitives.ReadInt32LittleEndian(copy[LengthOffset..]);
+        if (length < 0 || length > copy.Length - HeaderBytes)
         {
-            unsupportedVersion = found;
-            return null;
+            return false;
         }
 
-        return copy.Slice(HeaderBytes, length).ToArray();
+        uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(copy[ChecksumOffset..]);
+        if (checksum != ComputeChecksum(copy))
+        {
+            return false;
+        }
+
+        version = BinaryPrimitives.ReadUInt32LittleEndian(copy[VersionOffset..]);
+        content = copy.Slice(HeaderBytes, length);
+        return true;
     }
+
+    /// <summary>Computes the checksum of everything after the checksum field, including the padding.</summary>
+    private static uint ComputeChecksum(ReadOnlySpan<byte> copy) => Crc32C.Compute(copy[LengthOffset..]);
 
     private static StoreFormatException CreateVersionException(string name, uint found, uint version)
     {

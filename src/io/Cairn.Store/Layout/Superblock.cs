@@ -38,21 +38,20 @@ internal sealed record Superblock(
 
     public static Superblock Read(IBlockStorage storage)
     {
-        var reader = new ByteReader(MirroredFile.Read(storage, Name, Magic, FormatVersion));
+        byte[] content = MirroredFile.Read(storage, Name, Magic, FormatVersion);
+        var reader = new ByteReader(content);
         try
         {
-            var identity = new StoreIdentity(
-                new Guid(reader.ReadBytes()),
-                new Guid(reader.ReadBytes()),
-                (int)reader.ReadVarInt()
-            );
-            return new Superblock(
-                identity,
-                reader.ReadUInt64(),
-                reader.ReadVarInt(),
-                (int)reader.ReadVarInt(),
-                (int)reader.ReadVarInt()
-            );
+            var fsid = new Guid(reader.ReadBytes());
+            var osdUuid = new Guid(reader.ReadBytes());
+            int osdId = (int)reader.ReadVarInt();
+            var identity = new StoreIdentity(fsid, osdUuid, osdId);
+
+            ulong salt = reader.ReadUInt64();
+            long capacityBytes = reader.ReadVarInt();
+            int segmentBytes = (int)reader.ReadVarInt();
+            int walFileBytes = (int)reader.ReadVarInt();
+            return new Superblock(identity, salt, capacityBytes, segmentBytes, walFileBytes);
         }
         catch (Exception e) when (e is MalformedDataException or ArgumentException)
         {

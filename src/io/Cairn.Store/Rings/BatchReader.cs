@@ -23,55 +23,100 @@ internal static unsafe class BatchReader
     {
         bool[] isRead = new bool[reads.Length];
         IoUring? ring = null;
+
+        // Each prepared read holds a reference to its file, so that the descriptor is not reused in the meantime.
         List<SafeFileHandle> held = [];
         for (int i = 0; i < reads.Length; i++)
         {
-            if (
-                reads[i].Locate() is { File: PosixBlockFile file } location
-                && (ring ??= IoUringPool.Rent()) is not null
-                && TryHold(file, usesPageCache) is { } handle
-            )
+            FileLocation? location = reads[i].Locate();
+            if (location?.File is not PosixBlockFile file)
             {
-                held.Add(handle);
-                ring!.Prepare(
-                    new IoUring.SubmissionEntry
-                    {
-                        Operation = IoUring.Read,
-                        File = (int)handle.DangerousGetHandle(),
-                        Offset = location.Offset,
-                        Address = reads[i].Buffer.Start,
-                        Length = reads[i].Buffer.Length,
-                        Tag = i,
-                    }
-                );
+                continue;
             }
 
-            if (held.Count == IoUringPool.Entries || (held.Count > 0 && i == reads.Length - 1))
+            ring ??= IoUringPool.Rent();
+            if (ring is null)
             {
-                ring!.SubmitAndWait(held.Count);
-                while (ring.TryReap(out IoUring.CompletionEntry done))
-                {
-                    isRead[done.Tag] = done.Result == reads[(int)done.Tag].Buffer.Length;
-                }
+                continue;
+            }
 
-                held.ForEach(static h => h.DangerousRelease());
-                held.Clear();
+            SafeFileHandle? handle = TryHold(file, usesPageCache);
+            if (handle is null)
+            {
+                continue;
+            }
+
+            held.Add(handle);
+            ring.Prepare(CreateSubmission(handle, location.Value.Offset, reads[i].Buffer, tag: i));
+            if (held.Count == IoUringPool.Entries)
+            {
+                CompletePreparedReads(ring, held, reads, isRead);
             }
         }
 
         if (ring is not null)
         {
+            CompletePreparedReads(ring, held, reads, isRead);
             IoUringPool.Return(ring);
         }
 
         return isRead;
     }
 
+    private static IoUring.SubmissionEntry CreateSubmission(
+        SafeFileHandle file,
+        long offset,
+        IoBuffer buffer,
+        int tag
+    ) =>
+        new()
+        {
+            Operation = IoUring.Read,
+            File = (int)file.DangerousGetHandle(),
+            Offset = offset,
+            Address = buffer.Start,
+            Length = buffer.Length,
+            Tag = tag,
+        };
+
+    /// <summary>
+    /// Performs the reads that have been prepared, records which of them succeeded, and releases their files.
+    /// </summary>
+    private static void CompletePreparedReads(
+        IoUring ring,
+        List<SafeFileHandle> held,
+        ReadOnlySpan<BlockRead> reads,
+        bool[] isRead
+    )
+    {
+        if (held.Count == 0)
+        {
+            return;
+        }
+
+        ring.SubmitAndWait(held.Count);
+        while (ring.TryReap(out IoUring.CompletionEntry completion))
+        {
+            int index = (int)completion.Tag;
+            isRead[index] = completion.Result == reads[index].Buffer.Length;
+        }
+
+        foreach (SafeFileHandle handle in held)
+        {
+            handle.DangerousRelease();
+        }
+
+        held.Clear();
+    }
+
+    /// <summary>Adds a reference to the file's handle, which the caller must release.</summary>
+    /// <returns>Null if the handle cannot be opened or has been closed.</returns>
     private static SafeFileHandle? TryHold(PosixBlockFile file, bool usesPageCache)
     {
         try
         {
-            (SafeFileHandle handle, bool isHeld) = (usesPageCache ? file.CachedHandle : file.Handle, false);
+            SafeFileHandle handle = usesPageCache ? file.CachedHandle : file.Handle;
+            bool isHeld = false;
             handle.DangerousAddRef(ref isHeld);
             return handle;
         }

@@ -15,8 +15,13 @@ internal sealed unsafe class IoUring : IDisposable
     /// <summary>RWF_DSYNC.</summary>
     public const int DataSync = 2;
 
-    private const nint SetUp = 425;
-    private const nint Enter = 426;
+    private const nint SetUpSyscall = 425;
+    private const nint EnterSyscall = 426;
+
+    /// <summary>IORING_ENTER_GETEVENTS: the call waits for completions.</summary>
+    private const int GetEvents = 1;
+
+    // These are the errors of io_uring_enter after which the call is repeated.
     private const int Interrupted = 4;
     private const int TryAgain = 11;
     private const int Busy = 16;
@@ -26,44 +31,64 @@ internal sealed unsafe class IoUring : IDisposable
     /// </summary>
     private const uint Cooperative = 1 << 8;
 
-    /// <summary>
-    /// A single mapping for both queues, no dropped completions, and the native workers of Linux 5.12.
-    /// </summary>
-    private const uint RequiredFeatures = (1 << 0) | (1 << 1) | (1 << 9);
+    // These are IORING_FEAT_SINGLE_MMAP, IORING_FEAT_NODROP and IORING_FEAT_NATIVE_WORKERS (Linux 5.12).
+    private const uint SingleMapping = 1 << 0;
+    private const uint NoDroppedCompletions = 1 << 1;
+    private const uint NativeWorkers = 1 << 9;
+    private const uint RequiredFeatures = SingleMapping | NoDroppedCompletions | NativeWorkers;
 
+    /// <summary>IORING_OFF_SQES: the offset at which the submission entries are mapped.</summary>
     private const long EntriesOffset = 0x10000000;
 
     private readonly Parameters _layout;
     private readonly byte* _queues;
     private readonly SubmissionEntry* _submissions;
+
+    /// <summary>The number of entries prepared so far, which is the tail of the submission queue.</summary>
     private uint _prepared;
 
     private IoUring(int descriptor, in Parameters layout)
     {
-        (Descriptor, _layout) = (descriptor, layout);
-        _queues = Map(QueueBytes, 0);
+        Descriptor = descriptor;
+        _layout = layout;
+        _queues = Map(QueueBytes, offset: 0);
         _submissions = (SubmissionEntry*)Map(SubmissionBytes, EntriesOffset);
+
+        // The submission queue holds indexes of entries. The entries are used in order, so the indexes never change.
+        uint* indexes = (uint*)(_queues + layout.SubmissionArray);
         for (uint i = 0; i < layout.Submissions; i++)
         {
-            ((uint*)(_queues + layout.SubmissionArray))[i] = i;
+            indexes[i] = i;
         }
     }
 
     /// <summary>The ring's file descriptor, which is readable while there are completions.</summary>
     public int Descriptor { get; }
 
-    public bool HasPrepared => _prepared != Volatile.Read(ref GetRingField(_layout.SubmissionHead));
+    /// <summary>Whether any prepared operation has not been submitted to the kernel yet.</summary>
+    public bool HasPrepared => _prepared != Volatile.Read(ref SubmissionHead);
 
-    public bool HasCompletions =>
-        Volatile.Read(ref GetRingField(_layout.CompletionHead))
-        != Volatile.Read(ref GetRingField(_layout.CompletionTail));
+    public bool HasCompletions => Volatile.Read(ref CompletionHead) != Volatile.Read(ref CompletionTail);
 
-    private nint QueueBytes =>
-        (nint)
-            Math.Max(
-                _layout.SubmissionArray + (_layout.Submissions * 4),
-                _layout.CompletionEntries + (_layout.Completions * 16)
-            );
+    // The kernel advances the submission head and the completion tail. This class advances the other two.
+    private ref uint SubmissionHead => ref GetRingField(_layout.SubmissionHead);
+
+    private ref uint SubmissionTail => ref GetRingField(_layout.SubmissionTail);
+
+    private ref uint CompletionHead => ref GetRingField(_layout.CompletionHead);
+
+    private ref uint CompletionTail => ref GetRingField(_layout.CompletionTail);
+
+    /// <summary>The size of the mapping that contains both queues.</summary>
+    private nint QueueBytes
+    {
+        get
+        {
+            uint submissionEnd = _layout.SubmissionArray + (_layout.Submissions * sizeof(uint));
+            uint completionEnd = _layout.CompletionEntries + (_layout.Completions * (uint)sizeof(CompletionEntry));
+            return (nint)Math.Max(submissionEnd, completionEnd);
+        }
+    }
 
     private nint SubmissionBytes => (nint)_layout.Submissions * sizeof(SubmissionEntry);
 
@@ -72,11 +97,12 @@ internal sealed unsafe class IoUring : IDisposable
     public static IoUring Create(int entries)
     {
         Parameters layout = new() { Flags = Cooperative };
-        int descriptor = (int)Libc.syscall(SetUp, entries, (nint)(&layout), 0, 0, 0, 0);
+        int descriptor = (int)Libc.syscall(SetUpSyscall, entries, (nint)(&layout), 0, 0, 0, 0);
         if (descriptor < 0)
         {
+            // A kernel before Linux 5.19 rejects the flag, so the call is repeated without it.
             layout = default;
-            descriptor = (int)Libc.syscall(SetUp, entries, (nint)(&layout), 0, 0, 0, 0);
+            descriptor = (int)Libc.syscall(SetUpSyscall, entries, (nint)(&layout), 0, 0, 0, 0);
         }
 
         if (descriptor < 0)
@@ -86,9 +112,12 @@ internal sealed unsafe class IoUring : IDisposable
 
         try
         {
-            return (layout.Features & RequiredFeatures) == RequiredFeatures
-                ? new IoUring(descriptor, layout)
-                : throw new IOException("io_uring requires Linux 5.12 or later");
+            if ((layout.Features & RequiredFeatures) != RequiredFeatures)
+            {
+                throw new IOException("io_uring requires Linux 5.12 or later");
+            }
+
+            return new IoUring(descriptor, layout);
         }
         catch (IOException)
         {
@@ -101,23 +130,20 @@ internal sealed unsafe class IoUring : IDisposable
     public void Prepare(in SubmissionEntry submissionEntry)
     {
         _submissions[_prepared & (_layout.Submissions - 1)] = submissionEntry;
-        Volatile.Write(ref GetRingField(_layout.SubmissionTail), ++_prepared);
+        _prepared++;
+        Volatile.Write(ref SubmissionTail, _prepared);
     }
 
+    /// <summary>Submits the prepared operations without waiting for them to complete.</summary>
     public void Submit()
     {
         while (HasPrepared)
         {
-            if (
-                Libc.syscall(Enter, Descriptor, (nint)(_prepared - GetRingField(_layout.SubmissionHead)), 0, 0, 0, 0)
-                < 0
-            )
+            nint unsubmitted = (nint)(_prepared - SubmissionHead);
+            nint result = Libc.syscall(EnterSyscall, Descriptor, unsubmitted, 0, 0, 0, 0);
+            if (result < 0)
             {
-                if (Marshal.GetLastPInvokeError() is not (Interrupted or TryAgain or Busy))
-                {
-                    throw CreateException("io_uring_enter");
-                }
-
+                ThrowUnlessEnterCanBeRepeated();
                 Thread.Yield();
             }
         }
@@ -126,20 +152,18 @@ internal sealed unsafe class IoUring : IDisposable
     /// <summary>Submits the prepared operations, and waits until this many completions can be reaped.</summary>
     public void SubmitAndWait(int count)
     {
-        const int GetEvents = 1;
-        while (Volatile.Read(ref GetRingField(_layout.CompletionTail)) - GetRingField(_layout.CompletionHead) < count)
+        while (Volatile.Read(ref CompletionTail) - CompletionHead < count)
         {
-            nint unsubmitted = (nint)(_prepared - Volatile.Read(ref GetRingField(_layout.SubmissionHead)));
-            if (
-                Libc.syscall(Enter, Descriptor, unsubmitted, count, GetEvents, 0, 0) < 0
-                && Marshal.GetLastPInvokeError() is not (Interrupted or TryAgain or Busy)
-            )
+            nint unsubmitted = (nint)(_prepared - Volatile.Read(ref SubmissionHead));
+            nint result = Libc.syscall(EnterSyscall, Descriptor, unsubmitted, count, GetEvents, 0, 0);
+            if (result < 0)
             {
-                throw CreateException("io_uring_enter");
+                ThrowUnlessEnterCanBeRepeated();
             }
         }
     }
 
+    /// <summary>Removes the oldest completion from the queue, if there is one.</summary>
     public bool TryReap(out CompletionEntry completionEntry)
     {
         completionEntry = default;
@@ -148,8 +172,9 @@ internal sealed unsafe class IoUring : IDisposable
             return false;
         }
 
-        ref uint head = ref GetRingField(_layout.CompletionHead);
-        completionEntry = ((CompletionEntry*)(_queues + _layout.CompletionEntries))[head & (_layout.Completions - 1)];
+        ref uint head = ref CompletionHead;
+        var completions = (CompletionEntry*)(_queues + _layout.CompletionEntries);
+        completionEntry = completions[head & (_layout.Completions - 1)];
         Volatile.Write(ref head, head + 1);
         return true;
     }
@@ -175,7 +200,21 @@ internal sealed unsafe class IoUring : IDisposable
         const int ReadWrite = 3;
         const int SharedAndPopulate = 0x1 | 0x8000;
         nint address = Libc.mmap(0, (nuint)bytes, ReadWrite, SharedAndPopulate, Descriptor, offset);
-        return address != -1 ? (byte*)address : throw CreateException("io_uring mmap");
+        if (address == -1)
+        {
+            throw CreateException("io_uring mmap");
+        }
+
+        return (byte*)address;
+    }
+
+    /// <summary>Checks the error of the <c>io_uring_enter</c> call that has just failed on this thread.</summary>
+    private static void ThrowUnlessEnterCanBeRepeated()
+    {
+        if (Marshal.GetLastPInvokeError() is not (Interrupted or TryAgain or Busy))
+        {
+            throw CreateException("io_uring_enter");
+        }
     }
 
     private static IOException CreateException(string call) => new($"{call}: {Marshal.GetLastPInvokeErrorMessage()}");

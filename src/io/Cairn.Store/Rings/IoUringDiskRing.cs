@@ -30,7 +30,7 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
     /// The operations in flight, by tag. Each holds a reference to its file, so that the descriptor is not reused in
     /// the meantime.
     /// </summary>
-    private readonly (IRingWaiter Waiter, SafeFileHandle File)[] _inFlight = new (IRingWaiter, SafeFileHandle)[Entries];
+    private readonly InFlightOperation[] _inFlight = new InFlightOperation[Entries];
     private readonly Stack<int> _freeTags = new(Enumerable.Range(0, Entries));
 
     /// <summary>The pieces of writes, by tag, at a fixed address.</summary>
@@ -83,19 +83,15 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
 
     internal override void Read(FileLocation from, IoBuffer buffer, IRingWaiter waiter, bool usesPageCache = true)
     {
-        SafeFileHandle file = usesPageCache
-            ? ((PosixBlockFile)from.File).CachedHandle
-            : ((PosixBlockFile)from.File).Handle;
+        var file = (PosixBlockFile)from.File;
+        SafeFileHandle handle = usesPageCache ? file.CachedHandle : file.Handle;
         lock (_lock)
         {
-            _queues.Prepare(
-                CreateSubmission(file, from.Offset, waiter) with
-                {
-                    Operation = IoUring.Read,
-                    Address = buffer.Start,
-                    Length = buffer.Length,
-                }
-            );
+            IoUring.SubmissionEntry read = RegisterOperation(handle, from.Offset, waiter);
+            read.Operation = IoUring.Read;
+            read.Address = buffer.Start;
+            read.Length = buffer.Length;
+            _queues.Prepare(read);
         }
     }
 
@@ -103,18 +99,18 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
     {
         lock (_lock)
         {
-            IoUring.SubmissionEntry write = CreateSubmission(((PosixBlockFile)to.File).Handle, to.Offset, waiter);
+            var file = (PosixBlockFile)to.File;
+            IoUring.SubmissionEntry write = RegisterOperation(file.Handle, to.Offset, waiter);
+
+            // The kernel reads the list of pieces after this method has returned, so the list is copied.
             IoBuffer* pinnedPieces = _pieces + (write.Tag * MaxPieces);
             pieces.CopyTo(new Span<IoBuffer>(pinnedPieces, MaxPieces));
-            _queues.Prepare(
-                write with
-                {
-                    Operation = IoUring.VectoredWrite,
-                    Address = pinnedPieces,
-                    Length = pieces.Length,
-                    Flags = IoUring.DataSync,
-                }
-            );
+
+            write.Operation = IoUring.VectoredWrite;
+            write.Address = pinnedPieces;
+            write.Length = pieces.Length;
+            write.Flags = IoUring.DataSync;
+            _queues.Prepare(write);
         }
     }
 
@@ -125,12 +121,15 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
         ProcessCompletions();
     }
 
-    private IoUring.SubmissionEntry CreateSubmission(SafeFileHandle file, long offset, IRingWaiter waiter)
+    /// <summary>Assigns a tag to a new operation and records it as in flight. The caller holds the lock.</summary>
+    /// <returns>An entry with the file, offset and tag. The caller fills in the rest.</returns>
+    private IoUring.SubmissionEntry RegisterOperation(SafeFileHandle file, long offset, IRingWaiter waiter)
     {
         bool addedRef = false;
         file.DangerousAddRef(ref addedRef);
+
         int tag = _freeTags.Pop();
-        _inFlight[tag] = (waiter, file);
+        _inFlight[tag] = new InFlightOperation(waiter, file);
         return new IoUring.SubmissionEntry
         {
             File = (int)file.DangerousGetHandle(),
@@ -139,22 +138,29 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
         };
     }
 
+    /// <summary>Takes one completion from the ring, and releases the tag and file of its operation.</summary>
     private bool TryReap([NotNullWhen(true)] out IRingWaiter? waiter, out int result)
     {
-        (waiter, result) = (null, 0);
+        waiter = null;
+        result = 0;
         lock (_lock)
         {
-            if (!_queues.TryReap(out IoUring.CompletionEntry completionEntry))
+            if (!_queues.TryReap(out IoUring.CompletionEntry completion))
             {
                 return false;
             }
 
-            int tag = (int)completionEntry.Tag;
-            (waiter, result) = (_inFlight[tag].Waiter, completionEntry.Result);
-            _inFlight[tag].File.DangerousRelease();
+            int tag = (int)completion.Tag;
+            InFlightOperation operation = _inFlight[tag];
+            waiter = operation.Waiter;
+            result = completion.Result;
+
+            operation.File.DangerousRelease();
             _inFlight[tag] = default;
             _freeTags.Push(tag);
             return true;
         }
     }
+
+    private readonly record struct InFlightOperation(IRingWaiter Waiter, SafeFileHandle File);
 }

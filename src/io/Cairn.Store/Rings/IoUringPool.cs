@@ -13,11 +13,19 @@ internal static class IoUringPool
     /// <returns>Null if io_uring is unavailable, so that the operations must be performed one by one.</returns>
     public static IoUring? Rent()
     {
+        if (Idle.TryPop(out IoUring? ring))
+        {
+            return ring;
+        }
+
+        if (IsUnsupported || !DiskRing.IsIoUringAllowed)
+        {
+            return null;
+        }
+
         try
         {
-            return Idle.TryPop(out IoUring? ring) || IsUnsupported || !DiskRing.IsIoUringAllowed
-                ? ring
-                : IoUring.Create(Entries);
+            return IoUring.Create(Entries);
         }
         catch (IOException)
         {

@@ -25,25 +25,21 @@ internal sealed class InPlaceDestager(EngineContext engine)
     {
         for (int i = 0; i < BlobsPerSubmission; i++)
         {
-            if (
-                engine.Staging.NextCandidate is not { IsLocationPending: false } blob
-                || blob.Id.Sequence + _delay > engine.Sequence
-            )
+            StagedBlob? blob = engine.Staging.NextCandidate;
+            if (blob is null || blob.IsLocationPending)
             {
                 return;
             }
 
-            if (
-                blob
-                    is {
-                        ExtentRefs: 1,
-                        Location: not null,
-                        Chunk: { IsCached: true, Id.Number: 0, Extents: [{ IsStaged: true } only] }
-                    }
-                && only.Write == blob.Id
-            )
+            // The object of a recent write may still receive further pieces.
+            if (blob.Id.Sequence + _delay > engine.Sequence)
             {
-                DestageInPlace(blob.Chunk, 0, blob);
+                return;
+            }
+
+            if (CanDestageInline(blob))
+            {
+                DestageInPlace(blob.Chunk!, at: 0, blob);
             }
 
             if (blob.ExtentRefs == 0)
@@ -57,20 +53,43 @@ internal sealed class InPlaceDestager(EngineContext engine)
         }
     }
 
+    /// <summary>Replaces a staged extent with a stored one that refers to the same data in the WAL file.</summary>
     /// <param name="at">The index of the chunk's extent that refers to this data.</param>
     public void DestageInPlace(Chunk chunk, int at, StagedBlob blob)
     {
+        // Later writes may have replaced parts of the data, so only the range of the staged extent is kept.
         Extent staged = chunk.Extents[at];
-        Extent stored = blob.ToStoredExtent(staged.Offset - staged.Position).Slice(staged.Offset, staged.End);
+        Extent wholeWrite = blob.ToStoredExtent(staged.Offset - staged.Position);
+        Extent stored = wholeWrite.Slice(staged.Offset, staged.End);
+
         if (blob.ShouldCache)
         {
-            ReadOnlySpan<byte> units = blob.Data.Slice(
-                stored.Position - blob.Location!.Value.Position,
-                stored.StoredLength
-            );
+            int offsetInBlob = stored.Position - blob.Location!.Value.Position;
+            ReadOnlySpan<byte> units = blob.Data.Slice(offsetInBlob, stored.StoredLength);
             engine.Cache.AddWrittenExtent(stored, engine.Segments[stored.Slot].Generation, units);
         }
 
         engine.Catalog.PutExtent(chunk, stored);
+    }
+
+    /// <summary>
+    /// Whether the write is in a segment, and is used only as the sole extent of its object's first chunk, which is
+    /// cached.
+    /// </summary>
+    private static bool CanDestageInline(StagedBlob blob)
+    {
+        if (blob.ExtentRefs != 1 || blob.Location is null)
+        {
+            return false;
+        }
+
+        Chunk? chunk = blob.Chunk;
+        if (chunk is null || !chunk.IsCached || chunk.Id.Number != 0)
+        {
+            return false;
+        }
+
+        ReadOnlySpan<Extent> extents = chunk.Extents;
+        return extents.Length == 1 && extents[0].IsStaged && extents[0].Write == blob.Id;
     }
 }

@@ -13,16 +13,20 @@ namespace Cairn.Store.Staging;
 /// </remarks>
 internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
 {
-    private readonly byte[] _data = GC.AllocateUninitializedArray<byte>(capacity);
-    private ChunkId _chunk;
-    private List<ChunkId>? _extraChunks;
-    private int _refCount;
-
     private const long NoLocation = -1;
     private const long LocationPending = -2;
 
+    /// <summary>The memory that the blob itself, its entry in the table, and an extent take.</summary>
+    private const int OverheadBytes = 256;
+
+    private readonly byte[] _data = GC.AllocateUninitializedArray<byte>(capacity);
+    private ChunkId _firstChunk;
+    private List<ChunkId>? _extraChunks;
+    private int _refCount;
+
     /// <summary>
-    /// The slot and position, or one of the constants above. The commit thread sets it without a lock.
+    /// The slot in the upper 32 bits and the position in the lower 32, or else <see cref="NoLocation"/> or
+    /// <see cref="LocationPending"/>. The thread that commits the write sets it without a lock.
     /// </summary>
     private long _location;
 
@@ -38,10 +42,8 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
 
     public int Length { get; private set; }
 
-    /// <summary>
-    /// The memory use, including the overhead of the blob itself, its entry in the table, and an extent.
-    /// </summary>
-    public int MemoryBytes => _data.Length + 256;
+    /// <summary>The memory use, including the overhead.</summary>
+    public int MemoryBytes => _data.Length + OverheadBytes;
 
     public ReadOnlySpan<byte> Data => _data.AsSpan(0, Length);
 
@@ -81,7 +83,10 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
         Id = id;
         Length = data.Length;
         data.CopyTo(_data);
-        Checksum = FillsBlocks && Length <= ExtentLayout.UnitBytes ? Crc32C.Compute(data) : 0;
+
+        bool needsChecksum = FillsBlocks && Length <= ExtentLayout.UnitBytes;
+        Checksum = needsChecksum ? Crc32C.Compute(data) : 0;
+
         ExtentRefs = 0;
         ShouldCache = false;
         Newer = null;
@@ -91,35 +96,61 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
         _refCount = 1;
     }
 
-    public ChunkId GetChunk(int index) => index == 0 ? _chunk : _extraChunks![index - 1];
+    public ChunkId GetChunk(int index) => index == 0 ? _firstChunk : _extraChunks![index - 1];
 
+    /// <summary>Records that a chunk refers to the data, unless that is already known.</summary>
     public void AddChunk(ChunkId chunk)
     {
         if (ChunkCount == 0)
         {
-            _chunk = chunk;
+            _firstChunk = chunk;
             ChunkCount = 1;
+            return;
         }
-        else if (_chunk != chunk && _extraChunks?.Contains(chunk) != true)
+
+        bool isKnown = _firstChunk == chunk || (_extraChunks is not null && _extraChunks.Contains(chunk));
+        if (isKnown)
         {
-            (_extraChunks ??= []).Add(chunk);
-            ChunkCount++;
+            return;
         }
+
+        _extraChunks ??= [];
+        _extraChunks.Add(chunk);
+        ChunkCount++;
     }
 
     /// <summary>Records that the data is durable in its own blocks of a WAL file.</summary>
     /// <param name="slot">
     /// The file's segment, or null if the file is not a segment and the data must be copied to one.
     /// </param>
-    public void SetLocation(int? slot, int position) =>
-        Volatile.Write(ref _location, slot is { } s ? (long)s << 32 | (uint)position : NoLocation);
+    public void SetLocation(int? slot, int position)
+    {
+        long location = NoLocation;
+        if (slot is not null)
+        {
+            location = ((long)slot.Value << 32) | (uint)position;
+        }
+
+        Volatile.Write(ref _location, location);
+    }
 
     /// <summary>Whether the write is still being committed, which may give it a location in a segment.</summary>
     public bool IsLocationPending => Volatile.Read(ref _location) == LocationPending;
 
-    /// <returns>Null if the data is not in a segment, or not yet.</returns>
-    public (int Slot, int Position)? Location =>
-        Volatile.Read(ref _location) is var location and >= 0 ? ((int)(location >> 32), (int)location) : null;
+    /// <summary>The location of the data in a segment, or null if it is not in a segment, or not yet.</summary>
+    public (int Slot, int Position)? Location
+    {
+        get
+        {
+            long location = Volatile.Read(ref _location);
+            if (location < 0)
+            {
+                return null;
+            }
+
+            return (Slot: (int)(location >> 32), Position: (int)location);
+        }
+    }
 
     /// <summary>Creates an extent for all of the data at its location in the segment.</summary>
     /// <param name="offset">
@@ -128,16 +159,20 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
     public Extent ToStoredExtent(int offset)
     {
         (int slot, int position) = Location!.Value;
-        return Length <= ExtentLayout.UnitBytes
-            ? new Extent(offset, Length, slot, position, 0, Length, Checksum)
-            : Extent.FromData(offset, Data, slot, position);
+        if (Length <= ExtentLayout.UnitBytes)
+        {
+            return new Extent(offset, Length, slot, position, skip: 0, storedLength: Length, Checksum);
+        }
+
+        return Extent.FromData(offset, Data, slot, position);
     }
 
     public void AddRef() => Interlocked.Increment(ref _refCount);
 
     public void Release()
     {
-        if (Interlocked.Decrement(ref _refCount) == 0)
+        int remaining = Interlocked.Decrement(ref _refCount);
+        if (remaining == 0)
         {
             Chunk = null;
             BufferRelease.OnReleased(_data);

@@ -10,28 +10,36 @@ namespace Cairn.Store.Staging;
 /// <param name="maxBytes">The total size above which idle blobs are not retained.</param>
 internal sealed class StagedBlobPool(long maxBytes)
 {
-    private const int SmallestLog = 6;
+    // The blobs of size class N have a capacity of 2^N bytes.
+    private const int SmallestSizeClass = 6;
+    private const int SizeClassCount = 31;
+
     private readonly Lock _lock = new();
+
+    /// <summary>The idle blobs, by size class.</summary>
     private readonly Stack<StagedBlob>[] _free =
     [
-        .. Enumerable.Range(0, 31).Select(static _ => new Stack<StagedBlob>()),
+        .. Enumerable.Range(0, SizeClassCount).Select(static _ => new Stack<StagedBlob>()),
     ];
+
+    /// <summary>The total capacity of the rented and idle blobs.</summary>
     private long _bytes;
 
     /// <summary>Rents a blob that contains a copy of the data. The caller owns one reference.</summary>
     public StagedBlob Rent(StagedWriteId id, ReadOnlySpan<byte> data)
     {
-        int log = GetSizeClass(data.Length);
+        int sizeClass = GetSizeClass(data.Length);
+        int capacity = 1 << sizeClass;
         StagedBlob? blob;
         lock (_lock)
         {
-            if (!_free[log].TryPop(out blob))
+            if (!_free[sizeClass].TryPop(out blob))
             {
-                _bytes += 1 << log;
+                _bytes += capacity;
             }
         }
 
-        blob ??= new StagedBlob(this, 1 << log);
+        blob ??= new StagedBlob(this, capacity);
         blob.Initialize(id, data);
         return blob;
     }
@@ -40,29 +48,43 @@ internal sealed class StagedBlobPool(long maxBytes)
     {
         lock (_lock)
         {
-            int log = GetSizeClass(blob.Capacity);
-            _free[log].Push(blob);
-            while (_bytes > maxBytes && EvictIdle(log) is { } dropped)
+            int sizeClass = GetSizeClass(blob.Capacity);
+            _free[sizeClass].Push(blob);
+
+            while (_bytes > maxBytes)
             {
-                _bytes -= dropped.Capacity;
+                StagedBlob? evicted = EvictIdle(sizeClass);
+                if (evicted is null)
+                {
+                    break;
+                }
+
+                _bytes -= evicted.Capacity;
             }
         }
     }
 
-    // Evict other sizes first, so that unused sizes do not crowd out those in use.
-    private StagedBlob? EvictIdle(int preferredSizeLog)
+    /// <summary>
+    /// Removes an idle blob from the pool. Other sizes are evicted first, so that unused sizes do not crowd out those
+    /// in use. The caller holds the lock.
+    /// </summary>
+    /// <returns>Null if no blob is idle.</returns>
+    private StagedBlob? EvictIdle(int sizeClassInUse)
     {
-        for (int log = SmallestLog; log < _free.Length; log++)
+        for (int sizeClass = SmallestSizeClass; sizeClass < _free.Length; sizeClass++)
         {
-            if (log != preferredSizeLog && _free[log].TryPop(out StagedBlob? other))
+            if (sizeClass != sizeClassInUse && _free[sizeClass].TryPop(out StagedBlob? other))
             {
                 return other;
             }
         }
 
-        return _free[preferredSizeLog].TryPop(out StagedBlob? own) ? own : null;
+        return _free[sizeClassInUse].TryPop(out StagedBlob? sameSize) ? sameSize : null;
     }
 
-    private static int GetSizeClass(int length) =>
-        Math.Max(SmallestLog, BitOperations.Log2(BitOperations.RoundUpToPowerOf2((uint)length)));
+    private static int GetSizeClass(int length)
+    {
+        uint capacity = BitOperations.RoundUpToPowerOf2((uint)length);
+        return Math.Max(SmallestSizeClass, BitOperations.Log2(capacity));
+    }
 }

@@ -4,6 +4,10 @@ using Cairn.Store.Extents;
 namespace Cairn.Store.Staging;
 
 /// <summary>All staged writes, oldest first. Guarded by the store's lock.</summary>
+/// <remarks>
+/// The writes form a list that is linked through <see cref="StagedBlob.Newer"/>. Its older part has been deferred to
+/// the destager. The rest are candidates for the <see cref="InPlaceDestager"/>, which drops or defers each one in turn.
+/// </remarks>
 internal sealed class StagingTable
 {
     private readonly Dictionary<StagedWriteId, StagedBlob> _byId = [];
@@ -63,12 +67,24 @@ internal sealed class StagingTable
     public bool Contains(StagedWriteId id) => _byId.ContainsKey(id);
 
     /// <summary>Lists the chunks that may refer to staged data.</summary>
-    public List<ChunkId> ListChunks() =>
-        [
-            .. _byId
-                .Values.Where(static b => b.ExtentRefs > 0)
-                .SelectMany(static b => Enumerable.Range(0, b.ChunkCount).Select(b.GetChunk)),
-        ];
+    public List<ChunkId> ListChunks()
+    {
+        List<ChunkId> chunks = [];
+        foreach (StagedBlob blob in _byId.Values)
+        {
+            if (blob.ExtentRefs <= 0)
+            {
+                continue;
+            }
+
+            for (int i = 0; i < blob.ChunkCount; i++)
+            {
+                chunks.Add(blob.GetChunk(i));
+            }
+        }
+
+        return chunks;
+    }
 
     /// <summary>Records a new extent in a chunk that refers to this data.</summary>
     public void AddReference(StagedWriteId id, ChunkId chunk)
@@ -88,11 +104,7 @@ internal sealed class StagingTable
     /// <summary>Defers this write and all earlier ones to the destager. Only the destager drops them.</summary>
     public void DeferToDestager(StagedBlob blob)
     {
-        if (
-            _lastDeferred is null
-            || _lastDeferred.Id.Sequence < blob.Id.Sequence
-            || (_lastDeferred.Id.Sequence == blob.Id.Sequence && _lastDeferred.Id.WriteIndex < blob.Id.WriteIndex)
-        )
+        if (_lastDeferred is null || IsOlder(_lastDeferred.Id, blob.Id))
         {
             _lastDeferred = blob;
         }
@@ -102,11 +114,24 @@ internal sealed class StagingTable
     public void Drop(StagedBlob blob)
     {
         Invariant.Require(blob.ExtentRefs == 0, $"staged write {blob.Id} is in use");
-        StagedBlob? before = null;
+        Unlink(blob);
+
+        _byId.Remove(blob.Id);
+        Bytes -= blob.Length;
+        MemoryBytes -= blob.MemoryBytes;
+        blob.Release();
+    }
+
+    private void Unlink(StagedBlob blob)
+    {
+        StagedBlob? previous = null;
         if (ReferenceEquals(blob, Oldest))
         {
             Oldest = blob.Newer;
-            _lastDeferred = ReferenceEquals(blob, _lastDeferred) ? null : _lastDeferred;
+            if (ReferenceEquals(blob, _lastDeferred))
+            {
+                _lastDeferred = null;
+            }
         }
         else
         {
@@ -114,18 +139,23 @@ internal sealed class StagingTable
                 ReferenceEquals(blob, NextCandidate),
                 $"staged write {blob.Id} is neither the oldest write nor the next candidate"
             );
-            before = _lastDeferred;
-            before!.Newer = blob.Newer;
+            previous = _lastDeferred!;
+            previous.Newer = blob.Newer;
         }
 
         if (ReferenceEquals(blob, _newest))
         {
-            _newest = before;
+            _newest = previous;
+        }
+    }
+
+    private static bool IsOlder(StagedWriteId first, StagedWriteId second)
+    {
+        if (first.Sequence != second.Sequence)
+        {
+            return first.Sequence < second.Sequence;
         }
 
-        _byId.Remove(blob.Id);
-        Bytes -= blob.Length;
-        MemoryBytes -= blob.MemoryBytes;
-        blob.Release();
+        return first.WriteIndex < second.WriteIndex;
     }
 }

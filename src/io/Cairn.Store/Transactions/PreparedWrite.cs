@@ -11,4 +11,6 @@ internal readonly record struct PreparedWrite(
 );
 
 /// <summary>The part of a bulk write that falls within one chunk.</summary>
+/// <param name="Offset">The offset of the piece in its chunk.</param>
+/// <param name="DataOffset">The offset of the piece in the transaction's bulk data.</param>
 internal readonly record struct PreparedExtent(uint Chunk, int Offset, int Length, int DataOffset, uint[] Checksums);

@@ -5,6 +5,7 @@ using Cairn.Objects.Transactions;
 using Cairn.Store.Catalog;
 using Cairn.Store.Extents;
 using Cairn.Store.Index;
+using Cairn.Store.Staging;
 
 namespace Cairn.Store.Transactions;
 
@@ -24,62 +25,83 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
     /// <param name="placements">The location of the data of each non-empty write, in order.</param>
     public void Apply(PgId pg, StoreTransaction transaction, IReadOnlyList<WriteDataLocation> placements)
     {
-        int write = 0;
-        Collection? found = catalog.Find(pg);
+        int nextPlacement = 0;
+        Collection? collection = catalog.Find(pg);
         foreach (StoreOp op in transaction)
         {
             if (op is CreateCollection)
             {
-                found ??= catalog.Collections.Create(pg);
+                collection ??= catalog.Collections.Create(pg);
                 continue;
             }
 
-            Collection collection = found ?? throw new InvariantException($"pg {pg} has no collection");
+            if (collection is null)
+            {
+                throw new InvariantException($"pg {pg} has no collection");
+            }
+
             switch (op)
             {
                 case RemoveCollection:
                     catalog.Collections.Remove(collection);
-                    found = null;
+                    collection = null;
                     break;
-                case SplitCollection split:
-                    Split(collection, split);
+                case WriteData write when write.Data.IsEmpty:
+                    Write(collection, write, WriteDataLocation.Empty);
                     break;
-                case SetMeta set:
-                    catalog.Collections.SetMeta(collection, set.Key, set.Value.Span);
-                    break;
-                case RemoveMeta remove:
-                    catalog.Collections.RemoveMeta(collection, remove.Key);
-                    break;
-                case RemoveMetaRange range:
-                    catalog.Collections.RemoveMetaRange(collection, range.From, range.To);
-                    break;
-                case SetLog set:
-                    catalog.Log.Set(collection, set.Version, set.Value.Span);
-                    break;
-                case RemoveLog remove:
-                    catalog.Log.Remove(collection, remove.Version);
-                    break;
-                case TrimLog trim:
-                    catalog.Log.TrimTo(collection, trim.Through);
-                    break;
-                case ClearLog:
-                    catalog.Log.RemoveAll(collection);
-                    break;
-                case WriteData data:
-                    Write(collection, data, data.Data.IsEmpty ? WriteDataLocation.Empty : placements[write++]);
+                case WriteData write:
+                    Write(collection, write, placements[nextPlacement]);
+                    nextPlacement++;
                     break;
                 case PerObjectStoreOp objectOp:
-                    Apply(collection, objectOp);
+                    ApplyToObject(collection, objectOp);
                     break;
                 default:
-                    throw new InvariantException($"unsupported store operation {op.GetType().Name}");
+                    ApplyToCollection(collection, op);
+                    break;
             }
         }
 
         catalog.TrimCache();
     }
 
-    private void Apply(Collection collection, PerObjectStoreOp op)
+    private void ApplyToCollection(Collection collection, StoreOp op)
+    {
+        switch (op)
+        {
+            case SplitCollection split:
+                Split(collection, split);
+                break;
+            case SetMeta set:
+                catalog.Collections.SetMeta(collection, set.Key, set.Value.Span);
+                break;
+            case RemoveMeta remove:
+                catalog.Collections.RemoveMeta(collection, remove.Key);
+                break;
+            case RemoveMetaRange range:
+                catalog.Collections.RemoveMetaRange(collection, range.From, range.To);
+                break;
+            case SetLog set:
+                catalog.Log.Set(collection, set.Version, set.Value.Span);
+                break;
+            case RemoveLog remove:
+                catalog.Log.Remove(collection, remove.Version);
+                break;
+            case TrimLog trim:
+                catalog.Log.TrimTo(collection, trim.Through);
+                break;
+            case ClearLog:
+                catalog.Log.RemoveAll(collection);
+                break;
+            default:
+                throw new InvariantException($"unsupported store operation {op.GetType().Name}");
+        }
+    }
+
+    /// <summary>
+    /// Applies an operation on an object. A removal ignores a missing object, and a modification creates it.
+    /// </summary>
+    private void ApplyToObject(Collection collection, PerObjectStoreOp op)
     {
         Onode? onode = catalog.Find(collection, op.Object);
         switch (op)
@@ -102,46 +124,45 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
 
                 break;
             default:
-                ApplyModification(onode ?? catalog.CreateOnode(collection, op.Object), op);
+                onode ??= catalog.CreateOnode(collection, op.Object);
+                ApplyModification(onode, op);
                 break;
         }
     }
 
     private void ApplyModification(Onode onode, PerObjectStoreOp op)
     {
-        switch (op)
+        // Touching an object only creates it, which the caller has done.
+        if (op is TouchObject)
         {
-            case TouchObject:
-                return;
-            case SetOmap set:
-                catalog.Omap.Set(onode, set.Key, set.Value.Span);
-                return;
+            return;
+        }
+
+        if (op is SetOmap setOmap)
+        {
+            catalog.Omap.Set(onode, setOmap.Key, setOmap.Value.Span);
+            return;
         }
 
         catalog.MarkDirty(onode);
         switch (op)
         {
             case ZeroData zero:
-                PunchHole(onode, zero.Offset, zero.Offset + zero.Length);
-                onode.Size = zero.Length == 0 ? onode.Size : Math.Max(onode.Size, zero.Offset + zero.Length);
+                Zero(onode, zero);
                 break;
             case MoveData move:
                 Move(onode, move);
                 break;
             case TruncateData truncate:
-                if (truncate.Size < onode.Size)
-                {
-                    PunchHole(onode, truncate.Size, onode.Size);
-                }
-
-                onode.Size = truncate.Size;
+                Truncate(onode, truncate.Size);
                 break;
             case SetVersion set:
                 onode.Version = set.Version;
                 onode.ModifiedUnixMs = set.ModifiedUnixMs;
                 break;
             case SetSnapshotInfo set:
-                (onode.Since, onode.IsWhiteout) = (set.Since, set.IsWhiteout);
+                onode.Since = set.Since;
+                onode.IsWhiteout = set.IsWhiteout;
                 break;
             case SetXattr set:
                 onode.SetXattr(set.Name, set.Value.ToArray());
@@ -178,25 +199,9 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
     private void Write(Collection collection, WriteData write, WriteDataLocation placement)
     {
         Onode onode = catalog.Find(collection, write.Object) ?? catalog.CreateOnode(collection, write.Object);
-        if (placement.Staged is { } blob)
+        if (placement.Staged is not null)
         {
-            catalog.DefragmentationCredit +=
-                onode.Size > ExtentLayout.ChunkBytes && write.Offset < onode.Size
-                    ? (long)DefragmentationFactor * blob.BlockBytes
-                    : 0;
-            int done = 0;
-            while (done < blob.Length)
-            {
-                ulong at = write.Offset + (ulong)done;
-                int inChunk = (int)(at % ExtentLayout.ChunkBytes);
-                int length = Math.Min(blob.Length - done, ExtentLayout.ChunkBytes - inChunk);
-                blob.Chunk = PutExtent(
-                    onode,
-                    (uint)(at / ExtentLayout.ChunkBytes),
-                    Extent.CreateStaged(inChunk, length, blob.Id, done)
-                );
-                done += length;
-            }
+            WriteStaged(onode, write.Offset, placement.Staged);
         }
 
         foreach (AllocatedExtent piece in placement.Pieces)
@@ -204,50 +209,101 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
             PutExtent(onode, piece.Chunk, piece.Extent);
         }
 
-        if (!write.Data.IsEmpty)
+        ulong end = write.Offset + (ulong)write.Data.Length;
+        if (!write.Data.IsEmpty && end > onode.Size)
         {
-            ulong size = Math.Max(onode.Size, write.Offset + (ulong)write.Data.Length);
-            if (size != onode.Size)
-            {
-                catalog.MarkDirty(onode);
-                onode.Size = size;
-            }
+            catalog.MarkDirty(onode);
+            onode.Size = end;
         }
     }
 
-    private void Move(Onode onode, MoveData move)
+    /// <summary>Adds a staged extent to each chunk that a small write touches.</summary>
+    private void WriteStaged(Onode onode, ulong offset, StagedBlob blob)
     {
-        ulong end = move.Offset + move.Length;
-        PunchHole(onode, move.Offset, end);
-        if (move.Length > 0 && catalog.Find(onode.Collection, move.Source) is { } source)
+        bool overwritesLargeObject = onode.Size > ExtentLayout.ChunkBytes && offset < onode.Size;
+        if (overwritesLargeObject)
         {
-            foreach (
-                uint number in source.EnumerateChunks(
-                    (uint)(move.Offset / ExtentLayout.ChunkBytes),
-                    (uint)((end - 1) / ExtentLayout.ChunkBytes)
-                )
-            )
+            catalog.DefragmentationCredit += (long)DefragmentationFactor * blob.BlockBytes;
+        }
+
+        int done = 0;
+        while (done < blob.Length)
+        {
+            ulong position = offset + (ulong)done;
+            int offsetInChunk = (int)(position % ExtentLayout.ChunkBytes);
+            int length = Math.Min(blob.Length - done, ExtentLayout.ChunkBytes - offsetInChunk);
+
+            Extent extent = Extent.CreateStaged(offsetInChunk, length, blob.Id, done);
+            blob.Chunk = PutExtent(onode, GetChunkNumber(position), extent);
+            done += length;
+        }
+    }
+
+    private void Zero(Onode onode, ZeroData zero)
+    {
+        ulong end = zero.Offset + zero.Length;
+        PunchHole(onode, zero.Offset, end);
+        if (zero.Length > 0)
+        {
+            onode.Size = Math.Max(onode.Size, end);
+        }
+    }
+
+    private void Truncate(Onode onode, ulong size)
+    {
+        if (size < onode.Size)
+        {
+            PunchHole(onode, size, onode.Size);
+        }
+
+        onode.Size = size;
+    }
+
+    /// <summary>
+    /// Replaces a range of an object with the same range of the source, which loses it. The extents change their owner,
+    /// and the data stays where it is.
+    /// </summary>
+    private void Move(Onode target, MoveData move)
+    {
+        if (move.Length == 0)
+        {
+            return;
+        }
+
+        ulong end = move.Offset + move.Length;
+        PunchHole(target, move.Offset, end);
+
+        Onode? source = catalog.Find(target.Collection, move.Source);
+        if (source is not null)
+        {
+            foreach (uint number in EnumerateChunks(source, move.Offset, end))
             {
-                ulong start = (ulong)number * ExtentLayout.ChunkBytes;
-                (int from, int to) = (
-                    (int)(Math.Max(move.Offset, start) - start),
-                    (int)Math.Min(end - start, ExtentLayout.ChunkBytes)
-                );
-                foreach (ref readonly Extent extent in catalog.FindChunk(source, number)!.Extents)
-                {
-                    if (extent.Offset < to && extent.End > from)
-                    {
-                        PutExtent(onode, number, extent.Slice(Math.Max(extent.Offset, from), Math.Min(extent.End, to)));
-                    }
-                }
+                CopyExtentsInChunk(source, target, number, move.Offset, end);
             }
 
             PunchHole(source, move.Offset, end);
         }
 
-        onode.Size = move.Length == 0 ? onode.Size : Math.Max(onode.Size, end);
+        target.Size = Math.Max(target.Size, end);
     }
 
+    private void CopyExtentsInChunk(Onode source, Onode target, uint number, ulong from, ulong to)
+    {
+        (int begin, int end) = ClipToChunk(number, from, to);
+        Chunk chunk = catalog.FindChunk(source, number)!;
+        foreach (ref readonly Extent extent in chunk.Extents)
+        {
+            if (extent.Offset < end && extent.End > begin)
+            {
+                Extent overlap = extent.Slice(Math.Max(extent.Offset, begin), Math.Min(extent.End, end));
+                PutExtent(target, number, overlap);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Inserts an extent. If the object has an older clone, the range is first preserved for that clone.
+    /// </summary>
     private Chunk PutExtent(Onode onode, uint chunk, in Extent extent)
     {
         if (onode.OlderSnapshot != 0)
@@ -265,9 +321,9 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
             return;
         }
 
-        uint first = (uint)(from / ExtentLayout.ChunkBytes);
-        uint last = (uint)((to - 1) / ExtentLayout.ChunkBytes);
-        foreach (uint number in onode.EnumerateChunks(first, last).ToList())
+        // Punching a hole can remove chunks, so their numbers are listed first.
+        List<uint> numbers = EnumerateChunks(onode, from, to).ToList();
+        foreach (uint number in numbers)
         {
             PunchHoleInChunk(onode, number, from, to);
         }
@@ -275,9 +331,7 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
 
     private void PunchHoleInChunk(Onode onode, uint number, ulong from, ulong to)
     {
-        ulong start = (ulong)number * ExtentLayout.ChunkBytes;
-        int begin = from <= start ? 0 : (int)(from - start);
-        int end = (int)Math.Min(to - start, ExtentLayout.ChunkBytes);
+        (int begin, int end) = ClipToChunk(number, from, to);
         if (onode.OlderSnapshot != 0)
         {
             catalog.Clones.PreserveRangeForClone(onode, number, begin, end, isWritten: false);
@@ -286,15 +340,19 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
         catalog.PunchHole(onode, number, begin, end);
     }
 
+    /// <summary>Makes the target a clone of the source. If the source does not exist, the target is removed.</summary>
     private void Clone(Collection collection, Onode? source, ObjectId target)
     {
         if (source is not null)
         {
             catalog.Clones.CreateClone(source, target);
+            return;
         }
-        else if (catalog.Find(collection, target) is { } old)
+
+        Onode? existing = catalog.Find(collection, target);
+        if (existing is not null)
         {
-            catalog.Clones.Remove(old);
+            catalog.Clones.Remove(existing);
         }
     }
 
@@ -302,5 +360,20 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
     {
         Collection child = catalog.Find(split.Child) ?? catalog.Collections.Create(split.Child);
         new CollectionSplitter(catalog, index).Split(parent, child, split.PgNum);
+    }
+
+    private static uint GetChunkNumber(ulong position) => (uint)(position / ExtentLayout.ChunkBytes);
+
+    /// <summary>Returns the numbers of the object's chunks that overlap a range, which must not be empty.</summary>
+    private static IEnumerable<uint> EnumerateChunks(Onode onode, ulong from, ulong to) =>
+        onode.EnumerateChunks(GetChunkNumber(from), GetChunkNumber(to - 1));
+
+    /// <summary>Returns the part of an object's range that is in a chunk, as offsets within that chunk.</summary>
+    private static (int Begin, int End) ClipToChunk(uint number, ulong from, ulong to)
+    {
+        ulong chunkStart = (ulong)number * ExtentLayout.ChunkBytes;
+        int begin = from <= chunkStart ? 0 : (int)(from - chunkStart);
+        int end = (int)Math.Min(to - chunkStart, ExtentLayout.ChunkBytes);
+        return (begin, end);
     }
 }

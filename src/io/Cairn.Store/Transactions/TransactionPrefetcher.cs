@@ -20,7 +20,8 @@ internal static class TransactionPrefetcher
     /// <returns>True, because a query needs a result.</returns>
     public static bool Prefetch(StoreCatalog catalog, PgId pg, StoreTransaction transaction)
     {
-        if (catalog.Find(pg) is not { } collection)
+        Collection? collection = catalog.Find(pg);
+        if (collection is null)
         {
             return true;
         }
@@ -28,14 +29,25 @@ internal static class TransactionPrefetcher
         bool isCloned = false;
         foreach (StoreOp op in transaction)
         {
-            isCloned |= op is CloneObject;
-            if (op is PerObjectStoreOp objectOp && catalog.Find(collection, objectOp.Object) is { } onode)
+            if (op is CloneObject)
             {
-                Prefetch(catalog, onode, objectOp, isCloned);
+                isCloned = true;
             }
-            else if (((op as SetLog)?.Version ?? (op as TrimLog)?.Through ?? (op as RemoveLog)?.Version) is { } version)
+
+            switch (op)
             {
-                catalog.Log.Prefetch(collection, version);
+                case PerObjectStoreOp objectOp:
+                    PrefetchObjectOp(catalog, collection, objectOp, isCloned);
+                    break;
+                case SetLog set:
+                    catalog.Log.Prefetch(collection, set.Version);
+                    break;
+                case TrimLog trim:
+                    catalog.Log.Prefetch(collection, trim.Through);
+                    break;
+                case RemoveLog remove:
+                    catalog.Log.Prefetch(collection, remove.Version);
+                    break;
             }
         }
 
@@ -45,29 +57,25 @@ internal static class TransactionPrefetcher
     /// <summary>
     /// Looks up what a client's operation needs. It has not been validated yet, so only a bounded part is considered.
     /// </summary>
+    /// <returns>True, because a query needs a result.</returns>
     public static bool Prefetch(StoreCatalog catalog, PgId pg, ObjectId id, IReadOnlyList<ObjectOp> steps)
     {
-        Onode? onode = catalog.Find(pg) is { } collection ? catalog.Find(collection, id) : null;
-        for (int i = 0; onode is not null && i < Math.Min(steps.Count, MaxSteps); i++)
+        Collection? collection = catalog.Find(pg);
+        if (collection is null)
         {
-            switch (steps[i])
-            {
-                case ReadOp read:
-                    PrefetchRead(catalog, onode, read.Offset, Math.Min(read.Length, MaxReadBytes));
-                    break;
-                case WriteOp write:
-                    PrefetchWrite(catalog, onode, write.Offset, (ulong)write.Data.Length);
-                    break;
-                case WriteFullOp:
-                    PrefetchWrite(catalog, onode, 0, MaxReadBytes);
-                    break;
-                case OmapGetKeysOp get when !onode.IsClone:
-                    get.Keys.Take(MaxSteps).ToList().ForEach(key => catalog.Omap.GetCurrent(onode, key));
-                    break;
-                case OmapCompareOp compare when !onode.IsClone:
-                    catalog.Omap.GetCurrent(onode, compare.Key);
-                    break;
-            }
+            return true;
+        }
+
+        Onode? onode = catalog.Find(collection, id);
+        if (onode is null)
+        {
+            return true;
+        }
+
+        int stepCount = Math.Min(steps.Count, MaxSteps);
+        for (int i = 0; i < stepCount; i++)
+        {
+            PrefetchStep(catalog, onode, steps[i]);
         }
 
         return true;
@@ -77,7 +85,9 @@ internal static class TransactionPrefetcher
     public static void PrefetchWrite(StoreCatalog catalog, Onode onode, ulong offset, ulong length)
     {
         PrefetchChunks(catalog, onode, offset, length);
-        if (onode.OlderSnapshot != 0 && catalog.FindAdjacent(onode, onode.OlderSnapshot) is { } older)
+
+        Onode? older = FindOlderClone(catalog, onode);
+        if (older is not null)
         {
             PrefetchChunks(catalog, older, offset, length);
         }
@@ -86,10 +96,14 @@ internal static class TransactionPrefetcher
     /// <summary>Looks up the chunks that have the data of a range.</summary>
     public static void PrefetchRead(StoreCatalog catalog, Onode onode, ulong offset, ulong length)
     {
-        ulong end = offset + Math.Min(length, onode.Size - Math.Min(offset, onode.Size));
-        for (ulong at = offset; at < end; at += ExtentLayout.ChunkBytes - (at % ExtentLayout.ChunkBytes))
+        ulong end = offset + Math.Min(length, GetBytesAfter(onode, offset));
+        ulong position = offset;
+        while (position < end)
         {
-            catalog.ResolveChunk(onode, at, end);
+            catalog.ResolveChunk(onode, position, end);
+
+            ulong bytesToNextChunk = ExtentLayout.ChunkBytes - (position % ExtentLayout.ChunkBytes);
+            position += bytesToNextChunk;
         }
     }
 
@@ -98,13 +112,51 @@ internal static class TransactionPrefetcher
     {
         if (onode is not null)
         {
-            PrefetchChunks(catalog, onode, 0, ulong.MaxValue);
+            PrefetchChunks(catalog, onode, offset: 0, length: ulong.MaxValue);
             PrefetchSharing(catalog, onode);
         }
     }
 
-    private static void Prefetch(StoreCatalog catalog, Onode onode, PerObjectStoreOp op, bool isCloned)
+    private static void PrefetchStep(StoreCatalog catalog, Onode onode, ObjectOp step)
     {
+        switch (step)
+        {
+            case ReadOp read:
+                PrefetchRead(catalog, onode, read.Offset, Math.Min(read.Length, MaxReadBytes));
+                break;
+            case WriteOp write:
+                PrefetchWrite(catalog, onode, write.Offset, (ulong)write.Data.Length);
+                break;
+            case WriteFullOp:
+                PrefetchWrite(catalog, onode, offset: 0, MaxReadBytes);
+                break;
+            case OmapGetKeysOp get when !onode.IsClone:
+                foreach (string key in get.Keys.Take(MaxSteps))
+                {
+                    catalog.Omap.GetCurrent(onode, key);
+                }
+
+                break;
+            case OmapCompareOp compare when !onode.IsClone:
+                catalog.Omap.GetCurrent(onode, compare.Key);
+                break;
+        }
+    }
+
+    /// <param name="isCloned">Whether the transaction has cloned any object up to this operation.</param>
+    private static void PrefetchObjectOp(
+        StoreCatalog catalog,
+        Collection collection,
+        PerObjectStoreOp op,
+        bool isCloned
+    )
+    {
+        Onode? onode = catalog.Find(collection, op.Object);
+        if (onode is null)
+        {
+            return;
+        }
+
         switch (op)
         {
             case WriteData write:
@@ -117,18 +169,22 @@ internal static class TransactionPrefetcher
                 PrefetchWrite(catalog, onode, zero.Offset, zero.Length);
                 break;
             case TruncateData truncate:
-                PrefetchWrite(catalog, onode, truncate.Size, onode.Size - Math.Min(truncate.Size, onode.Size));
+                PrefetchWrite(catalog, onode, truncate.Size, GetBytesAfter(onode, truncate.Size));
                 break;
-            case SetOmap or RemoveOmap:
-                catalog.Omap.Prefetch(onode, (op as SetOmap)?.Key ?? ((RemoveOmap)op).Key, isCloned);
+            case SetOmap set:
+                catalog.Omap.Prefetch(onode, set.Key, isCloned);
+                break;
+            case RemoveOmap remove:
+                catalog.Omap.Prefetch(onode, remove.Key, isCloned);
                 break;
             case ClearOmap:
                 PrefetchSharing(catalog, onode);
                 break;
             case CloneObject clone:
                 PrefetchSharing(catalog, onode);
-                PrefetchWrite(catalog, onode, 0, 0);
-                PrefetchRemoval(catalog, catalog.Find(onode.Collection, clone.Target));
+                FindOlderClone(catalog, onode);
+                Onode? replaced = catalog.Find(onode.Collection, clone.Target);
+                PrefetchRemoval(catalog, replaced);
                 break;
             case RemoveObject:
                 PrefetchRemoval(catalog, onode);
@@ -138,26 +194,31 @@ internal static class TransactionPrefetcher
 
     private static void PrefetchRemoval(StoreCatalog catalog, Onode? onode)
     {
-        if (onode is { NewerSnapshot: not 0 })
+        // A clone with a newer neighbor is removed alone, which affects the neighbors on both sides.
+        if (onode is not null && onode.NewerSnapshot != 0)
         {
             catalog.FindAdjacent(onode, onode.NewerSnapshot);
-            PrefetchWrite(catalog, onode, 0, ulong.MaxValue);
+            PrefetchWrite(catalog, onode, offset: 0, length: ulong.MaxValue);
             PrefetchSharing(catalog, onode);
             return;
         }
 
-        for (
-            ;
-            onode is not null;
-            onode = onode.OlderSnapshot == 0 ? null : catalog.FindAdjacent(onode, onode.OlderSnapshot)
-        )
+        // Any other object may be removed together with all of its older clones.
+        while (onode is not null)
         {
             PrefetchContent(catalog, onode);
+            onode = FindOlderClone(catalog, onode);
         }
     }
 
-    private static void PrefetchSharing(StoreCatalog catalog, Onode onode) =>
-        _ = onode.OmapId == 0 ? null : catalog.Omap.FindSharing(onode.OmapId);
+    /// <summary>Looks up the record that describes how the object's omap is shared with its clones.</summary>
+    private static void PrefetchSharing(StoreCatalog catalog, Onode onode)
+    {
+        if (onode.OmapId != 0)
+        {
+            catalog.Omap.FindSharing(onode.OmapId);
+        }
+    }
 
     private static void PrefetchChunks(StoreCatalog catalog, Onode onode, ulong offset, ulong length)
     {
@@ -166,11 +227,10 @@ internal static class TransactionPrefetcher
             return;
         }
 
-        static uint GetNumber(ulong at) => (uint)Math.Min(at / ExtentLayout.ChunkBytes, uint.MaxValue);
-        (uint first, uint last) = (
-            GetNumber(offset),
-            GetNumber(offset + Math.Min(length - 1, ulong.MaxValue - offset))
-        );
+        // The range may extend beyond the largest offset, so it is clamped to avoid an overflow.
+        ulong lastByte = offset + Math.Min(length - 1, ulong.MaxValue - offset);
+        uint first = GetClampedChunkNumber(offset);
+        uint last = GetClampedChunkNumber(lastByte);
         if (first == last)
         {
             catalog.FindChunk(onode, first);
@@ -182,4 +242,15 @@ internal static class TransactionPrefetcher
             catalog.FindChunk(onode, number);
         }
     }
+
+    private static Onode? FindOlderClone(StoreCatalog catalog, Onode onode) =>
+        onode.OlderSnapshot == 0 ? null : catalog.FindAdjacent(onode, onode.OlderSnapshot);
+
+    /// <summary>
+    /// Returns the number of bytes from an offset to the end of the object, or 0 if it is beyond the end.
+    /// </summary>
+    private static ulong GetBytesAfter(Onode onode, ulong offset) => onode.Size - Math.Min(offset, onode.Size);
+
+    private static uint GetClampedChunkNumber(ulong position) =>
+        (uint)Math.Min(position / ExtentLayout.ChunkBytes, uint.MaxValue);
 }

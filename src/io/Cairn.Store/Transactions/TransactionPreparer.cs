@@ -19,6 +19,9 @@ internal sealed class TransactionPreparer(
     StagedBlobPool stagedBlobPool
 )
 {
+    /// <summary>The maximum amount of small writes in one transaction that is staged.</summary>
+    private const int MaxStagedBytesPerTransaction = 512 << 10;
+
     public void Prepare(StoreTransaction transaction, PendingTransaction pending)
     {
         StoreTransactionCodec.Encode(transaction, pending.Header, null);
@@ -27,7 +30,8 @@ internal sealed class TransactionPreparer(
             return;
         }
 
-        ClassifyWrites(transaction, GetBulkThreshold(transaction), pending);
+        int bulkThreshold = GetBulkThreshold(transaction);
+        ClassifyWrites(transaction, bulkThreshold, pending);
         if (pending.BulkBytes > 0)
         {
             ReadOnlyMemory<byte> borrowed = FindZeroCopyBuffer(pending);
@@ -49,22 +53,22 @@ internal sealed class TransactionPreparer(
                 continue;
             }
 
-            WriteData write = prepared.Write;
-            if (
-                !borrowed.IsEmpty
-                || write.Data.Length < IObjectStore.MinBorrowedBytes
-                || write.Offset % IBlockFile.BlockSize != 0
-                || !BulkData.IsAligned(write.Data.Span)
-            )
+            bool isSecondBulkWrite = !borrowed.IsEmpty;
+            if (isSecondBulkWrite || !CanBorrow(prepared.Write))
             {
                 return default;
             }
 
-            borrowed = write.Data;
+            borrowed = prepared.Write.Data;
         }
 
         return borrowed;
     }
+
+    private static bool CanBorrow(WriteData write) =>
+        write.Data.Length >= IObjectStore.MinBorrowedBytes
+        && write.Offset % IBlockFile.BlockSize == 0
+        && BulkData.IsAligned(write.Data.Span);
 
     /// <summary>
     /// Returns the size at which a write counts as bulk data. Many small writes in one transaction also count, because
@@ -72,56 +76,66 @@ internal sealed class TransactionPreparer(
     /// </summary>
     private int GetBulkThreshold(StoreTransaction transaction)
     {
-        int maxSmall = Math.Min(512 << 10, maxRecordBytes / 2);
-        if (transaction.DataBytes <= maxSmall)
+        int maxSmallBytes = Math.Min(MaxStagedBytesPerTransaction, maxRecordBytes / 2);
+        if (transaction.DataBytes <= maxSmallBytes)
         {
             return options.MinBulkBytes;
         }
 
-        long small = transaction
-            .Ops.OfType<WriteData>()
-            .Where(w => w.Data.Length < options.MinBulkBytes)
-            .Sum(static w => (long)w.Data.Length);
-        return small > maxSmall ? 0 : options.MinBulkBytes;
+        long smallBytes = 0;
+        foreach (StoreOp op in transaction)
+        {
+            if (op is WriteData write && write.Data.Length < options.MinBulkBytes)
+            {
+                smallBytes += write.Data.Length;
+            }
+        }
+
+        return smallBytes > maxSmallBytes ? 0 : options.MinBulkBytes;
     }
 
+    /// <summary>
+    /// Adds each write with data to the pending transaction, as either a staged write or a bulk write.
+    /// </summary>
     private void ClassifyWrites(StoreTransaction transaction, int bulkThreshold, PendingTransaction pending)
     {
         foreach (StoreOp op in transaction)
         {
-            if (op is not WriteData { Data.IsEmpty: false } write)
+            if (op is not WriteData write || write.Data.IsEmpty)
             {
                 continue;
             }
 
             if (write.Data.Length < bulkThreshold)
             {
-                pending.AddStagedWrite(write, stagedBlobPool.Rent(default, write.Data.Span));
+                // The blob gets its ID later, when the transaction has a sequence number.
+                StagedBlob blob = stagedBlobPool.Rent(id: default, write.Data.Span);
+                pending.AddStagedWrite(write, blob);
             }
             else
             {
-                pending.Writes.Add(new PreparedWrite(write, null, SplitAtChunkBoundaries(write, pending)));
+                List<PreparedExtent> pieces = SplitAtChunkBoundaries(write, pending);
+                pending.Writes.Add(new PreparedWrite(write, Staged: null, pieces));
             }
         }
     }
 
+    /// <summary>
+    /// Splits a bulk write into one piece per chunk, and reserves whole blocks of the transaction's bulk data for each.
+    /// </summary>
     private static List<PreparedExtent> SplitAtChunkBoundaries(WriteData write, PendingTransaction pending)
     {
         var pieces = new List<PreparedExtent>();
-        for (int done = 0; done < write.Data.Length; )
+        int done = 0;
+        while (done < write.Data.Length)
         {
-            ulong at = write.Offset + (ulong)done;
-            int inChunk = (int)(at % ExtentLayout.ChunkBytes);
-            int length = Math.Min(write.Data.Length - done, ExtentLayout.ChunkBytes - inChunk);
-            pieces.Add(
-                new PreparedExtent(
-                    (uint)(at / ExtentLayout.ChunkBytes),
-                    inChunk,
-                    length,
-                    pending.BulkBytes,
-                    new uint[ExtentLayout.GetChecksumUnitCount(length)]
-                )
-            );
+            ulong position = write.Offset + (ulong)done;
+            uint chunk = (uint)(position / ExtentLayout.ChunkBytes);
+            int offsetInChunk = (int)(position % ExtentLayout.ChunkBytes);
+            int length = Math.Min(write.Data.Length - done, ExtentLayout.ChunkBytes - offsetInChunk);
+            uint[] checksums = new uint[ExtentLayout.GetChecksumUnitCount(length)];
+
+            pieces.Add(new PreparedExtent(chunk, offsetInChunk, length, DataOffset: pending.BulkBytes, checksums));
             pending.BulkBytes += AlignedBuffer.RoundUp(length);
             done += length;
         }
@@ -129,33 +143,41 @@ internal sealed class TransactionPreparer(
         return pieces;
     }
 
+    /// <summary>Fills in the checksums of all bulk pieces, and copies their data unless it is borrowed.</summary>
     private static void CopyAndChecksum(PendingTransaction pending)
     {
         Span<byte> copy = pending.Bulk.Copy;
         foreach (PreparedWrite write in pending.Writes)
         {
-            ReadOnlyMemory<byte> data = write.Write.Data;
+            ReadOnlyMemory<byte> remaining = write.Write.Data;
             foreach (PreparedExtent piece in write.Pieces)
             {
-                ReadOnlySpan<byte> bytes = data.Span[..piece.Length];
+                ReadOnlyMemory<byte> data = remaining[..piece.Length];
+                remaining = remaining[piece.Length..];
+
+                ReadOnlySpan<byte> bytes = data.Span;
                 if (!copy.IsEmpty)
                 {
-                    Span<byte> target = copy.Slice(piece.DataOffset, AlignedBuffer.RoundUp(piece.Length));
-                    bytes.CopyTo(target);
-                    target[piece.Length..].Clear();
+                    Span<byte> blocks = copy.Slice(piece.DataOffset, AlignedBuffer.RoundUp(piece.Length));
+                    bytes.CopyTo(blocks);
+                    blocks[piece.Length..].Clear();
                 }
 
-                ReadOnlySpan<uint> precomputed = ChecksummedMemory.GetChecksums(data[..piece.Length]);
-                precomputed.CopyTo(piece.Checksums);
-                data = data[piece.Length..];
-                for (int unit = precomputed.Length; unit < piece.Checksums.Length; unit++)
-                {
-                    int at = unit * ExtentLayout.UnitBytes;
-                    piece.Checksums[unit] = Crc32C.Compute(
-                        bytes[at..Math.Min(at + ExtentLayout.UnitBytes, piece.Length)]
-                    );
-                }
+                ReadOnlySpan<uint> precomputed = ChecksummedMemory.GetChecksums(data);
+                FillChecksums(bytes, precomputed, piece.Checksums);
             }
+        }
+    }
+
+    /// <summary>Takes over the checksums that came with the data, and computes those of the remaining units.</summary>
+    private static void FillChecksums(ReadOnlySpan<byte> bytes, ReadOnlySpan<uint> precomputed, uint[] checksums)
+    {
+        precomputed.CopyTo(checksums);
+        for (int unit = precomputed.Length; unit < checksums.Length; unit++)
+        {
+            int start = unit * ExtentLayout.UnitBytes;
+            int end = Math.Min(start + ExtentLayout.UnitBytes, bytes.Length);
+            checksums[unit] = Crc32C.Compute(bytes[start..end]);
         }
     }
 }

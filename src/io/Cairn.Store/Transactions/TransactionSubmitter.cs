@@ -3,11 +3,13 @@ using Cairn.Maps;
 using Cairn.Objects.Binary;
 using Cairn.Objects.Transactions;
 using Cairn.Store.Commit;
+using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
 using Cairn.Store.Rings;
 using Cairn.Store.Segments;
 using Cairn.Store.Staging;
+using Cairn.Store.Wal;
 
 namespace Cairn.Store.Transactions;
 
@@ -15,6 +17,11 @@ namespace Cairn.Store.Transactions;
 /// Submits transactions: throttles the caller, allocates space for the data, applies the transaction in memory, and
 /// queues it for commit.
 /// </summary>
+/// <remarks>
+/// A transaction is admitted, applied and queued without releasing the store's lock in between, so the WAL has the
+/// transactions in the order in which they were applied. Until it is admitted, it can be rejected without any of it
+/// having been applied. An error after that fails the store, and the next startup restores the state from the WAL.
+/// </remarks>
 internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue commits, Action needsMaintenance)
 {
     /// <summary>
@@ -65,12 +72,12 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
                     Prefetch(transaction, pending);
                     WaitForAdmission(transaction, pending);
                     isAdmitted = true;
+
                     Apply(transaction, pending);
                     commits.Enqueue(pending, more);
                     _inPlaceDestager.DestageDurableWrites();
                 }
-                catch (Exception e)
-                    when (isAdmitted || e is not (ArgumentException or StoreFullException or InvariantException))
+                catch (Exception e) when (isAdmitted || !IsRejection(e))
                 {
                     // This is not a clean rejection. The transaction may be partially applied, or a segment's name may
                     // not be durable, so the store must fail before another thread acquires the lock.
@@ -88,9 +95,15 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         }
     }
 
+    private static bool IsRejection(Exception error) =>
+        error is ArgumentException or StoreFullException or InvariantException;
+
+    /// <summary>
+    /// Loads the index records that the transaction needs. The lock is released while the disk is read.
+    /// </summary>
     private void Prefetch(StoreTransaction transaction, PendingTransaction pending) =>
-        engine.IndexReader.Query((engine.Catalog, pending.Pg, transaction), static s =>
-            TransactionPrefetcher.Prefetch(s.Catalog, s.Pg, s.transaction)
+        engine.IndexReader.Query((engine.Catalog, pending.Pg, transaction), static state =>
+            TransactionPrefetcher.Prefetch(state.Catalog, state.Pg, state.transaction)
         );
 
     /// <summary>Waits until the transaction can be admitted, and allocates space for its bulk data.</summary>
@@ -104,14 +117,15 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         commits.KickBeforeBlocking();
         using EngineContext.WaitScope waitScope = engine.RegisterWaiter();
         long lastProgressRound = MaintenanceRounds;
-        (long FreeBytes, long StagedBytes) before = default;
+        SpaceSample lastSample = default;
         while (!TryAdmit(transaction, pending))
         {
-            // Measure progress in bytes, since a cleaning round may reclaim only part of a segment when the store is
-            // nearly full.
-            if (before != (engine.Segments.FreeBytes, engine.Staging.Bytes) || commits.InFlight > 0)
+            // Progress is measured in bytes, since a cleaning round may reclaim only part of a segment when the store
+            // is nearly full.
+            bool isProgressing = SampleSpace() != lastSample || commits.InFlight > 0;
+            if (isProgressing)
             {
-                before = (engine.Segments.FreeBytes, engine.Staging.Bytes);
+                lastSample = SampleSpace();
                 lastProgressRound = MaintenanceRounds;
             }
             else if (MaintenanceRounds - lastProgressRound > MaxRoundsWithoutProgress)
@@ -122,77 +136,143 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             }
 
             needsMaintenance();
-            if (DiskRing.Current is { IsBusy: true } ring)
-            {
-                // Reads on this thread's ring pin their segments until their completions are handled.
-                Monitor.Wait(engine.StoreLock, millisecondsTimeout: 1);
-                ring.Poll(waitMs: 0);
-            }
-            else
-            {
-                Monitor.Wait(engine.StoreLock);
-            }
-
+            WaitForChange();
             Prefetch(transaction, pending);
         }
     }
 
+    private SpaceSample SampleSpace() => new(engine.Segments.FreeBytes, engine.Staging.Bytes);
+
+    /// <summary>
+    /// Releases the store's lock until another thread signals a change, or briefly if this thread must poll its ring.
+    /// </summary>
+    private void WaitForChange()
+    {
+        DiskRing? ring = DiskRing.Current;
+        if (ring is not null && ring.IsBusy)
+        {
+            // Reads on this thread's ring pin their segments until their completions are handled.
+            Monitor.Wait(engine.StoreLock, millisecondsTimeout: 1);
+            ring.Poll(waitMs: 0);
+        }
+        else
+        {
+            Monitor.Wait(engine.StoreLock);
+        }
+    }
+
+    /// <summary>Validates the transaction, and allocates space for its bulk data unless it is throttled.</summary>
+    /// <returns>False if the transaction must wait and try again.</returns>
     private bool TryAdmit(StoreTransaction transaction, PendingTransaction pending)
     {
         engine.ThrowIfFailed();
         TransactionValidator.Validate(pending.Pg, transaction, engine.Catalog);
-        ThrowIfInsufficientSpace(transaction, pending);
-        bool isThrottled =
-            IsWalOutOfSpace
-            || commits.InFlight >= engine.Options.MaxInFlightTransactions
-            || commits.InFlight > 0 && commits.InFlightBytes + pending.BulkBytes > engine.Options.MaxInFlightBytes
-            || pending.StagedBytes > 0
-                && engine.Staging.Count > 0
-                && engine.Staging.MemoryBytes + pending.StagedBytes > engine.MaxStagedBytes
-            || commits.WalBytes > 2 * engine.MaxWalBytes
-            || engine.AreChangesAtLimit
-            || engine.IsWaitingForIndexSpace
-            || engine.MergePacer.IsBlocking
-            || (transaction.DataBytes > 0 && engine.CleanerPacer.IsBlocking);
-        return !isThrottled && TryAllocateExtents(pending);
+        ThrowIfHeaderTooLarge(pending);
+        ThrowIfInsufficientSpace(transaction);
+
+        if (IsThrottled(transaction, pending))
+        {
+            return false;
+        }
+
+        return TryAllocateExtents(pending);
     }
 
+    /// <summary>Whether the transaction must wait for commits or for background work to catch up.</summary>
+    private bool IsThrottled(StoreTransaction transaction, PendingTransaction pending)
+    {
+        if (IsWalOutOfSpace() || ExceedsInFlightLimits(pending) || ExceedsStagingLimit(pending))
+        {
+            return true;
+        }
+
+        bool isCheckpointOverdue = commits.WalBytes > 2 * engine.MaxWalBytes || engine.AreChangesAtLimit;
+        if (isCheckpointOverdue)
+        {
+            return true;
+        }
+
+        if (engine.IsWaitingForIndexSpace || engine.MergePacer.IsBlocking)
+        {
+            return true;
+        }
+
+        // Only transactions that write data wait for the cleaner.
+        return transaction.DataBytes > 0 && engine.CleanerPacer.IsBlocking;
+    }
+
+    /// <summary>
+    /// Whether the WAL has no next file because other processes have filled the file system. A checkpoint will free one
+    /// if writers wait for it.
+    /// </summary>
+    private bool IsWalOutOfSpace()
+    {
+        if (engine.WalFileManager.IsNextReady)
+        {
+            return false;
+        }
+
+        return engine.Segments.IsLowOnSpace && engine.Segments.HasNoSlotForWal && commits.IsWalFileHalfFull;
+    }
+
+    private bool ExceedsInFlightLimits(PendingTransaction pending)
+    {
+        if (commits.InFlight >= engine.Options.MaxInFlightTransactions)
+        {
+            return true;
+        }
+
+        // A transaction that is larger than the limit is admitted once nothing else is in flight.
+        return commits.InFlight > 0 && commits.InFlightBytes + pending.BulkBytes > engine.Options.MaxInFlightBytes;
+    }
+
+    private bool ExceedsStagingLimit(PendingTransaction pending)
+    {
+        // Waiting helps only if the transaction stages data, and there is other staged data that can be destaged.
+        if (pending.StagedBytes == 0 || engine.Staging.Count == 0)
+        {
+            return false;
+        }
+
+        return engine.Staging.MemoryBytes + pending.StagedBytes > engine.MaxStagedBytes;
+    }
+
+    /// <summary>Determines the placement of each write's data.</summary>
+    /// <returns>False if no segment has room for some of the bulk data.</returns>
     private bool TryAllocateExtents(PendingTransaction pending)
     {
         pending.Placements.Clear();
         foreach (PreparedWrite write in pending.Writes)
         {
-            if (write.Staged is { } blob)
+            if (write.Staged is not null)
             {
-                pending.Placements.Add(new WriteDataLocation(blob, []));
+                pending.Placements.Add(new WriteDataLocation(write.Staged, Pieces: []));
                 continue;
             }
 
             var pieces = new List<AllocatedExtent>(write.Pieces.Count);
             foreach (PreparedExtent piece in write.Pieces)
             {
-                if (TryAllocate(piece.Length) is not { } location)
+                (Segment Segment, int Position)? allocation = TryAllocate(piece.Length);
+                if (allocation is null)
                 {
                     return false;
                 }
 
-                pieces.Add(
-                    new AllocatedExtent(
-                        piece.Chunk,
-                        new Extent(
-                            piece.Offset,
-                            piece.Length,
-                            location.Segment.Slot,
-                            location.Position,
-                            0,
-                            piece.Length,
-                            piece.Checksums
-                        )
-                    )
+                (Segment segment, int position) = allocation.Value;
+                var extent = new Extent(
+                    piece.Offset,
+                    piece.Length,
+                    segment.Slot,
+                    position,
+                    skip: 0,
+                    storedLength: piece.Length,
+                    piece.Checksums
                 );
+                pieces.Add(new AllocatedExtent(piece.Chunk, extent));
             }
 
-            pending.Placements.Add(new WriteDataLocation(null, pieces));
+            pending.Placements.Add(new WriteDataLocation(Staged: null, pieces));
         }
 
         return true;
@@ -204,106 +284,141 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         {
             return engine.Segments.TryAllocate(AppendStream.Bulk, bytes);
         }
-        catch (Devices.DiskFullException)
+        catch (DiskFullException)
         {
             return null; // The slot count has been reduced. Cleaning may still reclaim some.
         }
     }
 
-    private void ThrowIfInsufficientSpace(StoreTransaction transaction, PendingTransaction pending)
+    private static void ThrowIfHeaderTooLarge(PendingTransaction pending)
     {
         if (pending.Header.WrittenCount > MaxHeaderBytes)
         {
             throw new ArgumentException(
-                $"transaction has {pending.Header.WrittenCount} bytes of metadata, which exceeds the WAL limit of {MaxHeaderBytes} bytes"
+                $"transaction has {pending.Header.WrittenCount} bytes of metadata, "
+                    + $"which exceeds the WAL limit of {MaxHeaderBytes} bytes"
             );
-        }
-
-        if (TransactionValidator.NeedsSpace(transaction))
-        {
-            if (engine.Space.AvailableBytes < transaction.DataBytes)
-            {
-                engine.Segments.RefreshAvailableSlots(); // Other processes may have freed space.
-            }
-
-            if (engine.Space.AvailableBytes < transaction.DataBytes)
-            {
-                throw new StoreFullException(
-                    engine.Space.IndexUsage >= 1
-                        ? $"the DB device is full: the index uses {engine.Manifest.RunBytes} bytes"
-                        : $"the store is full: {engine.Space.UsedBytes} of {engine.Space.TotalBytes} bytes are used, "
-                            + $"and the write needs {transaction.DataBytes} more"
-                );
-            }
         }
     }
 
-    /// <summary>
-    /// Whether the WAL has no next file because other processes have filled the file system. A checkpoint will free one
-    /// if writers wait for it.
-    /// </summary>
-    private bool IsWalOutOfSpace =>
-        !engine.WalFileManager.IsNextReady
-        && engine.Segments is { IsLowOnSpace: true, HasNoSlotForWal: true }
-        && commits.IsWalFileHalfFull;
-
-    private void Apply(StoreTransaction transaction, PendingTransaction pending)
+    private void ThrowIfInsufficientSpace(StoreTransaction transaction)
     {
-        pending.Sequence = ++engine.Sequence;
-        engine.CleanerPacer.Charge(transaction.DataBytes + pending.Header.WrittenCount);
-        engine.MergePacer.Charge(pending.Header.WrittenCount + (pending.Writes.Count * ChunkRecordBytes));
-        for (int i = 0; i < pending.Writes.Count; i++)
+        if (!TransactionValidator.NeedsSpace(transaction))
         {
-            if (pending.Writes[i].Staged is { } blob)
-            {
-                blob.Id = new StagedWriteId(pending.Sequence, i);
-                blob.ShouldCache = pending.ShouldCache;
-                blob.AddRef();
-                engine.Staging.Add(blob);
-            }
+            return;
         }
 
+        if (engine.Space.AvailableBytes < transaction.DataBytes)
+        {
+            engine.Segments.RefreshAvailableSlots(); // Other processes may have freed space.
+        }
+
+        if (engine.Space.AvailableBytes >= transaction.DataBytes)
+        {
+            return;
+        }
+
+        if (engine.Space.IndexUsage >= 1)
+        {
+            throw new StoreFullException($"the DB device is full: the index uses {engine.Manifest.RunBytes} bytes");
+        }
+
+        throw new StoreFullException(
+            $"the store is full: {engine.Space.UsedBytes} of {engine.Space.TotalBytes} bytes are used, "
+                + $"and the write needs {transaction.DataBytes} more"
+        );
+    }
+
+    /// <summary>
+    /// Gives an admitted transaction its sequence number, completes its WAL record, and makes it visible to reads.
+    /// </summary>
+    private void Apply(StoreTransaction transaction, PendingTransaction pending)
+    {
+        engine.Sequence++;
+        pending.Sequence = engine.Sequence;
+
+        int headerBytes = pending.Header.WrittenCount;
+        engine.CleanerPacer.Charge(transaction.DataBytes + headerBytes);
+        engine.MergePacer.Charge(headerBytes + (pending.Writes.Count * ChunkRecordBytes));
+
+        StageSmallWrites(pending);
         if (!pending.Bulk.IsEmpty)
         {
             BuildSegmentAppends(pending);
         }
 
-        Wal.WalRecord.EncodeDataLocations(pending.Pg, pending.Placements, pending.RecordPrefix);
-        new ByteWriter(pending.RecordPrefix).WriteVarUInt((ulong)pending.Header.WrittenCount);
+        WalRecord.EncodeDataLocations(pending.Pg, pending.Placements, pending.RecordPrefix);
+        var prefixWriter = new ByteWriter(pending.RecordPrefix);
+        prefixWriter.WriteVarUInt((ulong)headerBytes);
+
         engine.Applier.Apply(pending.Pg, transaction, pending.Placements);
     }
 
+    private void StageSmallWrites(PendingTransaction pending)
+    {
+        for (int i = 0; i < pending.Writes.Count; i++)
+        {
+            StagedBlob? blob = pending.Writes[i].Staged;
+            if (blob is null)
+            {
+                continue;
+            }
+
+            blob.Id = new StagedWriteId(pending.Sequence, i);
+            blob.ShouldCache = pending.ShouldCache;
+
+            // The staging table needs its own reference, because the transaction releases its reference when it is
+            // durable.
+            blob.AddRef();
+            engine.Staging.Add(blob);
+        }
+    }
+
     /// <summary>
-    /// Builds the segment appends, coalescing pieces that are adjacent both in memory and in the segment.
+    /// Builds the segment appends for the bulk data, and registers them with their segments so that reads find the
+    /// data.
     /// </summary>
     private void BuildSegmentAppends(PendingTransaction pending)
     {
-        List<PendingAppend> appends = pending.Appends;
-        for (int i = 0; i < pending.Writes.Count; i++)
+        for (int write = 0; write < pending.Writes.Count; write++)
         {
-            for (int p = 0; p < pending.Writes[i].Pieces.Count; p++)
+            IReadOnlyList<PreparedExtent> pieces = pending.Writes[write].Pieces;
+            IReadOnlyList<AllocatedExtent> allocations = pending.Placements[write].Pieces;
+            for (int i = 0; i < pieces.Count; i++)
             {
-                PreparedExtent piece = pending.Writes[i].Pieces[p];
-                Extent extent = pending.Placements[i].Pieces[p].Extent;
-                Segment segment = engine.Segments[extent.Slot];
-                int length = Devices.AlignedBuffer.RoundUp(piece.Length);
-                if (
-                    appends.Count > 0
-                    && appends[^1] is var last
-                    && ReferenceEquals(last.Segment, segment)
-                    && last.Position + last.Length == extent.Position
-                    && last.DataEnd == piece.DataOffset
-                )
-                {
-                    last.Extend(length);
-                }
-                else
-                {
-                    appends.Add(new PendingAppend(segment, extent.Position, length, pending.Bulk, piece.DataOffset));
-                }
+                AddAppend(pending, pieces[i], allocations[i].Extent);
             }
         }
 
-        appends.ForEach(static a => a.Segment.Pending.Add(a));
+        foreach (PendingAppend append in pending.Appends)
+        {
+            append.Segment.Pending.Add(append);
+        }
     }
+
+    /// <summary>
+    /// Adds an append for a piece, or extends the last one if the two are adjacent both in memory and in the segment.
+    /// </summary>
+    private void AddAppend(PendingTransaction pending, in PreparedExtent piece, in Extent extent)
+    {
+        Segment segment = engine.Segments[extent.Slot];
+        int length = AlignedBuffer.RoundUp(piece.Length);
+        if (pending.Appends.Count > 0)
+        {
+            PendingAppend last = pending.Appends[^1];
+            bool isAdjacentOnDisk =
+                ReferenceEquals(last.Segment, segment) && last.Position + last.Length == extent.Position;
+            bool isAdjacentInMemory = last.DataEnd == piece.DataOffset;
+            if (isAdjacentOnDisk && isAdjacentInMemory)
+            {
+                last.Extend(length);
+                return;
+            }
+        }
+
+        pending.Appends.Add(new PendingAppend(segment, extent.Position, length, pending.Bulk, piece.DataOffset));
+    }
+
+    /// <summary>The values that a waiting submitter watches to see whether maintenance is making progress.</summary>
+    private readonly record struct SpaceSample(long FreeBytes, long StagedBytes);
 }

@@ -36,6 +36,8 @@ internal static class TransactionValidator
     {
         Collection? collection = catalog.Find(pg);
         bool exists = collection is not null;
+
+        // This holds the size of each object's xattrs after the operations so far, if they have changed it.
         Dictionary<ObjectId, long>? xattrSizes = null;
         foreach (StoreOp op in transaction)
         {
@@ -49,77 +51,113 @@ internal static class TransactionValidator
             ValidateNames(pg, op);
             switch (op)
             {
-                case RemoveObject or ClearXattrs:
-                    (xattrSizes ??= [])[((PerObjectStoreOp)op).Object] = 0;
-                    break;
-                case CloneObject clone:
-                    bool isValidClone =
-                        clone.Target.Snapshot is > 0 and < ObjectId.Head
-                        && !clone.Target.IsPending
-                        && clone.Target.HeadId.Equals(clone.Object);
-                    Invariant.Require(isValidClone, $"{clone.Target} is not a valid clone of {clone.Object}");
-                    break;
                 case RemoveCollection:
                     exists = false;
                     break;
-                case WriteData write:
-                    ValidateRange(write.Object, write.Offset, (ulong)write.Data.Length);
-                    break;
-                case MoveData move:
-                    Invariant.Require(
-                        move.Source.Equals(move.Object.PendingId) && !move.Object.IsPending,
-                        $"cannot move data from {move.Source}"
-                    );
-                    ValidateRange(move.Object, move.Offset, move.Length);
-                    break;
-                case ZeroData zero:
-                    ValidateRange(zero.Object, zero.Offset, zero.Length);
-                    break;
-                case TruncateData truncate:
-                    ValidateRange(truncate.Object, truncate.Size, 0);
+                case RemoveObject or ClearXattrs:
+                    ObjectId cleared = ((PerObjectStoreOp)op).Object;
+                    xattrSizes ??= [];
+                    xattrSizes[cleared] = 0;
                     break;
                 case SetXattr set:
-                    long after = XattrSizes(set.Object) + OnodeCodec.GetXattrSize(set.Name, set.Value.Length);
-                    RequireArgument(
-                        after <= MaxXattrBytes,
-                        $"{set.Object} would have {after} bytes of xattrs, which exceeds the limit of {MaxXattrBytes}"
-                    );
-                    (xattrSizes ??= [])[set.Object] = after;
+                    xattrSizes ??= [];
+                    AddXattr(set, xattrSizes, catalog, collection);
                     break;
-                case SetOmap set:
-                    RequireArgument(
-                        set.Value.Length + Encoding.UTF8.GetByteCount(set.Key) <= MaxEntryBytes,
-                        $"omap entry '{set.Key}' in object {set.Object} exceeds the limit of {MaxEntryBytes} bytes"
-                    );
-                    break;
-                case SetMeta set:
-                    RequireArgument(
-                        set.Value.Length + Encoding.UTF8.GetByteCount(set.Key) <= MaxEntryBytes,
-                        $"metadata entry '{set.Key}' in pg {pg} exceeds the limit of {MaxEntryBytes} bytes"
-                    );
-                    break;
-                case SetLog set:
-                    RequireArgument(
-                        set.Value.Length <= MaxEntryBytes,
-                        $"log entry {set.Version} in pg {pg} exceeds the limit of {MaxEntryBytes} bytes"
-                    );
+                default:
+                    ValidateArguments(pg, op);
                     break;
             }
         }
-
-        long XattrSizes(ObjectId id) =>
-            xattrSizes is not null && xattrSizes.TryGetValue(id, out long bytes) ? bytes
-            : collection is null ? 0
-            : catalog.Find(collection, id)?.XattrBytes ?? 0;
     }
 
     /// <summary>Whether the transaction may consume space for more than metadata.</summary>
-    public static bool NeedsSpace(StoreTransaction transaction) =>
-        transaction.DataBytes > 0
-        || transaction.Ops.Any(static op => op is SetOmap or SetXattr)
-            && !transaction.Ops.Any(static op =>
-                op is RemoveObject or RemoveCollection or RemoveOmap or ClearOmap or TruncateData or ZeroData
-            );
+    public static bool NeedsSpace(StoreTransaction transaction)
+    {
+        if (transaction.DataBytes > 0)
+        {
+            return true;
+        }
+
+        bool addsEntries = transaction.Ops.Any(static op => op is SetOmap or SetXattr);
+        return addsEntries && !transaction.Ops.Any(MayFreeSpace);
+    }
+
+    private static bool MayFreeSpace(StoreOp op) =>
+        op is RemoveObject or RemoveCollection or RemoveOmap or ClearOmap or TruncateData or ZeroData;
+
+    /// <summary>Adds an xattr to its object's total in <paramref name="xattrSizes"/>, and checks the limit.</summary>
+    private static void AddXattr(
+        SetXattr set,
+        Dictionary<ObjectId, long> xattrSizes,
+        StoreCatalog catalog,
+        Collection? collection
+    )
+    {
+        if (!xattrSizes.TryGetValue(set.Object, out long before))
+        {
+            Onode? onode = collection is null ? null : catalog.Find(collection, set.Object);
+            before = onode?.XattrBytes ?? 0;
+        }
+
+        long after = before + OnodeCodec.GetXattrSize(set.Name, set.Value.Length);
+        RequireArgument(
+            after <= MaxXattrBytes,
+            $"{set.Object} would have {after} bytes of xattrs, which exceeds the limit of {MaxXattrBytes}"
+        );
+        xattrSizes[set.Object] = after;
+    }
+
+    /// <summary>Performs the checks that do not depend on the store's content or on earlier operations.</summary>
+    private static void ValidateArguments(PgId pg, StoreOp op)
+    {
+        switch (op)
+        {
+            case CloneObject clone:
+                ValidateClone(clone);
+                break;
+            case WriteData write:
+                ValidateRange(write.Object, write.Offset, (ulong)write.Data.Length);
+                break;
+            case MoveData move:
+                Invariant.Require(
+                    move.Source.Equals(move.Object.PendingId) && !move.Object.IsPending,
+                    $"cannot move data from {move.Source}"
+                );
+                ValidateRange(move.Object, move.Offset, move.Length);
+                break;
+            case ZeroData zero:
+                ValidateRange(zero.Object, zero.Offset, zero.Length);
+                break;
+            case TruncateData truncate:
+                ValidateRange(truncate.Object, truncate.Size, length: 0);
+                break;
+            case SetOmap set:
+                RequireArgument(
+                    set.Value.Length + Encoding.UTF8.GetByteCount(set.Key) <= MaxEntryBytes,
+                    $"omap entry '{set.Key}' in object {set.Object} exceeds the limit of {MaxEntryBytes} bytes"
+                );
+                break;
+            case SetMeta set:
+                RequireArgument(
+                    set.Value.Length + Encoding.UTF8.GetByteCount(set.Key) <= MaxEntryBytes,
+                    $"metadata entry '{set.Key}' in pg {pg} exceeds the limit of {MaxEntryBytes} bytes"
+                );
+                break;
+            case SetLog set:
+                RequireArgument(
+                    set.Value.Length <= MaxEntryBytes,
+                    $"log entry {set.Version} in pg {pg} exceeds the limit of {MaxEntryBytes} bytes"
+                );
+                break;
+        }
+    }
+
+    private static void ValidateClone(CloneObject clone)
+    {
+        bool targetIsSnapshot = clone.Target.Snapshot is > 0 and < ObjectId.Head && !clone.Target.IsPending;
+        bool isValidClone = targetIsSnapshot && clone.Target.HeadId.Equals(clone.Object);
+        Invariant.Require(isValidClone, $"{clone.Target} is not a valid clone of {clone.Object}");
+    }
 
     private static void ValidateRange(ObjectId id, ulong offset, ulong length) =>
         RequireArgument(
@@ -138,11 +176,22 @@ internal static class TransactionValidator
         }
     }
 
+    /// <summary>
+    /// Checks that the operation may be applied to its object, and that its key and the object's name are not too long.
+    /// </summary>
     private static void ValidateNames(PgId pg, StoreOp op)
     {
-        int length = (op as SetOmap)?.Key.Length ?? (op as RemoveOmap)?.Key.Length ?? (op as SetMeta)?.Key.Length ?? 0;
-        if (op is PerObjectStoreOp { Object: var id })
+        int length = op switch
         {
+            SetOmap set => set.Key.Length,
+            RemoveOmap remove => remove.Key.Length,
+            SetMeta set => set.Key.Length,
+            _ => 0,
+        };
+
+        if (op is PerObjectStoreOp objectOp)
+        {
+            ObjectId id = objectOp.Object;
             Invariant.Require(id.Pool == pg.Pool, $"{id} does not belong to the pool of pg {pg}");
             Invariant.Require(
                 id.Snapshot == ObjectId.Head || op is RemoveObject || (id.IsPending && op is WriteData),

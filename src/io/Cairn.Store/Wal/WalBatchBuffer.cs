@@ -16,6 +16,9 @@ internal sealed class WalBatchBuffer : IDisposable
     /// <summary>A buffer that a large transaction has grown beyond this size is not retained.</summary>
     private const int MaxRetainedRecordBytes = 4 << 20;
 
+    /// <summary>A record is preceded by two varints of up to five bytes: its first block and its length.</summary>
+    private const int MaxRecordPrefixBytes = 10;
+
     private readonly List<uint> _blockChecksums = [];
     private AlignedBuffer _records = new(64 << 10);
     private AlignedBuffer _blocks = new(256 << 10);
@@ -59,9 +62,11 @@ internal sealed class WalBatchBuffer : IDisposable
     /// </summary>
     public Span<byte> AddRecord(int bytes)
     {
-        Reserve(ref _records, RecordBytes, bytes + 10);
-        AppendVarUInt((uint)_blockBytes / IBlockFile.BlockSize);
+        Reserve(ref _records, RecordBytes, bytes + MaxRecordPrefixBytes);
+        uint firstBlock = (uint)_blockBytes / IBlockFile.BlockSize;
+        AppendVarUInt(firstBlock);
         AppendVarUInt((uint)bytes);
+
         Span<byte> record = _records.Span.Slice(RecordBytes, bytes);
         RecordBytes += bytes;
         Count++;
@@ -78,15 +83,17 @@ internal sealed class WalBatchBuffer : IDisposable
         data.CopyTo(blocks);
         blocks[data.Length..].Clear();
         _blockBytes += bytes;
+
         if (data.Length == IBlockFile.BlockSize)
         {
             _blockChecksums.Add(checksum);
             return;
         }
 
-        for (; !blocks.IsEmpty; blocks = blocks[IBlockFile.BlockSize..])
+        for (int offset = 0; offset < blocks.Length; offset += IBlockFile.BlockSize)
         {
-            _blockChecksums.Add(Crc32C.Compute(blocks[..IBlockFile.BlockSize]));
+            ReadOnlySpan<byte> block = blocks.Slice(offset, IBlockFile.BlockSize);
+            _blockChecksums.Add(Crc32C.Compute(block));
         }
     }
 
@@ -94,10 +101,8 @@ internal sealed class WalBatchBuffer : IDisposable
     public uint ComputeChecksum(int start)
     {
         int end = _blockBytes == 0 ? RecordBytes : BlocksOffset;
-        return Crc32CCombiner.Append(
-            Crc32C.Compute(_records.Span[start..end]),
-            CollectionsMarshal.AsSpan(_blockChecksums)
-        );
+        uint recordsChecksum = Crc32C.Compute(_records.Span[start..end]);
+        return Crc32CCombiner.Append(recordsChecksum, CollectionsMarshal.AsSpan(_blockChecksums));
     }
 
     /// <summary>Fills the gap between the end of the records and the next block with zeroes.</summary>
@@ -123,25 +128,37 @@ internal sealed class WalBatchBuffer : IDisposable
     private ReadOnlySpan<IoBuffer> GetNonEmptyBuffers(ReadOnlySpan<IoBuffer> both) =>
         _blockBytes == 0 ? both[..1] : both;
 
+    /// <summary>
+    /// Appends a value in groups of seven bits, lowest first. The top bit marks each byte but the last.
+    /// </summary>
     private void AppendVarUInt(uint value)
     {
+        const uint ContinuationBit = 0x80;
         Span<byte> span = _records.Span;
-        for (; value >= 0x80; value >>= 7)
+        while (value >= ContinuationBit)
         {
-            span[RecordBytes++] = (byte)(value | 0x80);
+            span[RecordBytes] = (byte)(value | ContinuationBit);
+            RecordBytes++;
+            value >>= 7;
         }
 
-        span[RecordBytes++] = (byte)value;
+        span[RecordBytes] = (byte)value;
+        RecordBytes++;
     }
 
+    /// <summary>Replaces the buffer with a larger copy if it has no room for more bytes after those in use.</summary>
     private static void Reserve(ref AlignedBuffer buffer, int used, int bytes)
     {
-        if (used + bytes > buffer.Capacity)
+        int needed = used + bytes;
+        if (needed <= buffer.Capacity)
         {
-            var larger = new AlignedBuffer((int)BitOperations.RoundUpToPowerOf2((uint)(used + bytes)));
-            buffer.Span[..used].CopyTo(larger.Span);
-            buffer.Dispose();
-            buffer = larger;
+            return;
         }
+
+        int capacity = (int)BitOperations.RoundUpToPowerOf2((uint)needed);
+        var larger = new AlignedBuffer(capacity);
+        buffer.Span[..used].CopyTo(larger.Span);
+        buffer.Dispose();
+        buffer = larger;
     }
 }

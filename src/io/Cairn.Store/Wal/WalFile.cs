@@ -11,24 +11,39 @@ internal sealed record WalFile(ulong Number, int? Slot)
 {
     private const int NumberDigits = 12;
 
+    /// <summary>
+    /// The path of the file: its number in hexadecimal, followed by a dot and its slot if it has one.
+    /// </summary>
     public string Name =>
-        string.Create(
-            CultureInfo.InvariantCulture,
-            $"{WalFormat.DirectoryName}/{Number:x12}{(Slot is null ? "" : ".")}{Slot:d6}"
-        );
+        Slot is null
+            ? string.Create(CultureInfo.InvariantCulture, $"{WalFormat.DirectoryName}/{Number:x12}")
+            : string.Create(CultureInfo.InvariantCulture, $"{WalFormat.DirectoryName}/{Number:x12}.{Slot:d6}");
 
     /// <param name="name">The file name, without the directory.</param>
     /// <returns>Null for a spare file or a file that does not belong to the WAL.</returns>
     public static WalFile? Parse(string name)
     {
         string[] parts = name.Split('.');
-        int slot = 0;
-        return
-            parts.Length <= 2
-            && parts[0].Length == NumberDigits
-            && ulong.TryParse(parts[0], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out ulong number)
-            && (parts.Length == 1 || int.TryParse(parts[1], NumberStyles.None, CultureInfo.InvariantCulture, out slot))
-            ? new WalFile(number, parts.Length == 1 ? null : slot)
-            : null;
+        if (parts.Length > 2 || parts[0].Length != NumberDigits)
+        {
+            return null;
+        }
+
+        if (!ulong.TryParse(parts[0], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out ulong number))
+        {
+            return null;
+        }
+
+        if (parts.Length == 1)
+        {
+            return new WalFile(number, Slot: null);
+        }
+
+        if (!int.TryParse(parts[1], NumberStyles.None, CultureInfo.InvariantCulture, out int slot))
+        {
+            return null;
+        }
+
+        return new WalFile(number, slot);
     }
 }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using Cairn.Store.Devices;
 using Cairn.Store.Segments;
 
@@ -24,16 +25,21 @@ internal sealed class WalFileManager(
     object storeLock
 )
 {
+    /// <summary>Guards the files in use, the spares, and the numbering of the spares.</summary>
     private readonly Lock _lock = new();
-    private readonly Queue<(WalFile File, ulong FirstSequence)> _inUse = [];
+    private readonly Queue<ActiveWalFile> _inUse = [];
     private readonly Queue<string> _spares = [];
+
+    /// <summary>Held while the next file is being prepared.</summary>
     private readonly Lock _prepareLock = new();
     private int _nextSpare;
-    private WalFile _next = new(0, null);
-    private ulong _ready;
+    private WalFile _next = new(Number: 0, Slot: null);
+
+    /// <summary>The number of the last file that has been prepared, or 0 if there is none.</summary>
+    private ulong _preparedNumber;
 
     /// <summary>The file being written. Its number is 0 before the first file is opened.</summary>
-    public WalFile Current { get; private set; } = new(0, null);
+    public WalFile Current { get; private set; } = new(Number: 0, Slot: null);
 
     /// <summary>The number of segments that the WAL always holds: the current file and the next.</summary>
     public int SegmentsHeld => segments is null ? 0 : 2;
@@ -45,52 +51,59 @@ internal sealed class WalFileManager(
         {
             lock (_lock)
             {
-                return _inUse.Sum(f => f.File.Slot is null ? fileBytes : (long)segments!.SegmentBytes);
+                return _inUse.Sum(active => (long)GetStandardBytes(active.File));
             }
         }
     }
 
     /// <summary>Initializes the manager with the files found during recovery.</summary>
-    public void Initialize(IReadOnlyList<(WalFile File, ulong FirstSequence)> inUse, ulong lastNumber)
+    public void Initialize(IReadOnlyList<ActiveWalFile> inUse, ulong lastNumber)
     {
-        foreach ((WalFile, ulong) file in inUse)
+        foreach (ActiveWalFile active in inUse)
         {
-            _inUse.Enqueue(file);
+            _inUse.Enqueue(active);
         }
 
-        Current = new WalFile(lastNumber, null);
+        Current = new WalFile(lastNumber, Slot: null);
         storage.Delete(WalFormat.LastResortName);
-        foreach (
-            string name in storage
-                .List(WalFormat.DirectoryName)
-                .Where(n => n.StartsWith(WalFormat.SparePrefix, StringComparison.Ordinal))
-        )
-        {
-            string full = $"{WalFormat.DirectoryName}/{name}";
-            using IBlockFile file = storage.Open(full, create: false);
-            if (file.Length == fileBytes)
-            {
-                _spares.Enqueue(full);
-            }
-            else
-            {
-                storage.Delete(full);
-            }
 
-            _nextSpare = Math.Max(
-                _nextSpare,
-                int.Parse(name[WalFormat.SparePrefix.Length..], System.Globalization.CultureInfo.InvariantCulture) + 1
-            );
+        foreach (string name in storage.List(WalFormat.DirectoryName))
+        {
+            if (name.StartsWith(WalFormat.SparePrefix, StringComparison.Ordinal))
+            {
+                RestoreSpare(name);
+            }
         }
 
-        foreach (WalFile unused in WalFormat.List(storage).Except(inUse.Select(static f => f.File)))
+        IEnumerable<WalFile> usedFiles = inUse.Select(static active => active.File);
+        foreach (WalFile unused in WalFormat.List(storage).Except(usedFiles))
         {
             ReleaseFile(unused, checkpoint: 0);
         }
     }
 
+    /// <summary>
+    /// Keeps a spare file that was found at startup if it has the standard size, and otherwise deletes it.
+    /// </summary>
+    private void RestoreSpare(string name)
+    {
+        string path = $"{WalFormat.DirectoryName}/{name}";
+        using IBlockFile file = storage.Open(path, create: false);
+        if (file.Length == fileBytes)
+        {
+            _spares.Enqueue(path);
+        }
+        else
+        {
+            storage.Delete(path);
+        }
+
+        int number = int.Parse(name[WalFormat.SparePrefix.Length..], CultureInfo.InvariantCulture);
+        _nextSpare = Math.Max(_nextSpare, number + 1);
+    }
+
     /// <summary>Whether the next file has been prepared.</summary>
-    public bool IsNextReady => Volatile.Read(ref _ready) == Current.Number + 1;
+    public bool IsNextReady => Volatile.Read(ref _preparedNumber) == Current.Number + 1;
 
     /// <summary>Opens the next file, whose first batch will start with the given sequence number.</summary>
     /// <param name="bytes">
@@ -99,7 +112,7 @@ internal sealed class WalFileManager(
     public IBlockFile OpenNext(ulong firstSequence, int bytes)
     {
         PrepareNextFile();
-        if (bytes > (_next.Slot is null ? fileBytes : segments!.SegmentBytes))
+        if (bytes > GetStandardBytes(_next))
         {
             PrepareOversizedFile(bytes);
         }
@@ -107,7 +120,7 @@ internal sealed class WalFileManager(
         lock (_lock)
         {
             Current = _next;
-            _inUse.Enqueue((Current, firstSequence));
+            _inUse.Enqueue(new ActiveWalFile(Current, firstSequence));
         }
 
         return storage.Open(Current.Name, create: false);
@@ -130,17 +143,18 @@ internal sealed class WalFileManager(
             _next = new WalFile(Current.Number + 1, slot);
             storage.Rename(name, _next.Name);
             storage.SyncDirectory(WalFormat.DirectoryName);
-            Volatile.Write(ref _ready, _next.Number);
+            Volatile.Write(ref _preparedNumber, _next.Number);
         }
     }
 
+    /// <summary>Replaces the prepared file with a dedicated file of the given size.</summary>
     private void PrepareOversizedFile(int bytes)
     {
         string large = CreateSpare(bytes);
         lock (_prepareLock)
         {
             ReleaseFile(_next, checkpoint: 0);
-            _next = new WalFile(_next.Number, null);
+            _next = new WalFile(_next.Number, Slot: null);
             storage.Rename(large, _next.Name);
             storage.SyncDirectory(WalFormat.DirectoryName);
         }
@@ -153,12 +167,14 @@ internal sealed class WalFileManager(
     {
         lock (_lock)
         {
+            // If no file is in use, replay starts with the file that will be opened next.
             (ulong File, ulong FirstSequence) start = (Current.Number + 1, sequence);
-            foreach ((WalFile file, ulong first) in _inUse)
+            foreach (ActiveWalFile active in _inUse)
             {
-                if (start.File > Current.Number || first <= sequence)
+                bool isFirstCandidate = start.File > Current.Number;
+                if (isFirstCandidate || active.FirstSequence <= sequence)
                 {
-                    start = (file.Number, first);
+                    start = (active.File.Number, active.FirstSequence);
                 }
             }
 
@@ -169,48 +185,64 @@ internal sealed class WalFileManager(
     /// <summary>Recycles all files, including the current one. The WAL must not be written afterwards.</summary>
     public void RecycleAll(ulong checkpoint)
     {
-        Current = new WalFile(Current.Number + 1, null);
+        Current = new WalFile(Current.Number + 1, Slot: null);
         Recycle(Current.Number, checkpoint);
-        Volatile.Write(ref _ready, 0);
+        Volatile.Write(ref _preparedNumber, 0);
     }
 
     /// <summary>Recycles the files before the given one, which a durable checkpoint has made obsolete.</summary>
     public void Recycle(ulong before, ulong checkpoint)
     {
-        while (true)
+        while (TryDequeueObsoleteFile(before, out ActiveWalFile obsolete))
         {
-            WalFile file;
-            lock (_lock)
-            {
-                if (
-                    !_inUse.TryPeek(out (WalFile File, ulong FirstSequence) oldest)
-                    || oldest.File.Number >= before
-                    || oldest.File == Current
-                )
-                {
-                    return;
-                }
-
-                file = _inUse.Dequeue().File;
-            }
-
-            ReleaseFile(file, checkpoint);
+            ReleaseFile(obsolete.File, checkpoint);
         }
     }
 
-    private void ReleaseFile(WalFile file, ulong checkpoint)
+    /// <summary>
+    /// Removes the oldest file from those in use, if it precedes the given number and is not being written.
+    /// </summary>
+    private bool TryDequeueObsoleteFile(ulong before, out ActiveWalFile oldest)
     {
-        if (file.Slot is { } slot)
+        lock (_lock)
         {
-            storage.Rename(file.Name, SegmentTable.GetFileName(slot));
-            lock (storeLock)
+            if (!_inUse.TryPeek(out oldest))
             {
-                segments!.ReleaseFromWal(slot, checkpoint);
+                return false;
             }
 
+            if (oldest.File.Number >= before || oldest.File == Current)
+            {
+                return false;
+            }
+
+            _inUse.Dequeue();
+            return true;
+        }
+    }
+
+    /// <summary>Returns the size that a file of this kind has unless it is oversized.</summary>
+    private int GetStandardBytes(WalFile file) => file.Slot is null ? fileBytes : segments!.SegmentBytes;
+
+    /// <summary>Takes a file out of the WAL. It becomes an ordinary segment if it has a slot.</summary>
+    private void ReleaseFile(WalFile file, ulong checkpoint)
+    {
+        if (file.Slot is not int slot)
+        {
+            ReleaseDedicatedFile(file);
             return;
         }
 
+        storage.Rename(file.Name, SegmentTable.GetFileName(slot));
+        lock (storeLock)
+        {
+            segments!.ReleaseFromWal(slot, checkpoint);
+        }
+    }
+
+    /// <summary>Keeps a dedicated file as a spare if possible, and otherwise deletes it.</summary>
+    private void ReleaseDedicatedFile(WalFile file)
+    {
         bool isStandardSize;
         using (IBlockFile written = storage.Open(file.Name, create: false))
         {
@@ -220,17 +252,13 @@ internal sealed class WalFileManager(
         string spare;
         lock (_lock)
         {
-            if (
-                !isStandardSize
-                || segments?.IsLowOnSpace == true
-                || _spares.Count + _inUse.Count(static f => f.File.Slot is null) >= maxRetainedFiles
-            )
+            if (!isStandardSize || !HasRoomForSpare())
             {
                 storage.Delete(file.Name);
                 return;
             }
 
-            spare = WalFormat.GetSpareName(_nextSpare++);
+            spare = ReserveSpareName();
         }
 
         storage.Rename(file.Name, spare);
@@ -240,27 +268,64 @@ internal sealed class WalFileManager(
         }
     }
 
+    /// <summary>Whether another spare file may be retained. The caller holds <see cref="_lock"/>.</summary>
+    private bool HasRoomForSpare()
+    {
+        if (segments is not null && segments.IsLowOnSpace)
+        {
+            return false;
+        }
+
+        int dedicatedFilesInUse = _inUse.Count(static active => active.File.Slot is null);
+        return _spares.Count + dedicatedFilesInUse < maxRetainedFiles;
+    }
+
+    /// <summary>Returns an unused name for a spare file. The caller holds <see cref="_lock"/>.</summary>
+    private string ReserveSpareName()
+    {
+        string name = WalFormat.GetSpareName(_nextSpare);
+        _nextSpare++;
+        return name;
+    }
+
+    /// <summary>
+    /// Obtains a prewritten file for the WAL: a segment if one can be spared, or else a dedicated file.
+    /// </summary>
+    /// <returns>The file's slot if it is a segment, and its present name.</returns>
     private (int? Slot, string Name) AcquireFile()
     {
-        if (AcquireSegment(isLastResort: false) is { } slot)
+        int? slot = AcquireSegment(isLastResort: false);
+        if (slot is not null)
         {
-            return (slot, SegmentTable.GetFileName(slot));
+            return (slot, SegmentTable.GetFileName(slot.Value));
         }
 
         try
         {
-            return (null, DequeueSpare() ?? CreateSpare(fileBytes));
+            string spare = DequeueSpare() ?? CreateSpare(fileBytes);
+            return (null, spare);
         }
         catch (DiskFullException)
         {
             // Other processes have filled the file system. Without a WAL, objects could not even be removed.
-            return AcquireSegment(isLastResort: true) is { } last
-                ? (last, SegmentTable.GetFileName(last))
-                : (null, CreateZeroedFile(WalFormat.LastResortName, fileBytes));
+            return AcquireLastResortFile();
         }
     }
 
+    private (int? Slot, string Name) AcquireLastResortFile()
+    {
+        int? slot = AcquireSegment(isLastResort: true);
+        if (slot is not null)
+        {
+            return (slot, SegmentTable.GetFileName(slot.Value));
+        }
+
+        string name = CreateZeroedFile(WalFormat.LastResortName, fileBytes);
+        return (null, name);
+    }
+
     /// <param name="isLastResort">Whether a segment that is reserved for cleaning may be used.</param>
+    /// <returns>The slot of the prepared segment, or null if none is available.</returns>
     private int? AcquireSegment(bool isLastResort)
     {
         Segment? segment;
@@ -283,7 +348,7 @@ internal sealed class WalFileManager(
         {
             lock (storeLock)
             {
-                segments!.ReturnSlot(segment, null);
+                segments!.ReturnSlot(segment, file: null);
             }
 
             return null;
@@ -303,7 +368,7 @@ internal sealed class WalFileManager(
         string name;
         lock (_lock)
         {
-            name = WalFormat.GetSpareName(_nextSpare++);
+            name = ReserveSpareName();
         }
 
         return CreateZeroedFile(name, bytes);

@@ -31,6 +31,9 @@ internal static class WalFormat
         string.Create(CultureInfo.InvariantCulture, $"{DirectoryName}/{SparePrefix}{number}");
 
     /// <summary>Lists the WAL files in order.</summary>
-    public static List<WalFile> List(IBlockStorage storage) =>
-        [.. storage.List(DirectoryName).Select(WalFile.Parse).OfType<WalFile>().OrderBy(static f => f.Number)];
+    public static List<WalFile> List(IBlockStorage storage)
+    {
+        IEnumerable<WalFile> files = storage.List(DirectoryName).Select(WalFile.Parse).OfType<WalFile>();
+        return [.. files.OrderBy(static file => file.Number)];
+    }
 }

@@ -9,12 +9,17 @@ namespace Cairn.Store.Wal;
 /// <summary>
 /// Reads the WAL in order from a given file to its end, and distinguishes the end of the log from corruption.
 /// </summary>
+/// <remarks>
+/// A batch is accepted if it is intact and starts with the next expected sequence number. After the last such batch of
+/// a file, the rest of the file is searched for later batches. A torn write leaves none, so finding one means that
+/// transactions have been lost.
+/// </remarks>
 internal sealed class WalReader(IBlockStorage storage, ulong salt)
 {
-    private readonly List<(WalFile File, ulong FirstSequence)> _files = [];
+    private readonly List<ActiveWalFile> _files = [];
 
     /// <summary>The files read, each with its first sequence number.</summary>
-    public IReadOnlyList<(WalFile File, ulong FirstSequence)> Files => _files;
+    public IReadOnlyList<ActiveWalFile> Files => _files;
 
     /// <summary>The highest existing file number, whether or not the file was read.</summary>
     public ulong LastNumber { get; private set; }
@@ -33,6 +38,7 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
     /// </summary>
     public bool TolerateCorruption { get; init; }
 
+    /// <summary>A description of the first corruption that was found, or null if there is none.</summary>
     public string? Corruption { get; private set; }
 
     /// <summary>
@@ -46,7 +52,7 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
     /// </exception>
     public void Read(ulong firstFile, ulong firstSequence, Action<WalRecord> visitor)
     {
-        StagedBlobPool buffers = new(0);
+        StagedBlobPool buffers = new(maxBytes: 0);
         ReadRaw(firstFile, firstSequence, entry => visitor(WalRecord.Decode(entry, buffers)));
     }
 
@@ -58,82 +64,111 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
     {
         NextSequence = firstSequence;
         LastNumber = firstFile - 1;
-        foreach (WalFile wal in WalFormat.List(storage).Where(f => f.Number >= firstFile))
+        foreach (WalFile wal in WalFormat.List(storage))
         {
-            using IBlockFile file = storage.Open(wal.Name, create: false);
-            using var content = new AlignedBuffer(
-                Math.Max(IBlockFile.BlockSize, AlignedBuffer.RoundUp((int)file.Length))
-            );
-            Memory<byte> bytes = content.Memory[..((int)file.Length & -IBlockFile.BlockSize)];
-            file.Read(0, bytes.Span);
-            ulong first = NextSequence;
-            int end = Corruption is not null ? 0 : ReadFile(bytes, wal, visitor);
-            CheckForLaterBatches(bytes.Span, wal, end);
-            if (end > 0)
+            if (wal.Number >= firstFile)
             {
-                _files.Add((wal, first));
-            }
-
-            LastNumber = wal.Number;
-            if (Corruption is null || end > 0)
-            {
-                End = (wal, end);
+                ReadFile(wal, visitor);
             }
         }
     }
 
-    private int ReadFile(Memory<byte> file, WalFile wal, Action<WalEntry> visitor)
+    private void ReadFile(WalFile wal, Action<WalEntry> visitor)
+    {
+        using IBlockFile file = storage.Open(wal.Name, create: false);
+        int fileBytes = (int)file.Length;
+        int bufferBytes = Math.Max(IBlockFile.BlockSize, AlignedBuffer.RoundUp(fileBytes));
+        using var buffer = new AlignedBuffer(bufferBytes);
+
+        int wholeBlockBytes = fileBytes & -IBlockFile.BlockSize;
+        Memory<byte> content = buffer.Memory[..wholeBlockBytes];
+        file.Read(0, content.Span);
+
+        // The files after a corruption are only searched for the transactions that it has cut off.
+        ulong firstSequence = NextSequence;
+        int end = 0;
+        if (Corruption is null)
+        {
+            end = ReadBatches(content, wal, visitor);
+        }
+
+        CheckForLaterBatches(content.Span, wal, end);
+
+        bool hasBatches = end > 0;
+        if (hasBatches)
+        {
+            _files.Add(new ActiveWalFile(wal, firstSequence));
+        }
+
+        LastNumber = wal.Number;
+        if (Corruption is null || hasBatches)
+        {
+            End = (wal, end);
+        }
+    }
+
+    /// <summary>Visits the transactions of all batches in the file that continue the sequence.</summary>
+    /// <returns>The offset after the last such batch, or 0 if there is none.</returns>
+    private int ReadBatches(Memory<byte> file, WalFile wal, Action<WalEntry> visitor)
     {
         int end = 0;
-        int at = 0;
-        while (at < file.Length)
+        int offset = 0;
+        while (offset < file.Length)
         {
-            if (TryParseBatch(file.Span[at..], wal.Number) is { } batch && batch.FirstSequence == NextSequence)
-            {
-                LastBatch = new WalBatchLocation(wal, at, batch.FirstSequence);
-                ReadRecords(file.Slice(at, batch.Length), batch, wal, at, visitor);
-                at += AlignedBuffer.RoundUp(batch.Length);
-                end = at;
-            }
-            else
+            bool isIntact = TryParseBatch(file.Span[offset..], wal.Number, out BatchHeader header);
+            if (!isIntact || header.FirstSequence != NextSequence)
             {
                 // This is the end of the log, unless the next transaction follows, in which case the corrupt block was
                 // a seal.
-                at += IBlockFile.BlockSize;
+                offset += IBlockFile.BlockSize;
+                continue;
             }
+
+            LastBatch = new WalBatchLocation(wal, offset, header.FirstSequence);
+            ReadRecords(file.Slice(offset, header.Length), header, wal, offset, visitor);
+            offset += AlignedBuffer.RoundUp(header.Length);
+            end = offset;
         }
 
         return end;
     }
 
-    private void ReadRecords(Memory<byte> batch, BatchHeader header, WalFile wal, int at, Action<WalEntry> visitor)
+    private void ReadRecords(
+        Memory<byte> batch,
+        BatchHeader header,
+        WalFile wal,
+        int batchOffset,
+        Action<WalEntry> visitor
+    )
     {
         try
         {
-            int next = WalFormat.HeaderBytes;
+            int blockCount = (batch.Length - header.BlocksOffset) / IBlockFile.BlockSize;
+            int nextRecord = WalFormat.HeaderBytes;
             for (uint i = 0; i < header.Count; i++)
             {
-                var reader = new ByteReader(batch.Span[next..]);
-                int firstBlock = reader.ReadCount((batch.Length - header.BlocksOffset) / IBlockFile.BlockSize);
-                int blocks = header.BlocksOffset + firstBlock * IBlockFile.BlockSize;
-                int length = reader.ReadBytes().Length;
-                next = batch.Length - reader.Remaining;
-                visitor(
-                    new WalEntry(
-                        NextSequence,
-                        batch.Slice(next - length, length),
-                        batch[blocks..],
-                        wal.Slot,
-                        at + blocks
-                    )
+                var reader = new ByteReader(batch.Span[nextRecord..]);
+                int firstBlock = reader.ReadCount(blockCount);
+                int recordBytes = reader.ReadBytes().Length;
+                nextRecord = batch.Length - reader.Remaining;
+
+                Memory<byte> record = batch.Slice(nextRecord - recordBytes, recordBytes);
+                int blocksOffset = header.BlocksOffset + (firstBlock * IBlockFile.BlockSize);
+                var entry = new WalEntry(
+                    NextSequence,
+                    record,
+                    batch[blocksOffset..],
+                    wal.Slot,
+                    batchOffset + blocksOffset
                 );
+                visitor(entry);
                 NextSequence++;
             }
         }
         catch (MalformedDataException e)
         {
             throw new StoreFailedException(
-                $"cannot decode record {NextSequence} in {wal.Name} at offset {at}: {e.Message}",
+                $"cannot decode record {NextSequence} in {wal.Name} at offset {batchOffset}: {e.Message}",
                 e
             );
         }
@@ -145,48 +180,61 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
     /// </summary>
     private void CheckForLaterBatches(ReadOnlySpan<byte> file, WalFile wal, int end)
     {
-        for (int at = end; at < file.Length; at += IBlockFile.BlockSize)
+        for (int offset = end; offset < file.Length; offset += IBlockFile.BlockSize)
         {
-            if (TryParseBatch(file[at..], wal.Number) is { } batch && batch.FirstSequence >= NextSequence)
+            bool isIntact = TryParseBatch(file[offset..], wal.Number, out BatchHeader header);
+            if (!isIntact || header.FirstSequence < NextSequence)
             {
-                Corruption ??=
-                    $"{wal.Name} is corrupt at offset {end}: transaction {NextSequence} is missing or invalid, "
-                    + $"but transaction {batch.FirstSequence} follows at offset {at}";
-                LastLostSequence = batch.FirstSequence + batch.Count - 1;
-                if (!TolerateCorruption)
-                {
-                    throw new StoreFailedException(
-                        Corruption
-                            + ". Run 'cairn-osd store repair --truncate-wal' to discard the missing transaction and all later ones"
-                    );
-                }
+                continue;
+            }
+
+            Corruption ??=
+                $"{wal.Name} is corrupt at offset {end}: transaction {NextSequence} is missing or invalid, "
+                + $"but transaction {header.FirstSequence} follows at offset {offset}";
+            LastLostSequence = header.FirstSequence + header.Count - 1;
+
+            if (!TolerateCorruption)
+            {
+                throw new StoreFailedException(
+                    $"{Corruption}. Run 'cairn-osd store repair --truncate-wal' "
+                        + "to discard the missing transaction and all later ones"
+                );
             }
         }
     }
 
-    private BatchHeader? TryParseBatch(ReadOnlySpan<byte> at, ulong number)
+    /// <returns>Whether the bytes start with an intact batch that this store wrote to the given file.</returns>
+    private bool TryParseBatch(ReadOnlySpan<byte> bytes, ulong fileNumber, out BatchHeader header)
     {
+        header = default;
         bool belongsToFile =
-            BinaryPrimitives.ReadUInt32LittleEndian(at) == WalFormat.BatchMagic
-            && BinaryPrimitives.ReadUInt64LittleEndian(at[16..]) == number
-            && BinaryPrimitives.ReadUInt64LittleEndian(at[32..]) == salt;
-        int length = BinaryPrimitives.ReadInt32LittleEndian(at[8..]);
-        if (!belongsToFile || length < WalFormat.HeaderBytes || length > at.Length)
+            BinaryPrimitives.ReadUInt32LittleEndian(bytes[WalHeaderOffsets.Magic..]) == WalFormat.BatchMagic
+            && BinaryPrimitives.ReadUInt64LittleEndian(bytes[WalHeaderOffsets.FileNumber..]) == fileNumber
+            && BinaryPrimitives.ReadUInt64LittleEndian(bytes[WalHeaderOffsets.Salt..]) == salt;
+        if (!belongsToFile)
         {
-            return null;
+            return false;
         }
 
-        if (BinaryPrimitives.ReadUInt32LittleEndian(at[4..]) != Crc32C.Compute(at[8..length]))
+        int length = BinaryPrimitives.ReadInt32LittleEndian(bytes[WalHeaderOffsets.Length..]);
+        if (length < WalFormat.HeaderBytes || length > bytes.Length)
         {
-            return null;
+            return false;
         }
 
-        return new BatchHeader(
+        uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(bytes[WalHeaderOffsets.Checksum..]);
+        if (checksum != Crc32C.Compute(bytes[WalHeaderOffsets.ChecksummedStart..length]))
+        {
+            return false;
+        }
+
+        header = new BatchHeader(
             length,
-            Count: BinaryPrimitives.ReadUInt32LittleEndian(at[12..]),
-            FirstSequence: BinaryPrimitives.ReadUInt64LittleEndian(at[24..]),
-            BlocksOffset: BinaryPrimitives.ReadInt32LittleEndian(at[40..])
+            Count: BinaryPrimitives.ReadUInt32LittleEndian(bytes[WalHeaderOffsets.Count..]),
+            FirstSequence: BinaryPrimitives.ReadUInt64LittleEndian(bytes[WalHeaderOffsets.FirstSequence..]),
+            BlocksOffset: BinaryPrimitives.ReadInt32LittleEndian(bytes[WalHeaderOffsets.BlocksOffset..])
         );
+        return true;
     }
 
     private readonly record struct BatchHeader(int Length, uint Count, ulong FirstSequence, int BlocksOffset);

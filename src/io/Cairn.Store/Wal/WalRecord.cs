@@ -20,9 +20,11 @@ internal sealed record WalRecord(
     IReadOnlyList<WriteDataLocation> Placements
 )
 {
+    // These are the kinds of data location: in the record, in segments, or in the blocks of the batch.
     private const byte Inline = 0;
     private const byte Stored = 1;
     private const byte InBlocks = 2;
+
     private const int MaxWrites = 1 << 20;
 
     /// <summary>Writes the part before the header, which depends on where the writes were placed.</summary>
@@ -34,9 +36,9 @@ internal sealed record WalRecord(
         writer.WriteVarUInt((ulong)placements.Count);
         foreach (WriteDataLocation placement in placements)
         {
-            if (placement.Staged is { } staged)
+            if (placement.Staged is not null)
             {
-                writer.WriteByte(staged.FillsBlocks ? InBlocks : Inline);
+                writer.WriteByte(placement.Staged.FillsBlocks ? InBlocks : Inline);
                 continue;
             }
 
@@ -58,93 +60,153 @@ internal sealed record WalRecord(
     public static WalRecord Decode(WalEntry entry, StagedBlobPool buffers)
     {
         var reader = new ByteReader(entry.Record.Span);
-        (PgId pg, (byte Kind, AllocatedExtent[] Pieces)[] locations) = DecodeDataLocations(ref reader);
+        PgId pg = DecodePg(ref reader);
+        EncodedLocation[] locations = DecodeDataLocations(ref reader);
         ReadOnlySpan<byte> header = reader.ReadBytes();
-        ReadOnlyMemory<byte> rest = entry.Record[^reader.Remaining..];
-        int inBlocks = 0;
-        var placements = new List<WriteDataLocation>(locations.Length);
-        StoreTransaction transaction = StoreTransactionCodec.Decode(header, length =>
+        ReadOnlyMemory<byte> inlineData = entry.Record[^reader.Remaining..];
+
+        var dataReader = new WriteDataReader(entry, locations, inlineData, buffers);
+        StoreTransaction transaction = StoreTransactionCodec.Decode(header, dataReader.ReadNext);
+        if (!dataReader.IsFullyConsumed)
         {
-            if (length == 0)
-            {
-                return default;
-            }
+            throw new MalformedDataException("record has trailing data or unused data locations");
+        }
 
-            int write = placements.Count;
-            if (write == locations.Length)
-            {
-                throw new MalformedDataException("a write has no data location");
-            }
-
-            (byte kind, AllocatedExtent[] pieces) = locations[write];
-            if (kind == Stored)
-            {
-                placements.Add(new WriteDataLocation(null, pieces));
-                return PlaceholderMemory.Create(length);
-            }
-
-            ReadOnlyMemory<byte> source =
-                kind == Inline ? rest : entry.Blocks[Math.Min(inBlocks, entry.Blocks.Length)..];
-            if (length > source.Length)
-            {
-                throw new MalformedDataException("write data is truncated");
-            }
-
-            StagedBlob blob = buffers.Rent(new StagedWriteId(entry.Sequence, write), source.Span[..length]);
-            placements.Add(new WriteDataLocation(blob, []));
-            if (kind == Inline)
-            {
-                rest = rest[length..];
-            }
-            else
-            {
-                blob.SetLocation(entry.Slot, entry.Position + inBlocks);
-                inBlocks += blob.BlockBytes;
-            }
-
-            return source[..length];
-        });
-        return rest.IsEmpty && placements.Count == locations.Length
-            ? new WalRecord(entry.Sequence, pg, transaction, placements)
-            : throw new MalformedDataException("record has trailing data or unused data locations");
+        return new WalRecord(entry.Sequence, pg, transaction, dataReader.Placements);
     }
 
     /// <summary>Returns the extents of a record's bulk data without decoding the rest of the record.</summary>
     public static IEnumerable<Extent> GetBulkExtents(ReadOnlyMemory<byte> record)
     {
         var reader = new ByteReader(record.Span);
-        return DecodeDataLocations(ref reader).Places.SelectMany(static p => p.Pieces).Select(static p => p.Extent);
+        DecodePg(ref reader); // The PG is not needed, but it precedes the locations.
+        EncodedLocation[] locations = DecodeDataLocations(ref reader);
+        return locations.SelectMany(static location => location.Pieces).Select(static piece => piece.Extent);
     }
 
-    private static (PgId Pg, (byte Kind, AllocatedExtent[] Pieces)[] Places) DecodeDataLocations(ref ByteReader reader)
+    private static PgId DecodePg(ref ByteReader reader)
     {
-        var pg = PgId.FromShardedSeed(reader.ReadVarInt(), reader.ReadVarUInt32());
-        var locations = new (byte Kind, AllocatedExtent[] Pieces)[reader.ReadCount(MaxWrites)];
+        long pool = reader.ReadVarInt();
+        uint shardedSeed = reader.ReadVarUInt32();
+        return PgId.FromShardedSeed(pool, shardedSeed);
+    }
+
+    private static EncodedLocation[] DecodeDataLocations(ref ByteReader reader)
+    {
+        int count = reader.ReadCount(MaxWrites);
+        var locations = new EncodedLocation[count];
         for (int i = 0; i < locations.Length; i++)
         {
-            locations[i] = reader.ReadByte() switch
+            byte kind = reader.ReadByte();
+            AllocatedExtent[] pieces = kind switch
             {
-                Stored => (Stored, DecodeExtents(ref reader)),
-                (Inline or InBlocks) and byte kind => (kind, []),
-                byte kind => throw new MalformedDataException($"unknown data location kind {kind}"),
+                Stored => DecodeExtents(ref reader),
+                Inline or InBlocks => [],
+                _ => throw new MalformedDataException($"unknown data location kind {kind}"),
             };
+            locations[i] = new EncodedLocation(kind, pieces);
         }
 
-        return (pg, locations);
+        return locations;
     }
 
     private static AllocatedExtent[] DecodeExtents(ref ByteReader reader)
     {
-        var pieces = new AllocatedExtent[reader.ReadCount(MaxWrites)];
+        int count = reader.ReadCount(MaxWrites);
+        var pieces = new AllocatedExtent[count];
         for (int i = 0; i < pieces.Length; i++)
         {
             uint chunk = reader.ReadVarUInt32();
             int offset = reader.ReadCount(ExtentLayout.ChunkBytes);
             int length = reader.ReadCount(ExtentLayout.ChunkBytes - offset);
-            pieces[i] = new AllocatedExtent(chunk, ChunkCodec.DecodeLocation(offset, length, ref reader));
+            Extent extent = ChunkCodec.DecodeLocation(offset, length, ref reader);
+            pieces[i] = new AllocatedExtent(chunk, extent);
         }
 
         return pieces;
+    }
+
+    /// <summary>The location of one write's data as the record states it. Only stored data has pieces.</summary>
+    private readonly record struct EncodedLocation(byte Kind, AllocatedExtent[] Pieces);
+
+    /// <summary>
+    /// Supplies the data of each write while a transaction's header is decoded, and collects the placements. Data that
+    /// is in the WAL is copied to staged blobs.
+    /// </summary>
+    private sealed class WriteDataReader(
+        WalEntry entry,
+        EncodedLocation[] locations,
+        ReadOnlyMemory<byte> inlineData,
+        StagedBlobPool buffers
+    )
+    {
+        private ReadOnlyMemory<byte> _remainingInlineData = inlineData;
+        private int _consumedBlockBytes;
+
+        public List<WriteDataLocation> Placements { get; } = new(locations.Length);
+
+        public bool IsFullyConsumed => _remainingInlineData.IsEmpty && Placements.Count == locations.Length;
+
+        /// <summary>Returns the data of the next write, which has the given length.</summary>
+        public ReadOnlyMemory<byte> ReadNext(int length)
+        {
+            // An empty write has no data location.
+            if (length == 0)
+            {
+                return default;
+            }
+
+            if (Placements.Count == locations.Length)
+            {
+                throw new MalformedDataException("a write has no data location");
+            }
+
+            EncodedLocation location = locations[Placements.Count];
+            if (location.Kind == Stored)
+            {
+                Placements.Add(new WriteDataLocation(Staged: null, location.Pieces));
+                return PlaceholderMemory.Create(length);
+            }
+
+            return location.Kind == Inline ? ReadInline(length) : ReadFromBlocks(length);
+        }
+
+        private ReadOnlyMemory<byte> ReadInline(int length)
+        {
+            ReadOnlyMemory<byte> data = TakePrefix(_remainingInlineData, length);
+            AddStagedPlacement(data);
+            _remainingInlineData = _remainingInlineData[length..];
+            return data;
+        }
+
+        private ReadOnlyMemory<byte> ReadFromBlocks(int length)
+        {
+            int start = Math.Min(_consumedBlockBytes, entry.Blocks.Length);
+            ReadOnlyMemory<byte> data = TakePrefix(entry.Blocks[start..], length);
+
+            StagedBlob blob = AddStagedPlacement(data);
+            blob.SetLocation(entry.Slot, entry.Position + _consumedBlockBytes);
+            _consumedBlockBytes += blob.BlockBytes;
+            return data;
+        }
+
+        private StagedBlob AddStagedPlacement(ReadOnlyMemory<byte> data)
+        {
+            var id = new StagedWriteId(entry.Sequence, WriteIndex: Placements.Count);
+            StagedBlob blob = buffers.Rent(id, data.Span);
+            Placements.Add(new WriteDataLocation(blob, Pieces: []));
+            return blob;
+        }
+
+        private static ReadOnlyMemory<byte> TakePrefix(ReadOnlyMemory<byte> source, int length)
+        {
+            if (length > source.Length)
+            {
+                throw new MalformedDataException("write data is truncated");
+            }
+
+            return source[..length];
+        }
     }
 
     /// <summary>A placeholder for data that is in a segment. It has a length, but reading it is a bug.</summary>

@@ -50,7 +50,12 @@ internal sealed class WalWriter(ulong salt, int minFileBytes, WalFileManager fil
     public FileLocation? FindNextLocation(WalBatchBuffer batch)
     {
         int bytes = AlignedBuffer.RoundUp(batch.Length);
-        return _position + bytes <= _fileBytes ? _file?.FindPhysicalLocation(_position, bytes, forWrite: true) : null;
+        if (_file is null || _position + bytes > _fileBytes)
+        {
+            return null;
+        }
+
+        return _file.FindPhysicalLocation(_position, bytes, forWrite: true);
     }
 
     /// <summary>
@@ -61,17 +66,9 @@ internal sealed class WalWriter(ulong salt, int minFileBytes, WalFileManager fil
     public int Reserve(WalBatchBuffer batch, ulong firstSequence)
     {
         batch.Pad();
-        Span<byte> header = batch.Header;
-        BinaryPrimitives.WriteUInt32LittleEndian(header, WalFormat.BatchMagic);
-        BinaryPrimitives.WriteInt32LittleEndian(header[8..], batch.Length);
-        BinaryPrimitives.WriteUInt32LittleEndian(header[12..], batch.Count);
-        BinaryPrimitives.WriteUInt64LittleEndian(header[16..], files.Current.Number);
-        BinaryPrimitives.WriteUInt64LittleEndian(header[24..], firstSequence);
-        BinaryPrimitives.WriteUInt64LittleEndian(header[32..], salt);
-        BinaryPrimitives.WriteInt32LittleEndian(header[40..], batch.BlocksOffset);
-        BinaryPrimitives.WriteInt32LittleEndian(header[44..], 0);
-        BinaryPrimitives.WriteUInt32LittleEndian(header[4..], batch.ComputeChecksum(8));
+        FillHeader(batch, firstSequence);
         BlocksLocation = (files.Current.Slot, _position + batch.BlocksOffset);
+
         int bytes = AlignedBuffer.RoundUp(batch.Length);
         _position += bytes;
         return bytes;
@@ -80,4 +77,21 @@ internal sealed class WalWriter(ulong salt, int minFileBytes, WalFileManager fil
     public void Sync() => _file!.Sync();
 
     public void Dispose() => _file?.Dispose();
+
+    private void FillHeader(WalBatchBuffer batch, ulong firstSequence)
+    {
+        Span<byte> header = batch.Header;
+        BinaryPrimitives.WriteUInt32LittleEndian(header[WalHeaderOffsets.Magic..], WalFormat.BatchMagic);
+        BinaryPrimitives.WriteInt32LittleEndian(header[WalHeaderOffsets.Length..], batch.Length);
+        BinaryPrimitives.WriteUInt32LittleEndian(header[WalHeaderOffsets.Count..], batch.Count);
+        BinaryPrimitives.WriteUInt64LittleEndian(header[WalHeaderOffsets.FileNumber..], files.Current.Number);
+        BinaryPrimitives.WriteUInt64LittleEndian(header[WalHeaderOffsets.FirstSequence..], firstSequence);
+        BinaryPrimitives.WriteUInt64LittleEndian(header[WalHeaderOffsets.Salt..], salt);
+        BinaryPrimitives.WriteInt32LittleEndian(header[WalHeaderOffsets.BlocksOffset..], batch.BlocksOffset);
+        BinaryPrimitives.WriteInt32LittleEndian(header[WalHeaderOffsets.Reserved..], 0);
+
+        // The checksum covers the other fields, so it is computed last.
+        uint checksum = batch.ComputeChecksum(WalHeaderOffsets.ChecksummedStart);
+        BinaryPrimitives.WriteUInt32LittleEndian(header[WalHeaderOffsets.Checksum..], checksum);
+    }
 }

@@ -1,0 +1,201 @@
+using Cairn.Store.Devices;
+using Cairn.Store.Extents;
+using Cairn.Store.Layout;
+using Cairn.Store.Maintenance;
+using Cairn.Store.Segments;
+using Cairn.Store.Transactions;
+using Cairn.Store.Wal;
+
+namespace Cairn.Store.Engine;
+
+/// <summary>
+/// Brings a store that is being opened from its checkpoint to the end of the WAL. A first pass over the WAL finds its
+/// end and restores the staged data that the checkpoint refers to. A second pass applies the transactions after the
+/// checkpoint. The WAL is read twice rather than held in memory, and small writes are destaged along the way, so
+/// startup needs no more memory than normal operation.
+/// </summary>
+/// <remarks>
+/// A crash during replay is safe. Replay does not change the manifest, and the only batch that it erases was never
+/// acknowledged, so the next startup replays the same transactions.
+/// </remarks>
+/// <param name="engine">The store, which is not running yet.</param>
+/// <param name="manifest">The checkpoint from which replay starts.</param>
+/// <param name="destage">
+/// Whether to move small writes to segments, and to erase an incomplete last batch. It is false for a store that is
+/// only inspected.
+/// </param>
+internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool destage)
+{
+    /// <summary>The number of transactions whose index pages are read from the disk together.</summary>
+    private const int MaxWindowRecords = 64;
+
+    /// <summary>The transactions that have been read in the second pass, but not applied yet.</summary>
+    private readonly List<WalRecord> _window = [];
+    private long _windowBytes;
+
+    /// <summary>The memory use of staged data at which replay pauses to destage half of it.</summary>
+    private long MaxStagedBytes => engine.MaxStagedBytes / 2;
+
+    private long MaxWindowBytes => MaxStagedBytes / 8;
+
+    /// <exception cref="StoreFailedException">WAL files are missing or corrupt.</exception>
+    public void Replay()
+    {
+        // The index may refer to data that was staged before the checkpoint. That data is therefore loaded first, then
+        // the index, and then the later transactions.
+        var wal = new WalReader(engine.Storage, engine.Superblock.Salt);
+        ulong endSequence = ScanWal(wal);
+
+        // If the scan has rejected the last batch, no later startup may find that batch.
+        if (destage && endSequence != wal.NextSequence)
+        {
+            LastBatchVerifier.EraseBatch(engine.Storage, wal.LastBatch);
+        }
+
+        SyncRecoveredFiles(engine.Storage, wal);
+
+        engine.Catalog.Load();
+        engine.Segments.RebuildSegmentStates();
+        engine.Sequence = manifest.Sequence;
+
+        ulong firstSequence = manifest.Sequence + 1;
+        if (endSequence > firstSequence)
+        {
+            ActiveWalFile firstFile = wal.Files.Last(file => file.FirstSequence <= firstSequence);
+            ReplayAfterCheckpoint(firstFile, endSequence);
+        }
+
+        engine.Segments.RebuildSegmentStates();
+        ulong lastFileNumber = Math.Max(wal.LastNumber, manifest.WalFile - 1);
+        engine.WalFileManager.Initialize(wal.Files, lastFileNumber);
+    }
+
+    /// <summary>Performs the first pass over the WAL.</summary>
+    /// <returns>The sequence number of the first transaction that must not be replayed.</returns>
+    private ulong ScanWal(WalReader wal)
+    {
+        var verifier = new LastBatchVerifier();
+        wal.ReadRaw(manifest.WalFile, manifest.WalSequence, entry => ScanEntry(entry, wal.LastBatch, verifier));
+        if (wal.NextSequence <= manifest.Sequence)
+        {
+            throw new StoreFailedException(
+                $"the WAL ends before transaction {wal.NextSequence}, "
+                    + $"but the checkpoint is at transaction {manifest.Sequence}: WAL files are missing or corrupt"
+            );
+        }
+
+        return verifier.IsComplete(engine, wal.LastBatch) ? wal.NextSequence : wal.LastBatch.FirstSequence;
+    }
+
+    /// <summary>
+    /// Stages the small writes of a transaction that the checkpoint includes. For a later transaction, keeps the
+    /// segments with its bulk data from being reused.
+    /// </summary>
+    private void ScanEntry(WalEntry entry, WalBatchLocation batch, LastBatchVerifier verifier)
+    {
+        if (entry.Sequence <= manifest.Sequence)
+        {
+            StageWrites(WalRecord.Decode(entry, engine.StagedBlobPool));
+            return;
+        }
+
+        List<Extent> bulk = [.. WalRecord.GetBulkExtents(entry.Record)];
+        foreach (Extent extent in bulk)
+        {
+            engine.Segments.RetainForReplay(extent.Slot);
+        }
+
+        // A batch that is partly covered by the checkpoint was synced before the checkpoint, so it needs no
+        // verification.
+        if (batch.FirstSequence > manifest.Sequence)
+        {
+            verifier.AddTransaction(batch, bulk);
+        }
+    }
+
+    /// <summary>Performs the second pass over the WAL, which applies the transactions after the checkpoint.</summary>
+    /// <param name="firstFile">The file that contains the first of these transactions.</param>
+    /// <param name="endSequence">The sequence number of the first transaction that is not replayed.</param>
+    private void ReplayAfterCheckpoint(ActiveWalFile firstFile, ulong endSequence)
+    {
+        using Destager? destager = destage ? new Destager(engine) : null;
+        var wal = new WalReader(engine.Storage, engine.Superblock.Salt);
+        wal.ReadRaw(firstFile.File.Number, firstFile.FirstSequence, entry => ReplayEntry(entry, endSequence, destager));
+        ApplyWindow(destager);
+    }
+
+    private void ReplayEntry(WalEntry entry, ulong endSequence, Destager? destager)
+    {
+        if (entry.Sequence > engine.Sequence && entry.Sequence < endSequence)
+        {
+            // The reader's bytes are valid only during this call, but the record stays in the window.
+            WalEntry copy = entry with { Record = entry.Record.ToArray() };
+            WalRecord record = WalRecord.Decode(copy, engine.StagedBlobPool);
+            _window.Add(record);
+            _windowBytes += entry.Record.Length + record.Transaction.DataBytes;
+        }
+
+        if (_window.Count == MaxWindowRecords || _windowBytes > MaxWindowBytes)
+        {
+            ApplyWindow(destager);
+        }
+    }
+
+    private void ApplyWindow(Destager? destager)
+    {
+        engine.IndexReader.Query(_window, Prefetch);
+        foreach (WalRecord record in _window)
+        {
+            StageWrites(record);
+            engine.Applier.Apply(record.Pg, record.Transaction, record.Placements);
+            engine.Sequence = record.Sequence;
+
+            if (engine.Staging.MemoryBytes > MaxStagedBytes)
+            {
+                destager?.Run(ulong.MaxValue, () => engine.Staging.MemoryBytes < MaxStagedBytes / 2);
+            }
+        }
+
+        _window.Clear();
+        _windowBytes = 0;
+    }
+
+    /// <returns>True, because a query needs a result.</returns>
+    private bool Prefetch(List<WalRecord> records)
+    {
+        foreach (WalRecord record in records)
+        {
+            TransactionPrefetcher.Prefetch(engine.Catalog, record.Pg, record.Transaction);
+        }
+
+        return true;
+    }
+
+    private void StageWrites(WalRecord record)
+    {
+        foreach (WriteDataLocation placement in record.Placements)
+        {
+            if (placement.Staged is not null)
+            {
+                engine.Staging.Add(placement.Staged);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Syncs what a killed process may have left only in the host's caches: the last batch, or the manifest's directory
+    /// entry. Everything that follows depends on it.
+    /// </summary>
+    private static void SyncRecoveredFiles(IBlockStorage storage, WalReader reader)
+    {
+        if (reader.Files.Count > 0)
+        {
+            using IBlockFile last = storage.Open(reader.Files[^1].File.Name, create: false);
+            last.Sync();
+        }
+
+        storage.SyncDirectory(WalFormat.DirectoryName);
+        storage.SyncDirectory(SegmentTable.DirectoryName);
+        storage.SyncDirectory("");
+    }
+}
