@@ -1,0 +1,131 @@
+using Cairn.Store.Engine;
+
+namespace Cairn.Store.Commit;
+
+/// <summary>
+/// Notifies the submitters of a durable batch. Submitters that await their commit are resumed on the thread pool, and
+/// often submit again at once. If there are only a few, the thread that resumed them (the notifier) writes the next
+/// batch itself, while the <see cref="CommitThread"/> stands by.
+/// </summary>
+internal sealed class CommitNotifier
+{
+    private readonly EngineContext _engine;
+    private readonly CommitState _state;
+    private readonly WalCommitter _committer;
+    private readonly PendingTransactionPool _pool;
+    private readonly Action _committed;
+
+    /// <summary>A delegate for <see cref="OnWaitersNotified"/>, so that none is allocated for each batch.</summary>
+    private readonly Func<WaiterBatch, WaiterBatch?> _onWaitersNotified;
+
+    /// <param name="committed">Called after each batch, without any lock held.</param>
+    public CommitNotifier(
+        EngineContext engine,
+        CommitState state,
+        WalCommitter committer,
+        PendingTransactionPool pool,
+        Action committed
+    )
+    {
+        _engine = engine;
+        _state = state;
+        _committer = committer;
+        _pool = pool;
+        _committed = committed;
+        _onWaitersNotified = OnWaitersNotified;
+    }
+
+    /// <summary>
+    /// Notifies the submitters that the batch is durable, and clears the batch. The caller is the writer, and does not
+    /// hold the lock.
+    /// </summary>
+    /// <returns>The last group of waiters, which the caller must notify or queue, or null if there are none.</returns>
+    public WaiterBatch? CompleteBatch()
+    {
+        CommitBatch batch = _committer.Batch;
+        long round;
+        lock (_state.SyncRoot)
+        {
+            _state.Round.AddWaiters(batch.WaiterCount, _state.Backlog.Count);
+            round = _state.Round.Number;
+        }
+
+        WaiterBatch? waiters = batch.NotifyCommitted(_onWaitersNotified, round);
+        _pool.Return(batch.Transactions);
+        batch.Clear();
+        _committed();
+        return waiters;
+    }
+
+    /// <summary>
+    /// Writes the next batch, unless another thread is doing so. Called by the thread that has just notified the
+    /// waiters of a batch.
+    /// </summary>
+    /// <returns>The waiters of the written batch, to be notified next, or null if there are none.</returns>
+    private WaiterBatch? OnWaitersNotified(WaiterBatch notified)
+    {
+        lock (_state.SyncRoot)
+        {
+            _state.Round.RemoveWaiters(notified);
+            if (!TryBecomeWriter())
+            {
+                return null;
+            }
+        }
+
+        WaiterBatch? waiters = null;
+        try
+        {
+            _committer.Write();
+            waiters = CompleteBatch();
+        }
+        catch (Exception e)
+        {
+            _state.Stop(e);
+        }
+
+        lock (_state.SyncRoot)
+        {
+            _state.Writer = CommitWriterKind.None;
+
+            // If this thread has a few waiters to notify, it will be back for the next batch, so the commit thread can
+            // stay on standby.
+            bool willWriteAgain = !_state.Round.IsComplete && _state.Round.HasFewSubmitters;
+            if (!willWriteAgain)
+            {
+                Monitor.Pulse(_state.SyncRoot);
+            }
+        }
+
+        return waiters;
+    }
+
+    /// <summary>
+    /// Assigns the next batch to the calling notifier, if it should write it. The caller holds the lock.
+    /// </summary>
+    private bool TryBecomeWriter()
+    {
+        // A notifier may write only after the last waiter has been notified, and while the commit thread stands by.
+        if (!_state.Round.IsComplete || !_state.IsOnStandby || _state.Writer != CommitWriterKind.None)
+        {
+            return false;
+        }
+
+        bool hasBatchToWrite = false;
+        if (_state.Round.HasFewSubmitters)
+        {
+            hasBatchToWrite = _state.Backlog.TryFillNextBatch();
+        }
+
+        if (!hasBatchToWrite || _engine.HasFailed)
+        {
+            // The round is over and no notifier will write, so the commit thread can leave its standby.
+            Monitor.Pulse(_state.SyncRoot);
+            return false;
+        }
+
+        _state.Round.StartNextRound();
+        _state.AssignBatchToWriter(CommitWriterKind.Notifier, _committer);
+        return true;
+    }
+}

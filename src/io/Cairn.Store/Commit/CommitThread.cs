@@ -1,0 +1,283 @@
+using System.Diagnostics;
+using Cairn.Store.Engine;
+
+namespace Cairn.Store.Commit;
+
+/// <summary>
+/// The <c>store-commit</c> thread, which writes every batch that neither a ring nor a notifier writes. It also seals an
+/// idle WAL, and polls a ring whose event loop may be blocked. When the store is closed, it exits after all submitted
+/// transactions are durable. When the store fails, it fails their waiters instead.
+/// </summary>
+internal sealed class CommitThread(
+    EngineContext engine,
+    CommitState state,
+    WalCommitter committer,
+    CommitNotifier notifier,
+    RingCommitWriter ringWriter
+)
+{
+    /// <summary>
+    /// How many times the commit thread defers a batch for a submitter that has announced more transactions. It cannot
+    /// wait indefinitely, because there may always be an active submitter.
+    /// </summary>
+    private const int MaxDeferrals = 2;
+
+    /// <summary>
+    /// The interval at which the commit thread polls a ring, in case the ring's own thread is blocked.
+    /// </summary>
+    private static readonly TimeSpan RingPollInterval = TimeSpan.FromMilliseconds(100);
+
+    private readonly TaskCompletionSource _exited = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>What the commit thread does next.</summary>
+    private enum CommitThreadAction
+    {
+        Sleep,
+        Commit,
+        Seal,
+        PollRing,
+        Exit,
+    }
+
+    /// <summary>Completes when the thread has exited.</summary>
+    public Task Exited => _exited.Task;
+
+    public void Start()
+    {
+        var thread = new Thread(Run) { IsBackground = true, Name = "store-commit" };
+        thread.Start();
+    }
+
+    private void Run()
+    {
+        try
+        {
+            CommitThreadAction action = WaitForAction();
+            while (action != CommitThreadAction.Exit)
+            {
+                Perform(action);
+                action = WaitForAction();
+            }
+        }
+        catch (Exception e)
+        {
+            state.Stop(e);
+        }
+        finally
+        {
+            FailPendingWaiters();
+            _exited.SetResult();
+        }
+    }
+
+    private void Perform(CommitThreadAction action)
+    {
+        switch (action)
+        {
+            case CommitThreadAction.Commit:
+                committer.Write();
+                WaiterBatch? waiters = notifier.CompleteBatch();
+                waiters?.QueueToThreadPool();
+                break;
+            case CommitThreadAction.Seal:
+                committer.WriteSealBatch();
+                break;
+            case CommitThreadAction.PollRing:
+                ringWriter.Poll();
+                break;
+        }
+    }
+
+    /// <summary>
+    /// Ends the commit thread's turn as the writer, if it had one, and sleeps until there is work for it.
+    /// </summary>
+    /// <returns>Any action except <see cref="CommitThreadAction.Sleep"/>.</returns>
+    private CommitThreadAction WaitForAction()
+    {
+        lock (state.SyncRoot)
+        {
+            if (state.Writer == CommitWriterKind.CommitThread)
+            {
+                state.Writer = CommitWriterKind.None;
+            }
+
+            WaitForNotifier();
+
+            int deferrals = 0;
+            while (true)
+            {
+                CommitThreadAction action = ClaimNextAction(mayDefer: deferrals < MaxDeferrals);
+                if (action != CommitThreadAction.Sleep)
+                {
+                    return action;
+                }
+
+                TimeSpan timeout = state.IsOnRing ? RingPollInterval : GetTimeUntilSeal();
+                bool isShortWait = timeout != Timeout.InfiniteTimeSpan && timeout <= RingPollInterval;
+                state.SleepState = isShortWait ? CommitSleepState.TimedWait : CommitSleepState.IndefiniteWait;
+                bool wasPulsed = Monitor.Wait(state.SyncRoot, timeout);
+
+                // The state is Awake only if another thread has asked this one to check the queue.
+                if (state.SleepState == CommitSleepState.Awake)
+                {
+                    deferrals++;
+                }
+
+                state.SleepState = CommitSleepState.Awake;
+                if (!wasPulsed && state.IsOnRing)
+                {
+                    return CommitThreadAction.PollRing;
+                }
+            }
+        }
+    }
+
+    /// <summary>
+    /// Decides what the commit thread does next, and makes it the writer if that is a commit or a seal. The caller
+    /// holds the lock.
+    /// </summary>
+    /// <param name="mayDefer">Whether the next batch may still wait for transactions that have been announced.</param>
+    private CommitThreadAction ClaimNextAction(bool mayDefer)
+    {
+        // A ring write must complete even if the disk has failed, because the kernel may still be reading the batch's
+        // memory.
+        if (state.IsOnRing)
+        {
+            bool mustReap = state.Writer == CommitWriterKind.UnattendedRing || !state.IsOpen;
+            return mustReap ? CommitThreadAction.PollRing : CommitThreadAction.Sleep;
+        }
+
+        if (engine.HasFailed)
+        {
+            return CommitThreadAction.Exit;
+        }
+
+        if (state.Backlog.TryFillNextBatch())
+        {
+            if (mayDefer && state.IsOpen && state.ShouldWaitForMore)
+            {
+                return CommitThreadAction.Sleep;
+            }
+
+            state.AssignBatchToWriter(CommitWriterKind.CommitThread, committer);
+            return CommitThreadAction.Commit;
+        }
+
+        // Any remaining transactions are waiting for their bulk data. They must become durable before the store stops.
+        if (state.Backlog.Count > 0)
+        {
+            return CommitThreadAction.Sleep;
+        }
+
+        if (ShouldSealNow())
+        {
+            state.Writer = CommitWriterKind.CommitThread;
+            return CommitThreadAction.Seal;
+        }
+
+        return state.IsOpen ? CommitThreadAction.Sleep : CommitThreadAction.Exit;
+    }
+
+    /// <summary>
+    /// Whether the last batch is unsealed, and the store is stopping or has been idle for long enough.
+    /// </summary>
+    private bool ShouldSealNow()
+    {
+        if (committer.UnsealedSince is null)
+        {
+            return false;
+        }
+
+        return !state.IsOpen || GetTimeUntilSeal() == TimeSpan.Zero;
+    }
+
+    private TimeSpan GetTimeUntilSeal()
+    {
+        TimeSpan sealDelay = engine.Options.WalSealDelay;
+        long? unsealedSince = committer.UnsealedSince;
+        if (unsealedSince is null || sealDelay == Timeout.InfiniteTimeSpan)
+        {
+            return Timeout.InfiniteTimeSpan;
+        }
+
+        // Waiting transactions will follow the last batch, which makes a seal unnecessary. The delay therefore counts
+        // down only while there are none.
+        TimeSpan remaining = sealDelay;
+        if (state.Backlog.Count == 0)
+        {
+            remaining -= Stopwatch.GetElapsedTime(unsealedSince.Value);
+        }
+
+        // The time is rounded up, because Monitor.Wait has millisecond resolution.
+        double milliseconds = Math.Ceiling(remaining.TotalMilliseconds);
+        return TimeSpan.FromMilliseconds(Math.Max(0, milliseconds));
+    }
+
+    /// <summary>
+    /// Waits while a notifier is the writer, or is about to become the writer. A notification round that takes too long
+    /// is abandoned. The caller holds the lock.
+    /// </summary>
+    private void WaitForNotifier()
+    {
+        state.SleepState = CommitSleepState.Standby;
+
+        long timedRound = -1;
+        long timedSince = 0;
+        while (MustStandBy())
+        {
+            if (HasNotifierProgressed(timedRound))
+            {
+                timedRound = state.Round.Number;
+                timedSince = Stopwatch.GetTimestamp();
+            }
+
+            Monitor.Wait(state.SyncRoot, NotificationRound.MaxDuration);
+            if (HasNotifierProgressed(timedRound))
+            {
+                continue;
+            }
+
+            if (Stopwatch.GetElapsedTime(timedSince) >= NotificationRound.MaxDuration)
+            {
+                state.Round.StartNextRound();
+            }
+        }
+
+        state.SleepState = CommitSleepState.Awake;
+    }
+
+    /// <summary>
+    /// Whether a notifier is writing, or the next batch should wait for the submitters that are being notified.
+    /// </summary>
+    private bool MustStandBy()
+    {
+        if (state.Writer == CommitWriterKind.Notifier)
+        {
+            return true;
+        }
+
+        return !state.IsOnRing && state.Round.ShouldDelayCommit(state.Backlog.Next.Count);
+    }
+
+    /// <summary>Whether a notifier is writing, or the given notification round has been replaced by another.</summary>
+    private bool HasNotifierProgressed(long round) =>
+        state.Writer == CommitWriterKind.Notifier || state.Round.Number != round;
+
+    /// <summary>Rejects further transactions, and fails the waiters of those that have not become durable.</summary>
+    private void FailPendingWaiters()
+    {
+        lock (state.SyncRoot)
+        {
+            state.Lifecycle = CommitLifecycle.Stopped;
+        }
+
+        IEnumerable<PendingTransaction> unfinished = committer.Batch.Transactions.Concat(state.Backlog.All);
+        foreach (PendingTransaction transaction in unfinished)
+        {
+            if (transaction.Sink is CommitWaiter waiter)
+            {
+                ThreadPool.UnsafeQueueUserWorkItem(_ => waiter.Fail(engine.Failed.Result), state: null);
+            }
+        }
+    }
+}
