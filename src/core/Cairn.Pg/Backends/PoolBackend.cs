@@ -23,7 +23,8 @@ internal abstract class PoolBackend
     public abstract int DataShards { get; }
 
     /// <summary>
-    /// Whether every copy holds whole objects, so that one push serves all and a failed one is the fault of its source.
+    /// Whether every copy holds whole objects. If so, one push serves all targets, and a push can only fail because of
+    /// its source.
     /// </summary>
     public bool HasWholeCopies => DataShards == 1;
 
@@ -76,7 +77,7 @@ internal abstract class PoolBackend
     public virtual bool IsReadable(ObjectId id) => true;
 
     /// <summary>
-    /// Like <see cref="IsReadable"/>, but false if any part of it is known to be damaged on too many of them.
+    /// Like <see cref="IsReadable"/>, but false if any part of the object is known to be damaged on too many copies.
     /// </summary>
     public virtual bool IsRecoverable(ObjectId id) => true;
 
@@ -86,18 +87,20 @@ internal abstract class PoolBackend
     /// <summary>Called before each execution of an operation.</summary>
     public virtual void BeginExecution(WaitingOp op, ObjectId id) { }
 
-    /// <summary>Returns whether the execution that just ended must be repeated, after <see cref="Gather"/>.</summary>
-    /// <param name="changes">The changes that it has made.</param>
+    /// <summary>
+    /// Returns whether the execution that has just produced this outcome and these changes must be repeated, after
+    /// <see cref="Gather"/>.
+    /// </summary>
     public virtual bool NeedsGather(WaitingOp op, OpOutcome outcome, StoreTransaction changes) => false;
 
     /// <summary>Collects what <see cref="NeedsGather"/> has found to be necessary from other copies.</summary>
-    /// <param name="callback">
-    /// Receives the error, or null. It is not called within this call, or after the interval has ended.
-    /// </param>
+    /// <remarks>
+    /// The callback receives the error, or null. It is never called within this call, or after the interval has ended.
+    /// </remarks>
     public virtual void Gather(WaitingOp op, Action<string?> callback) => throw new NotSupportedException();
 
     /// <summary>Reads ranges of a head or clone for a client.</summary>
-    /// <param name="callback">As for <see cref="Gather"/>. It also receives the data.</param>
+    /// <remarks>The callback is called as for <see cref="Gather"/>, and also receives the data.</remarks>
     public abstract void Read(
         WaitingOp op,
         ObjectId state,
@@ -124,13 +127,15 @@ internal abstract class PoolBackend
     public virtual bool TryCommit(Eversion version) => true;
 
     /// <summary>Finds a peer from which the primary can recover an object, preferring the acting set.</summary>
+    /// <param name="id">The object.</param>
+    /// <param name="need">The version that the primary needs.</param>
     /// <param name="mayGuess">Whether to consider peers whose log does not show whether they have it.</param>
     public abstract PeerId? FindSource(ObjectId id, Eversion need, bool mayGuess);
 
     /// <summary>
-    /// Builds one chunk of an object from this copy. It needs <see cref="CompletePush"/> on the primary.
+    /// Builds one chunk of an object from this copy. The primary must pass the chunk to <see cref="CompletePush"/>.
     /// </summary>
-    /// <param name="callback">Receives the push, or null and the reason why it cannot be built.</param>
+    /// <remarks>The callback receives the push, or null and the reason why it cannot be built.</remarks>
     public abstract void BuildPush(
         ObjectId id,
         Eversion version,
@@ -151,7 +156,7 @@ internal abstract class PoolBackend
     public virtual ulong GetStoredBytes(ulong size) => size;
 
     /// <summary>Adds the next range of an object's data to its deep scrub entry.</summary>
-    /// <param name="seed">Any number that is the same on all copies.</param>
+    /// <remarks>The seed can be any number that is the same on all copies.</remarks>
     public abstract ScrubEntry AddToDigest(ScrubEntry entry, ulong seed, ulong offset, ReadOnlyMemory<byte> data);
 
     /// <summary>Compares the scrub results of all copies of an object.</summary>

@@ -5,6 +5,7 @@ using Cairn.Objects.Transactions;
 using Cairn.Pg.Buffers;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Info;
+using Cairn.Pg.Inputs;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
@@ -18,13 +19,15 @@ namespace Cairn.Pg.Backends;
 /// <summary>The backend of a replicated pool, in which all copies of a PG are identical.</summary>
 internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
 {
+    private const int MinCopiesForDegradedWrite = 2;
+
     public override int DataShards => 1;
 
     public override IObjectCatalog Catalog => pg.Environment.Catalog;
 
     /// <remarks>
-    /// Below min_size no clients are served. If that counted, this replica would be preferred over one that returns
-    /// with writes that it missed.
+    /// Below min_size no clients are served. If such an activation counted, this replica would be preferred over one
+    /// that returns with writes that this replica has missed.
     /// </remarks>
     public override bool IsActivationBinding => pg.HasMinSize;
 
@@ -33,12 +36,13 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
 
     public override ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies)
     {
-        if (ActingChoice.FindBestInfo(copies, pg.Whoami) is not { } authority)
+        PeerId? authority = ActingChoice.FindBestInfo(copies, pg.Whoami);
+        if (authority is null)
         {
             return null;
         }
 
-        return ActingChoice.Calculate(authority, copies, pg.Interval, pg.Pool.Size, pg.Options.MaxPrimaryBehind);
+        return ActingChoice.Calculate(authority.Value, copies, pg.Interval, pg.Pool.Size, pg.Options.MaxPrimaryBehind);
     }
 
     /// <summary>
@@ -63,10 +67,13 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
             }
 
             isDegraded = true;
-            completeCopies -= pg.BackfillTargets.Contains(osd) ? 0 : 1;
+            if (!pg.BackfillTargets.Contains(osd))
+            {
+                completeCopies--;
+            }
         }
 
-        return !isDegraded || completeCopies >= Math.Max(2, pg.Pool.MinSize);
+        return !isDegraded || completeCopies >= Math.Max(MinCopiesForDegradedWrite, pg.Pool.MinSize);
     }
 
     [Borrows(Until.RequestEnds)]
@@ -77,26 +84,34 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         Action<string?, ReadOnlyMemory<byte>[]> callback
     )
     {
-        // A read's buffer is borrowed for one input. A write replies later than that, and so does an operation with
-        // more reads to wait for.
+        // The buffer of a store read is borrowed for one input. A write replies later than that, and so does an
+        // operation with more reads to wait for.
         bool repliesLater = op.IsWrite || extents.Count > 1;
         ReadPurpose purpose = repliesLater || InspectsData(op.Op.Steps) ? ReadPurpose.Client : ReadPurpose.ClientReply;
+
         var data = new ReadOnlyMemory<byte>[extents.Count];
-        int left = data.Length;
-        string? error = null;
+        int readsLeft = data.Length;
+        string? firstError = null;
         for (int i = 0; i < data.Length; i++)
         {
             int index = i;
-            pg.Reads.Read(state, extents[i].Offset, (int)extents[i].Length, purpose, read =>
+            DataExtent extent = extents[i];
+            pg.Reads.Read(state, extent.Offset, (int)extent.Length, purpose, read => OnExtentRead(index, read));
+        }
+
+        void OnExtentRead(int index, DataRead read)
+        {
+            firstError ??= GetError(read);
+            readsLeft--;
+
+            ReadOnlyMemory<byte> bytes = read.Data.GetValueOrDefault();
+            bool isNeededLater = op.IsWrite || readsLeft > 0;
+            data[index] = isNeededLater ? CopyForRequest(op, bytes) : bytes;
+
+            if (readsLeft == 0)
             {
-                error ??= read.Error ?? (read.Data is null ? "object data not found" : null);
-                ReadOnlyMemory<byte> bytes = read.Data ?? default;
-                data[index] = op.IsWrite || left > 1 ? CopyForRequest(op, bytes) : bytes;
-                if (--left == 0)
-                {
-                    callback(error, data);
-                }
-            });
+                callback(firstError, data);
+            }
         }
     }
 
@@ -110,10 +125,13 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
             }
         }
 
-        return (
-            pg.Peers.All.FirstOrDefault(p => p.HasObject(id, need))
-            ?? pg.Peers.All.FirstOrDefault(p => mayGuess && pg.MissingLocator.MightHaveObject(p, id, need))
-        )?.Id;
+        Peer? source = pg.Peers.All.FirstOrDefault(p => p.HasObject(id, need));
+        if (source is null && mayGuess)
+        {
+            source = pg.Peers.All.FirstOrDefault(p => pg.MissingLocator.MightHaveObject(p, id, need));
+        }
+
+        return source?.Id;
     }
 
     public override void BuildPush(
@@ -125,17 +143,27 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         Action<Push?, string> callback
     ) => PushBuilder.Build(pg, id, version, since, ahead, from, callback);
 
-    public override ScrubEntry AddToDigest(ScrubEntry entry, ulong seed, ulong offset, ReadOnlyMemory<byte> data) =>
-        entry with
-        {
-            DataDigest = Crc32C.Append(entry.DataDigest, data.Span),
-        };
+    public override ScrubEntry AddToDigest(ScrubEntry entry, ulong seed, ulong offset, ReadOnlyMemory<byte> data)
+    {
+        uint digest = Crc32C.Append(entry.DataDigest, data.Span);
+        return entry with { DataDigest = digest };
+    }
 
     public override InconsistentObject? FindInconsistency(
         ObjectId id,
         SortedDictionary<PeerId, ScrubEntry> copies,
         IEnumerable<PeerId> all
     ) => ScrubMapComparer.CompareCopies(id, pg.Whoami, copies, all);
+
+    private static string? GetError(DataRead read)
+    {
+        if (read.Error is not null)
+        {
+            return read.Error;
+        }
+
+        return read.Data is null ? "object data not found" : null;
+    }
 
     private ReadOnlyMemory<byte> CopyForRequest(WaitingOp op, ReadOnlyMemory<byte> bytes)
     {
@@ -145,8 +173,8 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
     }
 
     /// <summary>
-    /// Whether a step looks at the bytes. Their read must not be deferred, or a bad block would throw inside the PG and
-    /// stop the OSD.
+    /// Whether a step looks at the bytes. The read of such bytes must not be deferred, or a bad block would throw
+    /// inside the PG and stop the OSD.
     /// </summary>
     private static bool InspectsData(IReadOnlyList<ObjectOp> steps)
     {

@@ -8,4 +8,5 @@ namespace Cairn.Pg.Backends.Erasure;
 /// only in memory, so that a disk that loses writes cannot falsify it.
 /// </summary>
 /// <param name="Interval">The first epoch of the interval.</param>
+/// <param name="Version">The newest write that was committed in it.</param>
 public readonly record struct CommitPoint(Epoch Interval, Eversion Version);

@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using Cairn.Erasure;
 using Cairn.Maps;
 using Cairn.Objects;
@@ -22,38 +21,41 @@ internal sealed class ErasureBackend : PoolBackend
 {
     private const long MemoryRetryMs = 10;
 
+    /// <summary>
+    /// A write reserves this many times the size of the data that it reads, because it usually encodes that data
+    /// again, as in a rollback.
+    /// </summary>
+    private const int MemoryPerByteRead = 3;
+
     private readonly PgCore _pg;
     private readonly PendingWrites _pending;
+    private readonly ShardCommitter _committer;
     private readonly ShardServer _server;
     private readonly ShardPushBuilder _pushes;
+    private readonly ShardScrubComparer _scrubComparer;
 
     /// <summary>
-    /// The messages that wait for the next input, in which the writes that have just been applied are visible.
+    /// The primary's messages that wait for a later input, in which the writes that have just been applied are visible.
     /// </summary>
-    private readonly List<(PeerId From, Owned<PgMessage> Message)> _deferred = [];
-    private readonly List<(WaitingOp Op, Action<string?> Resume)> _waitingForMemory = [];
+    private readonly List<DeferredMessage> _deferred = [];
 
-    /// <summary>
-    /// The version up to which all shards of this interval have the log. It is null until they have all been activated.
-    /// </summary>
-    private Eversion? _committed;
+    private readonly List<MemoryWaiter> _waitingForMemory = [];
 
-    /// <summary>The newest write that another shard has reported as applied.</summary>
-    private Eversion _appliedElsewhere;
-
-    /// <summary>
-    /// The commit point of the latest interval that this shard has led, or that another shard has reported.
-    /// </summary>
-    private CommitPoint? _lastCommitPoint;
-    private ulong _appliedInInput;
-    private long _polledAtMs;
+    /// <summary>Whether the message that is being routed comes from the front of <see cref="_deferred"/>.</summary>
     private bool _isRoutingDeferred;
+
+    /// <summary>The operation for which <see cref="ClientCatalog"/> lists extents.</summary>
     private ShardedOp? _executing;
 
     public ErasureBackend(PgCore pg, bool isStored)
     {
         _pg = pg;
-        (_pending, _server, _pushes, Locator) = (new(pg, isStored), new(pg), new(this, pg), new(pg));
+        _pending = new PendingWrites(pg, isStored);
+        _committer = new ShardCommitter(pg, _pending);
+        _server = new ShardServer(pg);
+        _pushes = new ShardPushBuilder(this, pg);
+        _scrubComparer = new ShardScrubComparer(this, pg);
+        Locator = new ShardLocator(pg);
         Reader = new ShardReader(this, pg, _server, _pushes);
         Catalog = new ShardCatalog(pg.Environment.Catalog);
         ClientCatalog = new ShardCatalog(pg.Environment.Catalog, query => _executing!.ListExtents(query));
@@ -76,8 +78,8 @@ internal sealed class ErasureBackend : PoolBackend
     public override IReadOnlyCollection<Eversion> PendingVersions => _pending.Versions;
 
     /// <remarks>
-    /// Below min_size, applying the last writes can leave too few shards of either version if another one fails.
-    /// Recovery needs it, though.
+    /// A binding activation applies the last writes. Below min_size, that can leave too few shards of either version if
+    /// another shard fails, so it is done only if recovery or backfill needs it.
     /// </remarks>
     public override bool IsActivationBinding => _pg.HasMinSize || !_pg.BackfillTargets.IsEmpty || Locator.Missing.Any();
 
@@ -86,20 +88,12 @@ internal sealed class ErasureBackend : PoolBackend
 
     public override ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies)
     {
-        Eversion applied = _appliedElsewhere > _pending.LastApplied ? _appliedElsewhere : _pending.LastApplied;
-        return ShardChoice.Calculate(copies, _pg.Whoami, _pg.Interval, _pg.Pool, applied, _lastCommitPoint);
+        Eversion applied = _committer.NewestApplied;
+        return ShardChoice.Calculate(copies, _pg.Whoami, _pg.Interval, _pg.Pool, applied, _committer.LastCommitPoint);
     }
 
-    /// <summary>An object is written again only after its previous write has been committed.</summary>
-    public override void OnLogMerged(StoreTransaction transaction, LogMergeResult result)
-    {
-        bool IsKept(Eversion version) =>
-            (version <= result.CommonVersion && _pg.Log.Contains(version)) || result.Restored.Contains(version);
-        foreach (LogEntry entry in result.Added.Where(static e => e.ChangesObject))
-        {
-            _pending.Commit(transaction, entry.Object, version => version < entry.Version && IsKept(version));
-        }
-    }
+    public override void OnLogMerged(StoreTransaction transaction, LogMergeResult result) =>
+        _committer.OnLogMerged(transaction, result);
 
     public override void SplitOut(
         PoolBackend child,
@@ -109,13 +103,13 @@ internal sealed class ErasureBackend : PoolBackend
     )
     {
         var childBackend = (ErasureBackend)child;
-        childBackend._lastCommitPoint = _lastCommitPoint;
+        childBackend._committer.LastCommitPoint = _committer.LastCommitPoint;
         _pending.SplitOut(childBackend._pending, belongsToChild, childTransaction, parentTransaction);
     }
 
     public override void EndInterval()
     {
-        _committed = null;
+        _committer.EndInterval();
         Reader.EndInterval();
         _deferred.Clear();
         _waitingForMemory.Clear();
@@ -125,40 +119,20 @@ internal sealed class ErasureBackend : PoolBackend
 
     public override void OnTick()
     {
-        if (_deferred is [var (from, message), ..])
+        if (_deferred.Count > 0)
         {
-            _deferred.RemoveAt(0);
-            _isRoutingDeferred = true;
-            _pg.Router.OnMessage(from, message.Value, canAct: true);
-            _isRoutingDeferred = false;
-            if (_deferred.Count > 0)
-            {
-                _pg.WakeAt(_pg.NowMs);
-            }
+            RouteNextDeferred();
         }
-        else if (
-            _pg.State is ReplicaActive
-            && _pending.OldestStoredAtMs is { } storedAtMs
-            && _pg.NowMs - Math.Max(_polledAtMs, storedAtMs) >= _pg.Options.ResendMs
-        )
+        else
         {
-            _polledAtMs = _pg.NowMs;
-            _pg.Send(_pg.Interval.Primary, new CommitPoll { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
+            _committer.PollIfIdle();
         }
 
         Reader.OnTick();
+
         if (_waitingForMemory.Count > 0)
         {
-            int next = _waitingForMemory.FindIndex(w =>
-                _pg.Environment.TryReserve(w.Op.ConnectionToken, ((ShardedOp)w.Op.BackendState!).AwaitedBytes)
-            );
-            _pg.WakeAt(_pg.NowMs + (next < 0 ? MemoryRetryMs : 0));
-            if (next >= 0)
-            {
-                Action<string?> resume = _waitingForMemory[next].Resume;
-                _waitingForMemory.RemoveAt(next);
-                resume(null);
-            }
+            ResumeOpWaitingForMemory();
         }
     }
 
@@ -172,7 +146,7 @@ internal sealed class ErasureBackend : PoolBackend
                 Pg = receiver,
                 FromShard = _pg.Id.Shard,
                 CommittedThrough = _pending.LastApplied,
-                LastCommitPoint = _lastCommitPoint,
+                LastCommitPoint = _committer.LastCommitPoint,
             };
         }
 
@@ -180,108 +154,121 @@ internal sealed class ErasureBackend : PoolBackend
         {
             Pg = receiver,
             FromShard = _pg.Id.Shard,
-            CommittedThrough = _pg.IsActive ? _committed : null,
+            CommittedThrough = _pg.IsActive ? _committer.Committed : null,
         };
     }
 
     public override bool TryIntercept(PeerId from, PgMessage message)
     {
-        bool isFromPrimary = from == _pg.Interval.Primary;
-        if (isFromPrimary && ((_deferred.Count > 0 && !_isRoutingDeferred) || ApplyWritesBefore(message)))
+        if (from != _pg.Interval.Primary)
         {
-            _deferred.Insert(_isRoutingDeferred ? 0 : _deferred.Count, (from, Owned.Copy(message)));
-            _pg.WakeAt(_pg.NowMs);
+            return TryHandle(from, message);
+        }
+
+        // The primary's messages must stay in order, so a new one waits behind those that are already deferred.
+        if (_deferred.Count > 0 && !_isRoutingDeferred)
+        {
+            Defer(from, message);
             return true;
         }
 
-        switch (message)
+        bool hasAppliedWrites = _committer.ApplyWritesBefore(message);
+        if (hasAppliedWrites)
         {
-            case ShardRead request when isFromPrimary:
-                _server.Serve(request, reply => _pg.Send(from, reply));
-                break;
-            case ShardReadReply reply:
-                Reader.OnReply(reply);
-                break;
-            case PgNotify { CommittedThrough: { } applied } notify:
-                _appliedElsewhere = applied > _appliedElsewhere ? applied : _appliedElsewhere;
-                LearnCommitPoint(notify.LastCommitPoint);
-                return false;
-            case CommitPoll when _pg.IsActive:
-                _pg.Send(from, message with { Epoch = _pg.Map.Epoch });
-                break;
-            default:
-                return message is ShardRead or CommitPoll;
+            Defer(from, message);
+            return true;
         }
 
-        return true;
+        return TryHandle(from, message);
     }
 
     /// <remarks>
-    /// An omap is stored whole on every shard. That is affordable for the monitors' backup of the pool's volume
-    /// catalog.
+    /// Only the monitors may use an omap, because it is stored whole on every shard. That is affordable for their
+    /// backup of the pool's volume catalog.
     /// </remarks>
-    public override string? GetUnsupportedReason(WaitingOp op) =>
-        op.Op.Steps.Any(static s =>
-            s
-                is OmapSetOp
-                    or OmapRemoveKeysOp
-                    or OmapClearOp
-                    or OmapGetKeysOp
-                    or OmapGetRangeOp
-                    or OmapCompareOp
-                    or OmapAddOp
-                    or OmapRemoveRangeOp
-        ) && !op.Client.IsMonitor
-            ? $"pool '{_pg.Pool.Name}' is erasure-coded and does not support omap; use xattrs, or an object in a replicated pool"
-            : null;
+    public override string? GetUnsupportedReason(WaitingOp op)
+    {
+        if (!op.Op.Steps.Any(UsesOmap) || op.Client.IsMonitor)
+        {
+            return null;
+        }
 
-    public override bool IsReadable(ObjectId id) =>
-        !Locator.IsMissingAnywhere(id)
-        || !_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat)
-        || Locator.HasEnoughShards(Locator.FindCopies(id, stat.Version));
+        return $"pool '{_pg.Pool.Name}' is erasure-coded and does not support omap; "
+            + "use xattrs, or an object in a replicated pool";
+    }
 
-    public override bool IsRecoverable(ObjectId id) =>
-        !_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat)
-        || Locator.FindRecoverySources(id, stat.Version).Count > 0;
+    public override bool IsReadable(ObjectId id)
+    {
+        if (!Locator.IsMissingAnywhere(id))
+        {
+            return true;
+        }
+
+        if (!_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat))
+        {
+            return true;
+        }
+
+        List<PeerId> copies = Locator.FindCopies(id, stat.Version);
+        return Locator.HasEnoughShards(copies);
+    }
+
+    public override bool IsRecoverable(ObjectId id)
+    {
+        if (!_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat))
+        {
+            return true;
+        }
+
+        return Locator.FindRecoverySources(id, stat.Version).Count > 0;
+    }
 
     public override bool CanWriteDegraded(ObjectId id) => !Locator.IsMissingAnywhere(id);
 
     public override void BeginExecution(WaitingOp op, ObjectId id)
     {
         ObjectStat? head = _pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) ? stat : null;
-        op.BackendState = _executing =
-            op.BackendState is ShardedOp earlier && earlier.Head == head
-                ? earlier
-                : new ShardedOp(this, id, head, length => _pg.Environment.Allocate(op.ConnectionToken, length));
-        _executing.BeginExecution();
+
+        // What earlier executions have gathered is valid only while the object is unchanged.
+        var sharded = (ShardedOp?)op.BackendState;
+        if (sharded is null || sharded.Head != head)
+        {
+            sharded = new ShardedOp(this, id, head, length => _pg.Environment.Allocate(op.ConnectionToken, length));
+            op.BackendState = sharded;
+        }
+
+        _executing = sharded;
+        sharded.BeginExecution();
     }
 
-    /// <remarks>
-    /// A write also waits for memory in this way. What it reads, as in a rollback, it usually encodes again.
-    /// </remarks>
+    /// <remarks>An execution is also repeated if it is a write that must wait for memory.</remarks>
     public override bool NeedsGather(WaitingOp op, OpOutcome outcome, StoreTransaction changes)
     {
-        ShardedOp state = (ShardedOp)op.BackendState!;
-        bool needsShards = state.NeedsGather(outcome.NeedsData ? null : changes);
-        long bytes =
-            !op.IsWrite ? 0
-            : outcome.NeedsData ? 3 * outcome.RequiredExtents.Sum(static e => (long)e.Length)
-            : state.BufferBytes;
-        state.AwaitedBytes = bytes == 0 || _pg.Environment.TryReserve(op.ConnectionToken, bytes) ? 0 : bytes;
-        return needsShards || state.AwaitedBytes > 0;
+        ShardedOp sharded = GetShardedOp(op);
+        bool needsShards = sharded.NeedsGather(outcome.NeedsData ? null : changes);
+
+        sharded.AwaitedBytes = 0;
+        long bytes = op.IsWrite ? EstimateWriteMemory(sharded, outcome) : 0;
+        if (bytes != 0)
+        {
+            bool isReserved = _pg.Environment.TryReserve(op.ConnectionToken, bytes);
+            sharded.AwaitedBytes = isReserved ? 0 : bytes;
+        }
+
+        return needsShards || sharded.AwaitedBytes > 0;
     }
 
     public override void Gather(WaitingOp op, Action<string?> callback)
     {
-        if (op.BackendState is ShardedOp { AwaitedBytes: 0 } state)
+        ShardedOp sharded = GetShardedOp(op);
+        if (sharded.AwaitedBytes == 0)
         {
-            state.Gather(callback);
+            sharded.Gather(callback);
+            return;
         }
-        else
-        {
-            _waitingForMemory.Add((op, callback));
-            _pg.WakeAt(_pg.NowMs + MemoryRetryMs);
-        }
+
+        _waitingForMemory.Add(new MemoryWaiter(op, callback));
+        _pg.WakeAt(_pg.NowMs + MemoryRetryMs);
     }
 
     [Borrows(Until.RequestEnds)]
@@ -292,47 +279,24 @@ internal sealed class ErasureBackend : PoolBackend
         Action<string?, ReadOnlyMemory<byte>[]> callback
     )
     {
-        Func<int, Memory<byte>> allocate = ((ShardedOp)op.BackendState!).Allocate;
-        ByteRange[] wanted = [.. extents.Select(static e => new ByteRange(e.Offset, e.Offset + e.Length))];
-        ShardRange[] ranges =
-        [
-            .. from shard in Enumerable.Range(0, DataShards)
-            from range in ByteRange.Merge(wanted.Select(r => Layout.ToShard(shard, r)))
-            select new ShardRange(shard, range),
-        ];
-        Memory<byte>[] buffers = Array.ConvertAll(wanted, r => allocate(r.Length));
-        void Scatter(ShardRange read, ReadOnlySpan<byte> data)
-        {
-            foreach ((ByteRange extent, Memory<byte> buffer) in wanted.Zip(buffers))
-            {
-                if (Layout.ToShard(read.Shard, extent).Intersect(read.Range) is { IsEmpty: false } part)
-                {
-                    Layout.CopyToObject(
-                        read.Shard,
-                        part.From,
-                        data.Slice((int)(part.From - read.Range.From), part.Length),
-                        extent.From,
-                        buffer.Span
-                    );
-                }
-            }
-        }
-
+        Func<int, Memory<byte>> allocate = GetShardedOp(op).Allocate;
+        ShardedRead read = new(Layout, extents, allocate);
         _pg.Catalog.TryStat(_pg.Id, state.HeadId, out ObjectStat head);
-        Reader.Gather(
-            new GatherRequest(state, head.Version, ranges, []) { Allocate = allocate, Sink = Scatter },
-            result =>
-                callback(
-                    result.Error,
-                    result.Error is null ? [.. buffers.Select(static b => (ReadOnlyMemory<byte>)b)] : []
-                )
-        );
+
+        GatherRequest request = new(state, head.Version, read.ListShardRanges(), Queries: [])
+        {
+            Allocate = allocate,
+            Sink = read.Scatter,
+        };
+        Reader.Gather(request, result => callback(result.Error, result.Error is null ? read.GetData() : []));
     }
 
     public override StoreTransaction[]? Encode(WaitingOp op, StoreTransaction changes) =>
-        changes.IsEmpty ? null : ((ShardedOp)op.BackendState!).Encode(changes);
+        changes.IsEmpty ? null : GetShardedOp(op).Encode(changes);
 
-    /// <remarks>Giving up an unfound object destroys nothing that could be read.</remarks>
+    /// <remarks>
+    /// The deletion of an unfound object is applied at once, because it destroys nothing that could be read.
+    /// </remarks>
     public override void AddWrite(StoreTransaction transaction, LogEntry entry, StoreTransaction changes)
     {
         if (changes.IsEmpty || entry.Kind == LogEntryKind.LostDelete)
@@ -345,26 +309,22 @@ internal sealed class ErasureBackend : PoolBackend
         }
     }
 
-    public override void BeginWrite(StoreTransaction transaction) =>
-        _ = _committed is { } version && _pending.Commit(transaction, version);
+    public override void BeginWrite(StoreTransaction transaction) => _committer.BeginWrite(transaction);
 
-    public override bool TryCommit(Eversion version)
+    public override bool TryCommit(Eversion version) => _committer.TryCommit(version);
+
+    public override PeerId? FindSource(ObjectId id, Eversion need, bool mayGuess)
     {
-        StoreTransaction transaction = new();
-        _committed = _committed > version ? _committed : version;
-        _lastCommitPoint = new CommitPoint(_pg.Interval.Since, _committed.Value);
-        if (_pending.Commit(transaction, _committed.Value))
+        foreach (PeerId copy in Locator.FindRecoverySources(id, need))
         {
-            _appliedInInput = _pg.InputSerial;
-            _pg.Durability.Persist(transaction, null);
-            _pg.WakeAt(_pg.NowMs);
+            if (copy != _pg.Whoami)
+            {
+                return copy;
+            }
         }
 
-        return _appliedInInput != _pg.InputSerial;
+        return null;
     }
-
-    public override PeerId? FindSource(ObjectId id, Eversion need, bool mayGuess) =>
-        Locator.FindRecoverySources(id, need).Where(copy => copy != _pg.Whoami).Cast<PeerId?>().FirstOrDefault();
 
     public override void BuildPush(
         ObjectId id,
@@ -373,7 +333,11 @@ internal sealed class ErasureBackend : PoolBackend
         ReadAhead? ahead,
         TransferCursor from,
         Action<Push?, string> callback
-    ) => callback(_pushes.Outline(id, version, since, from), $"version {version} of {id} is not on {_pg.Whoami}");
+    )
+    {
+        Push? outline = _pushes.Outline(id, version, since, from);
+        callback(outline, $"version {version} of {id} is not on {_pg.Whoami}");
+    }
 
     public override void CompletePush(Push push, PeerId target, Action<Push?, string> callback) =>
         _pushes.Fill(push, target.Shard.Value, without: null, callback);
@@ -382,107 +346,131 @@ internal sealed class ErasureBackend : PoolBackend
 
     public override ulong GetStoredBytes(ulong size) => Layout.GetShardBytes(0, size);
 
+    /// <summary>Returns how many bytes of a head or clone a shard holds, or 0 if it does not exist.</summary>
     public ulong GetStoredBytes(ObjectId state, int shard) =>
         _pg.Catalog.TryStat(_pg.Id, state, out ObjectStat stat) ? Layout.GetShardBytes(shard, stat.Size) : 0;
 
     public override ScrubEntry AddToDigest(ScrubEntry entry, ulong seed, ulong offset, ReadOnlyMemory<byte> data)
     {
-        ulong bytes = Math.Min(ShardSignature.Bytes, GetStoredBytes(entry.Size));
-        entry = entry.Signature is null ? entry with { Signature = new byte[bytes] } : entry;
+        if (entry.Signature is null)
+        {
+            ulong signatureBytes = Math.Min(ShardSignature.Bytes, GetStoredBytes(entry.Size));
+            entry = entry with { Signature = new byte[signatureBytes] };
+        }
+
         ShardSignature.Add(entry.Signature, seed, offset, data);
         return entry;
     }
 
-    /// <summary>
-    /// With two parity shards or more, a single shard that does not fit is the only one without which the others do.
-    /// </summary>
     public override InconsistentObject? FindInconsistency(
         ObjectId id,
         SortedDictionary<PeerId, ScrubEntry> copies,
         IEnumerable<PeerId> all
-    )
+    ) => _scrubComparer.FindInconsistency(id, copies, all);
+
+    private static ShardedOp GetShardedOp(WaitingOp op) => (ShardedOp)op.BackendState!;
+
+    private static bool UsesOmap(ObjectOp step)
     {
-        SortedDictionary<PeerId, ScrubEntry> metadata = new(
-            copies.ToDictionary(static c => c.Key, static c => c.Value with { Signature = null })
-        );
-        InconsistentObject? found = ScrubMapComparer.CompareCopies(id, _pg.Whoami, metadata, all);
-        ImmutableSortedDictionary<PeerId, ScrubErrors> errors = found?.ErrorsByOsd
-            ?? ImmutableSortedDictionary<PeerId, ScrubErrors>.Empty;
-        List<PeerId> good = [.. copies.Keys.Where(copy => !errors.ContainsKey(copy))];
-        bool Fit(IEnumerable<PeerId> some) =>
-            ShardSignature.AreConsistent(Code, [.. some.Select(copy => (copy.Shard.Value, copies[copy].Signature))]);
-        if (!Fit(good))
-        {
-            List<PeerId> suspects = good.FindAll(suspect => Fit(good.Where(copy => copy != suspect)));
-            suspects = suspects.Count == 1 ? suspects : good;
-            errors = errors.AddRange(
-                suspects.Select(static copy => KeyValuePair.Create(copy, ScrubErrors.DataMismatch))
-            );
-            good = [.. good.Except(suspects)];
-        }
-
-        if (errors.IsEmpty)
-        {
-            return null;
-        }
-
-        // The primary must not break a tie. Rebuilt shards get their attributes from it, so its damage is the most
-        // likely to spread.
-        bool canRepair = Locator.HasEnoughShards(good) && !ScrubMapComparer.IsTied(metadata.Values);
-        return new InconsistentObject(
-            id,
-            canRepair ? good[0] : (PeerId?)null,
-            found?.Version ?? copies.First().Value.Version,
-            errors
-        );
+        bool readsOmap = step is OmapGetKeysOp or OmapGetRangeOp or OmapCompareOp;
+        bool writesOmap = step is OmapSetOp or OmapAddOp or OmapRemoveKeysOp or OmapRemoveRangeOp or OmapClearOp;
+        return readsOmap || writesOmap;
     }
 
-    private void LearnCommitPoint(CommitPoint? reported)
+    private static long EstimateWriteMemory(ShardedOp sharded, OpOutcome outcome)
     {
-        if (reported is not { } point)
+        if (outcome.NeedsData)
         {
-            return;
+            return MemoryPerByteRead * outcome.RequiredExtents.Sum(static e => (long)e.Length);
         }
 
-        if (_lastCommitPoint is not { } known || point.Interval > known.Interval)
+        return sharded.BufferBytes;
+    }
+
+    /// <summary>Handles the messages that only erasure-coded PGs have.</summary>
+    /// <returns>False if the message must be routed to the rest of the PG.</returns>
+    private bool TryHandle(PeerId from, PgMessage message)
+    {
+        switch (message)
         {
-            _lastCommitPoint = point;
+            case ShardRead request:
+                OnShardRead(from, request);
+                return true;
+            case ShardReadReply reply:
+                Reader.OnReply(reply);
+                return true;
+            case CommitPoll poll:
+                OnCommitPoll(from, poll);
+                return true;
+            case PgNotify notify:
+                _committer.OnNotify(notify);
+                return false;
+            default:
+                return false;
         }
     }
 
-    /// <summary>
-    /// Applies the writes that a message from the primary shows to be committed. A write does that in its own
-    /// transaction.
-    /// </summary>
-    /// <returns>Whether there were any.</returns>
-    private bool ApplyWritesBefore(PgMessage message)
+    private void OnShardRead(PeerId from, ShardRead request)
     {
-        if (_pg.State is ReplicaActive && message.CommittedThrough is { } committed && !(committed < _committed))
+        if (from == _pg.Interval.Primary)
         {
-            _committed = committed;
+            _server.Serve(request, reply => _pg.Send(from, reply));
         }
-
-        StoreTransaction transaction = new();
-        bool hasApplied = message switch
-        {
-            RepOp or LeaseRequest => false,
-            _ => _committed is { } version
-                && _pending.Commit(transaction, version, isScanning: message is BackfillScan),
-        };
-
-        // A stray, or a backfill target whose log does not reach back to a write, learns that it is committed only from
-        // a request for it.
-        hasApplied |= message switch
-        {
-            ShardRead read => _pending.Commit(transaction, read.State.HeadId, v => v == read.Version),
-            Pull pull => _pending.Commit(transaction, pull.Object, v => v == pull.Version),
-            _ => false,
-        };
-        if (hasApplied)
-        {
-            _pg.Durability.Persist(transaction, null);
-        }
-
-        return hasApplied;
     }
+
+    /// <summary>The active primary returns the poll, and <see cref="Address"/> adds the committed version.</summary>
+    private void OnCommitPoll(PeerId from, CommitPoll poll)
+    {
+        if (_pg.IsActive)
+        {
+            _pg.Send(from, poll with { Epoch = _pg.Map.Epoch });
+        }
+    }
+
+    private void Defer(PeerId from, PgMessage message)
+    {
+        // A message that is deferred again keeps its place at the front.
+        int position = _isRoutingDeferred ? 0 : _deferred.Count;
+        _deferred.Insert(position, new DeferredMessage(from, Owned.Copy(message)));
+        _pg.WakeAt(_pg.NowMs);
+    }
+
+    private void RouteNextDeferred()
+    {
+        DeferredMessage next = _deferred[0];
+        _deferred.RemoveAt(0);
+
+        _isRoutingDeferred = true;
+        _pg.Router.OnMessage(next.From, next.Message.Value, canAct: true);
+        _isRoutingDeferred = false;
+
+        if (_deferred.Count > 0)
+        {
+            _pg.WakeAt(_pg.NowMs);
+        }
+    }
+
+    /// <summary>Resumes the first operation whose memory can be reserved. The others wait for a later tick.</summary>
+    private void ResumeOpWaitingForMemory()
+    {
+        for (int i = 0; i < _waitingForMemory.Count; i++)
+        {
+            MemoryWaiter waiter = _waitingForMemory[i];
+            long bytes = GetShardedOp(waiter.Op).AwaitedBytes;
+            bool isReserved = _pg.Environment.TryReserve(waiter.Op.ConnectionToken, bytes);
+            if (isReserved)
+            {
+                _pg.WakeAt(_pg.NowMs);
+                _waitingForMemory.RemoveAt(i);
+                waiter.Resume(null);
+                return;
+            }
+        }
+
+        _pg.WakeAt(_pg.NowMs + MemoryRetryMs);
+    }
+
+    private readonly record struct DeferredMessage(PeerId From, Owned<PgMessage> Message);
+
+    private readonly record struct MemoryWaiter(WaitingOp Op, Action<string?> Resume);
 }

@@ -24,26 +24,34 @@ namespace Cairn.Pg.Backends.Erasure;
 internal sealed class PendingWrites
 {
     private const string KeyPrefix = "pending.";
+
+    /// <summary>The first key that sorts after all keys with <see cref="KeyPrefix"/>.</summary>
+    private const string KeyRangeEnd = "pending/";
+
     private const string AppliedKey = "applied";
 
     private readonly PgContext _pg;
 
-    /// <summary>In version order.</summary>
+    /// <summary>The pending writes, in version order.</summary>
     private readonly List<Write> _writes = [];
 
+    /// <summary>Loads the pending writes from the PG's metadata, if the PG is already stored.</summary>
     public PendingWrites(PgContext pg, bool isStored)
     {
         _pg = pg;
-        foreach ((_, byte[] value) in isStored ? pg.Environment.Catalog.ListMeta(pg.Id, KeyPrefix, "pending/") : [])
+        if (!isStored)
         {
-            ByteReader reader = new(value);
-            (Eversion version, ObjectId id) = (PgCodec.ReadEversion(ref reader), PgCodec.ReadObjectId(ref reader));
-            ReadOnlySpan<byte> header = reader.ReadBytes();
-            StoreTransaction changes = StoreTransactionCodec.Decode(header, value.AsMemory(^reader.Remaining));
-            _writes.Add(new Write(version, id, Owned.Copy(changes), 0));
+            return;
         }
 
-        if (isStored && pg.Environment.Catalog.GetMeta(pg.Id, AppliedKey) is { } applied)
+        IObjectCatalog catalog = pg.Environment.Catalog;
+        foreach ((_, byte[] value) in catalog.ListMeta(pg.Id, KeyPrefix, KeyRangeEnd))
+        {
+            _writes.Add(Decode(value));
+        }
+
+        byte[]? applied = catalog.GetMeta(pg.Id, AppliedKey);
+        if (applied is not null)
         {
             ByteReader reader = new(applied);
             LastApplied = PgCodec.ReadEversion(ref reader);
@@ -60,16 +68,18 @@ internal sealed class PendingWrites
     /// <summary>When the oldest write was stored, or null if there is none.</summary>
     public long? OldestStoredAtMs => _writes.Count > 0 ? _writes[0].StoredAtMs : null;
 
+    /// <summary>Adds a write to the transaction that logs it, in a form that does not change the object yet.</summary>
     public void Add(StoreTransaction transaction, LogEntry entry, StoreTransaction changes)
     {
-        (StoreTransaction deferred, ObjectId holder) = (new(), entry.Object.PendingId);
-        bool isSeparate = changes.DataBytes >= _pg.Options.MinPendingObjectBytes;
+        StoreTransaction deferred = new();
+        ObjectId hiddenObject = entry.Object.PendingId;
+        bool usesHiddenObject = changes.DataBytes >= _pg.Options.MinPendingObjectBytes;
         foreach (StoreOp op in changes)
         {
-            if (op is WriteData write && isSeparate)
+            if (usesHiddenObject && op is WriteData data)
             {
-                transaction.Add(write with { Object = holder });
-                deferred.Add(new MoveData(write.Object, holder, write.Offset, (ulong)write.Data.Length));
+                transaction.Add(data with { Object = hiddenObject });
+                deferred.Add(new MoveData(data.Object, hiddenObject, data.Offset, (ulong)data.Data.Length));
             }
             else
             {
@@ -77,66 +87,80 @@ internal sealed class PendingWrites
             }
         }
 
-        if (isSeparate)
+        if (usesHiddenObject)
         {
-            deferred.Add(new RemoveObject(holder));
+            deferred.Add(new RemoveObject(hiddenObject));
         }
 
-        // If the interval ends first, the write outlives the client's request.
-        _writes.Add(new Write(entry.Version, entry.Object, Owned.Copy(deferred), _pg.NowMs));
-        transaction.Add(Encode(_writes[^1]));
+        // The changes are copied, because the write outlives the client's request if the interval ends first.
+        Write write = new(entry.Version, entry.Object, Owned.Copy(deferred), _pg.NowMs);
+        _writes.Add(write);
+        transaction.Add(Encode(write));
     }
 
     /// <summary>
-    /// Applies the writes up to a committed version, and discards those that are no longer in the log.
+    /// Applies the writes up to a committed version, and discards those that are no longer in the log or whose object
+    /// is missing. If backfill is about to list the objects (<paramref name="isScanning"/>), this includes the writes
+    /// that are older than the log, because none of them may be applied afterward.
     /// </summary>
-    /// <param name="isScanning">
-    /// Whether backfill is about to list the objects, after which no write older than the log may apply.
-    /// </param>
-    /// <returns>Whether there were any.</returns>
+    /// <returns>Whether any write was applied or discarded.</returns>
     public bool Commit(StoreTransaction transaction, Eversion committed, bool isScanning = false)
     {
-        int kept = _pg.LastBackfill.IsAtStart && !isScanning ? CountOlderThanLog() : 0;
-        (int count, Eversion before) = (0, LastApplied);
-        for (; kept + count < _writes.Count; count++)
+        bool keepsOlderThanLog = _pg.LastBackfill.IsAtStart && !isScanning;
+        int keptCount = keepsOlderThanLog ? CountOlderThanLog() : 0;
+        Eversion appliedBefore = LastApplied;
+
+        int finishedCount = 0;
+        for (int i = keptCount; i < _writes.Count; i++)
         {
-            Write write = _writes[kept + count];
+            Write write = _writes[i];
             bool isWanted = _pg.Log.Contains(write.Version) && !_pg.Missing.Contains(write.Object);
             if (isWanted && write.Version > committed)
             {
                 break;
             }
 
-            Finish(transaction, write, isWanted);
-            LastApplied = isWanted ? write.Version : LastApplied;
+            if (isWanted)
+            {
+                Apply(transaction, write);
+                LastApplied = write.Version;
+            }
+            else
+            {
+                Discard(transaction, write);
+            }
+
+            finishedCount++;
         }
 
-        if (LastApplied != before)
+        if (LastApplied != appliedBefore)
         {
-            ArrayBufferWriter<byte> value = new(16);
-            PgCodec.Write(new ByteWriter(value), LastApplied);
-            transaction.Add(new SetMeta(AppliedKey, value.WrittenMemory));
+            transaction.Add(EncodeLastApplied());
         }
 
-        _writes.RemoveRange(kept, count);
-        return count > 0;
+        _writes.RemoveRange(keptCount, finishedCount);
+        return finishedCount > 0;
     }
 
     /// <summary>Applies an object's write if it is known to be committed.</summary>
     /// <returns>Whether there was such a write.</returns>
     public bool Commit(StoreTransaction transaction, ObjectId id, Func<Eversion, bool> isCommitted)
     {
-        if (_writes.Find(w => w.Object.Equals(id)) is not { } write || !isCommitted(write.Version))
+        Write? write = _writes.Find(w => w.Object.Equals(id));
+        if (write is null || !isCommitted(write.Version))
         {
             return false;
         }
 
-        Finish(transaction, write, isApplied: true);
-        return _writes.Remove(write);
+        Apply(transaction, write);
+        _writes.Remove(write);
+        return true;
     }
 
-    /// <summary>The hidden objects have the hashes of their objects, so the store's split moves them along.</summary>
-    [Borrows(Until.InputEnds)]
+    /// <summary>
+    /// Moves the writes of a child's objects to that child. The hidden objects have the same hashes as their objects,
+    /// so the store's split moves them along.
+    /// </summary>
     public void SplitOut(
         PendingWrites child,
         Func<ObjectId, bool> belongsToChild,
@@ -146,34 +170,76 @@ internal sealed class PendingWrites
     {
         child._writes.AddRange(_writes.Where(w => belongsToChild(w.Object)));
         _writes.RemoveAll(w => belongsToChild(w.Object));
-        childTransaction.Add(new RemoveMetaRange(KeyPrefix, "pending/")); // Left by an interrupted attempt.
-        child._writes.ForEach(w => childTransaction.Add(Encode(w)));
-        child._writes.ForEach(w => parentTransaction.Add(new RemoveMeta(GetKey(w.Version))));
+
+        // An interrupted attempt at this split may have left pending writes in the child's metadata.
+        childTransaction.Add(new RemoveMetaRange(KeyPrefix, KeyRangeEnd));
+        foreach (Write write in child._writes)
+        {
+            childTransaction.Add(Encode(write));
+        }
+
+        foreach (Write write in child._writes)
+        {
+            parentTransaction.Add(new RemoveMeta(GetKey(write.Version)));
+        }
     }
 
     private int CountOlderThanLog() => _writes.Count(w => w.Version <= _pg.Log.Tail);
 
-    private static void Finish(StoreTransaction transaction, Write write, bool isApplied) =>
-        (
-            isApplied
-                ? transaction.Append(write.Changes.Value)
-                : transaction.Add(new RemoveObject(write.Object.PendingId))
-        ).Add(new RemoveMeta(GetKey(write.Version)));
+    private static void Apply(StoreTransaction transaction, Write write)
+    {
+        transaction.Append(write.Changes.Value);
+        transaction.Add(new RemoveMeta(GetKey(write.Version)));
+    }
+
+    private static void Discard(StoreTransaction transaction, Write write)
+    {
+        transaction.Add(new RemoveObject(write.Object.PendingId));
+        transaction.Add(new RemoveMeta(GetKey(write.Version)));
+    }
 
     private static string GetKey(Eversion version) =>
         string.Create(CultureInfo.InvariantCulture, $"{KeyPrefix}{version.Epoch.Value:x8}.{version.Version:x16}");
 
+    private SetMeta EncodeLastApplied()
+    {
+        ArrayBufferWriter<byte> value = new(initialCapacity: 16);
+        PgCodec.Write(new ByteWriter(value), LastApplied);
+        return new SetMeta(AppliedKey, value.WrittenMemory);
+    }
+
+    /// <summary>Encodes a write as its version, its object, the header of its transaction, and then the data.</summary>
     private static SetMeta Encode(Write write)
     {
-        (ArrayBufferWriter<byte> header, List<ReadOnlyMemory<byte>> data) = (new(), []);
-        StoreTransactionCodec.Encode(write.Changes.Value, header, data);
-        ArrayBufferWriter<byte> value = new((2 * header.WrittenCount) + (int)write.Changes.Value.DataBytes + 32);
+        StoreTransaction changes = write.Changes.Value;
+        ArrayBufferWriter<byte> header = new();
+        List<ReadOnlyMemory<byte>> data = [];
+        StoreTransactionCodec.Encode(changes, header, data);
+
+        int estimatedBytes = (2 * header.WrittenCount) + (int)changes.DataBytes + 32;
+        ArrayBufferWriter<byte> value = new(estimatedBytes);
         ByteWriter writer = new(value);
         PgCodec.Write(writer, write.Version);
         PgCodec.Write(writer, write.Object);
         writer.WriteBytes(header.WrittenSpan);
-        data.ForEach(part => value.Write(part.Span));
+        foreach (ReadOnlyMemory<byte> part in data)
+        {
+            value.Write(part.Span);
+        }
+
         return new SetMeta(GetKey(write.Version), value.WrittenMemory);
+    }
+
+    private static Write Decode(byte[] value)
+    {
+        ByteReader reader = new(value);
+        Eversion version = PgCodec.ReadEversion(ref reader);
+        ObjectId id = PgCodec.ReadObjectId(ref reader);
+        ReadOnlySpan<byte> header = reader.ReadBytes();
+        ReadOnlyMemory<byte> data = value.AsMemory(^reader.Remaining);
+
+        StoreTransaction changes = StoreTransactionCodec.Decode(header, data);
+        return new Write(version, id, Owned.Copy(changes), StoredAtMs: 0);
     }
 
     private sealed record Write(Eversion Version, ObjectId Object, Owned<StoreTransaction> Changes, long StoredAtMs);

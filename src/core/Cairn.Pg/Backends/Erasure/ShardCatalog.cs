@@ -8,6 +8,7 @@ namespace Cairn.Pg.Backends.Erasure;
 /// A shard's catalog without the objects that hold pending data. Every shard has each object's full size and
 /// attributes, but only its own part of the data, at offsets within the shard.
 /// </summary>
+/// <param name="store">The store's catalog.</param>
 /// <param name="listExtents">
 /// Lists extents at offsets within the object, for clients. If null, those of the shard are listed.
 /// </param>
@@ -24,33 +25,46 @@ internal sealed class ShardCatalog(
         }
 
         ulong end = offset + Math.Min(length, stat.Size - offset);
-        return
-        [
-            .. listExtents(new ExtentQuery(id.Snapshot, ExtentKind.Allocated))
-                .Where(r => r.Offset < end && r.End > offset)
-                .Select(r => new StoredRange(
-                    Math.Max(r.Offset, offset),
-                    Math.Min(r.End, end) - Math.Max(r.Offset, offset)
-                )),
-        ];
+        List<StoredRange> clipped = [];
+        foreach (StoredRange range in listExtents(new ExtentQuery(id.Snapshot, ExtentKind.Allocated)))
+        {
+            if (range.Offset < end && range.End > offset)
+            {
+                ulong from = Math.Max(range.Offset, offset);
+                ulong to = Math.Min(range.End, end);
+                clipped.Add(new StoredRange(from, to - from));
+            }
+        }
+
+        return clipped;
     }
 
-    public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone) =>
-        listExtents is null
-            ? store.ListChangedRanges(pg, clone)
-            : [.. listExtents(new ExtentQuery(clone.Snapshot, ExtentKind.ChangedAfter))];
+    public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone)
+    {
+        if (listExtents is null)
+        {
+            return store.ListChangedRanges(pg, clone);
+        }
+
+        return [.. listExtents(new ExtentQuery(clone.Snapshot, ExtentKind.ChangedAfter))];
+    }
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) =>
         store.ListObjects(pg, after, max);
 
-    /// <remarks>Callers take a short page for the last one, so hidden objects are made up for.</remarks>
     public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped)
     {
         IReadOnlyList<ObjectId> page = store.ListByNamespace(pg, after, max, isSkipped);
         ObjectId[] visible = [.. page.Where(static id => !id.IsPending)];
-        return page.Count < max || visible.Length == max
-            ? visible
-            : [.. visible, .. ListByNamespace(pg, page[^1], max - visible.Length, isSkipped)];
+        bool isLastPage = page.Count < max;
+        if (isLastPage || visible.Length == max)
+        {
+            return visible;
+        }
+
+        // Callers treat a short page as the last one, so further objects must take the place of the hidden ones.
+        IReadOnlyList<ObjectId> further = ListByNamespace(pg, page[^1], max - visible.Length, isSkipped);
+        return [.. visible, .. further];
     }
 
     public bool CollectionExists(PgId pg) => store.CollectionExists(pg);

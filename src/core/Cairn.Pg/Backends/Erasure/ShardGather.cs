@@ -10,6 +10,7 @@ namespace Cairn.Pg.Backends.Erasure;
 /// <param name="Version">The version of the head.</param>
 /// <param name="Ranges">The ranges to read. Those of one shard are in order, and do not overlap.</param>
 /// <param name="Queries">The extents to list on every data shard.</param>
+/// <param name="IsRecovery">Whether the reads are charged to recovery instead of to a client.</param>
 internal sealed record GatherRequest(
     ObjectId State,
     Eversion Version,
@@ -26,12 +27,14 @@ internal sealed record GatherRequest(
         static length => GC.AllocateUninitializedArray<byte>(length);
 
     /// <summary>
-    /// If set, it receives each range instead of the result, at least once. That saves a copy unless data is decoded.
+    /// If this is set, it receives each range at least once, and the result contains no data. That saves a copy unless
+    /// the data is decoded.
     /// </summary>
     public Action<ShardRange, ReadOnlySpan<byte>>? Sink { get; init; }
 }
 
-/// <param name="Error">Null on success.</param>
+/// <summary>What the shards have provided for a <see cref="GatherRequest"/>.</summary>
+/// <param name="Error">Why the gather failed, or null on success.</param>
 /// <param name="Data">The content of each range.</param>
 /// <param name="Extents">For each query and each data shard, ranges that include the shard's extents.</param>
 internal sealed record GatherResult(string? Error, ReadOnlyMemory<byte>[] Data, List<ByteRange>[][] Extents);
@@ -40,7 +43,10 @@ internal sealed record GatherResult(string? Error, ReadOnlyMemory<byte>[] Data, 
 /// Reads exactly the requested ranges from their shards. If one of those is missing, fails or is slow, it reads the
 /// same offsets from any k shards and decodes. Whichever completes first provides the result.
 /// </summary>
-/// <param name="failures">Receives the copies that failed, with their errors.</param>
+/// <remarks>
+/// Only the copies in <paramref name="candidates"/> are read, and earlier ones are preferred. A copy that fails is
+/// removed from that list, and its error is added to <paramref name="failures"/>.
+/// </remarks>
 internal sealed class ShardGather(
     ErasureBackend backend,
     PgContext pg,
@@ -56,44 +62,50 @@ internal sealed class ShardGather(
     /// </summary>
     private const long HedgeMs = 100;
 
+    /// <summary>Recovery waits this many times longer than a client before it considers a shard slow.</summary>
+    private const int RecoveryHedgeFactor = 50;
+
+    /// <summary>The reads that were sent and have not failed, with or without a reply.</summary>
     [Borrows(Until.RequestEnds)]
     private readonly List<Read> _reads = [];
-    private readonly int[] _wanted =
-        request.Queries.Count > 0
-            ? [.. Enumerable.Range(0, backend.DataShards)]
-            : [.. request.Ranges.Select(static r => r.Shard).Distinct()];
 
+    private readonly int[] _wantedShards = ListWantedShards(request, backend.DataShards);
+
+    /// <summary>The ranges that each read for decoding covers: the union of all requested ranges.</summary>
     private List<ByteRange>? _decodedRanges;
 
     public bool IsDone { get; private set; }
 
-    /// <summary>The candidates must have k different shards.</summary>
+    /// <summary>
+    /// Sends the first reads. The gather never ends within this call: with too few candidates, it fails on the next
+    /// tick.
+    /// </summary>
     public void Start()
     {
-        if (Array.TrueForAll(_wanted, shard => candidates.Exists(copy => copy.Shard.Value == shard)))
-        {
-            Array.ForEach(_wanted, shard =>
-                Send(
-                    candidates.Find(copy => copy.Shard.Value == shard),
-                    [.. request.Ranges.Where(r => r.Shard == shard).Select(static r => r.Range)],
-                    isForDecoding: false
-                )
-            );
-        }
-        else
+        if (!Array.TrueForAll(_wantedShards, HasCandidate))
         {
             RequestForDecoding();
+            return;
+        }
+
+        foreach (int shard in _wantedShards)
+        {
+            PeerId copy = candidates.Find(c => c.Shard.Value == shard);
+            List<ByteRange> ranges = [.. request.Ranges.Where(r => r.Shard == shard).Select(static r => r.Range)];
+            Send(copy, ranges, isForDecoding: false);
         }
     }
 
     /// <summary>Repeats requests that may have been lost, and asks further shards in place of slow ones.</summary>
     public void OnTick()
     {
-        foreach (Read read in _reads.Where(static r => r.Reply is null).ToList())
+        List<Read> unanswered = _reads.FindAll(static r => r.Reply is null);
+        foreach (Read read in unanswered)
         {
             if (read.Copy != pg.Whoami && !pg.Peers.Contains(read.Copy))
             {
-                _reads.Remove(read); // A stray has gone down, which does not end the interval.
+                // The copy is a stray whose OSD is down, which does not end the interval.
+                _reads.Remove(read);
                 candidates.Remove(read.Copy);
             }
             else if (pg.NowMs - read.SentAtMs >= pg.Options.ResendMs)
@@ -103,7 +115,8 @@ internal sealed class ShardGather(
             }
             else if (pg.NowMs < read.StartedAtMs + HedgeMs)
             {
-                pg.WakeAt(read.StartedAtMs + HedgeMs); // Only the earliest request for a tick is kept.
+                // The shell keeps only the earliest request for a tick, so this one must be repeated.
+                pg.WakeAt(read.StartedAtMs + HedgeMs);
             }
         }
 
@@ -112,107 +125,162 @@ internal sealed class ShardGather(
 
     public void OnReply(ShardReadReply reply)
     {
-        if (IsDone || _reads.Find(r => r.Message.Sequence == reply.Sequence && r.Reply is null) is not { } read)
+        if (IsDone)
         {
             return;
         }
 
-        bool isComplete =
-            reply.Data.Length == read.Ranges.Sum(static r => r.Length) && reply.Extents.Count == request.Queries.Count;
-        if (reply.Error.Length > 0 || !isComplete)
+        Read? read = _reads.Find(r => r.Message.Sequence == reply.Sequence && r.Reply is null);
+        if (read is null)
         {
-            failures[read.Copy] = reply.Error.Length > 0 ? reply.Error : $"{read.Copy} sent an incomplete reply";
-            _reads.RemoveAll(r => r.Copy == read.Copy);
-            candidates.Remove(read.Copy);
+            return;
         }
-        else if (request.Sink is { } sink && !read.IsForDecoding)
-        {
-            foreach (ShardRange range in request.Ranges.Where(r => r.Shard == read.Shard))
-            {
-                sink(range, Slice(read.Ranges, reply.Data, range.Range).Span);
-            }
 
-            read.Reply = reply with { Data = default };
+        int expectedBytes = read.Ranges.Sum(static r => r.Length);
+        if (reply.Error.Length > 0)
+        {
+            RecordFailure(read.Copy, reply.Error);
+        }
+        else if (reply.Data.Length != expectedBytes || reply.Extents.Count != request.Queries.Count)
+        {
+            RecordFailure(read.Copy, $"{read.Copy} sent an incomplete reply");
         }
         else
         {
-            Memory<byte> copy = request.Allocate(reply.Data.Length);
-            reply.Data.CopyTo(copy);
-            read.Reply = reply with { Data = copy };
+            RecordReply(read, reply);
         }
 
         Advance();
     }
 
-    /// <param name="data">
-    /// The content of <paramref name="ranges"/>, concatenated. One of them includes the wanted range.
-    /// </param>
-    private static ReadOnlyMemory<byte> Slice(List<ByteRange> ranges, ReadOnlyMemory<byte> data, ByteRange wanted) =>
-        data.Slice(ranges.Sum(r => r.Intersect(new ByteRange(0, wanted.From)).Length), wanted.Length);
+    /// <summary>Extents are listed on every data shard. Data is read only from the shards that hold it.</summary>
+    private static int[] ListWantedShards(GatherRequest request, int dataShards)
+    {
+        if (request.Queries.Count > 0)
+        {
+            return [.. Enumerable.Range(0, dataShards)];
+        }
 
+        return [.. request.Ranges.Select(static r => r.Shard).Distinct()];
+    }
+
+    private bool HasCandidate(int shard) => candidates.Exists(copy => copy.Shard.Value == shard);
+
+    private void RecordFailure(PeerId copy, string error)
+    {
+        failures[copy] = error;
+        _reads.RemoveAll(r => r.Copy == copy);
+        candidates.Remove(copy);
+    }
+
+    /// <summary>The reply's data is only borrowed, so it is either passed to the sink now or copied.</summary>
+    private void RecordReply(Read read, ShardReadReply reply)
+    {
+        if (request.Sink is null || read.IsForDecoding)
+        {
+            Memory<byte> data = request.Allocate(reply.Data.Length);
+            reply.Data.CopyTo(data);
+            read.Reply = reply with { Data = data };
+            return;
+        }
+
+        ShardData received = new(read.Shard, read.Ranges, reply.Data);
+        foreach (ShardRange range in request.Ranges)
+        {
+            if (range.Shard == read.Shard)
+            {
+                request.Sink(range, received.Slice(range.Range).Span);
+            }
+        }
+
+        read.Reply = reply with { Data = default };
+    }
+
+    /// <summary>Ends the gather if the replies suffice or no longer can, and asks further shards if needed.</summary>
     private void Advance()
     {
         List<Read> direct = _reads.FindAll(static r => !r.IsForDecoding);
-        if (direct.Count(static r => r.Reply is not null) == _wanted.Length)
+        int directReplies = direct.Count(static r => r.Reply is not null);
+        if (directReplies == _wantedShards.Length)
         {
             Complete(direct);
+            return;
         }
-        else if (
-            _reads
-                .Where(static r => r is { IsForDecoding: true, Reply: not null })
-                .DistinctBy(static r => r.Shard)
-                .ToList()
-                is var sources
-            && sources.Count >= backend.DataShards
-        )
+
+        List<Read> sources = _reads
+            .Where(static r => r.IsForDecoding && r.Reply is not null)
+            .DistinctBy(static r => r.Shard)
+            .ToList();
+        if (sources.Count >= backend.DataShards)
         {
             Complete(sources[..backend.DataShards]);
+            return;
         }
-        else if (direct.Count < _wanted.Length && !backend.Locator.HasEnoughShards(candidates))
+
+        bool mustDecode = direct.Count < _wantedShards.Length;
+        if (mustDecode && !backend.Locator.HasEnoughShards(candidates))
         {
             string reasons = string.Concat(failures.Values.Select(static error => $"; {error}"));
             Finish(new GatherResult($"fewer than {backend.DataShards} shards are readable{reasons}", [], []));
+            return;
         }
-        else if (direct.Count < _wanted.Length || direct.Exists(IsSlow))
+
+        if (mustDecode || direct.Exists(IsSlow))
         {
             RequestForDecoding();
         }
     }
 
-    private bool IsSlow(Read read) =>
-        read.Reply is null && pg.NowMs - read.StartedAtMs >= HedgeMs * (request.IsRecovery ? 50 : 1);
+    private bool IsSlow(Read read)
+    {
+        long limitMs = request.IsRecovery ? HedgeMs * RecoveryHedgeFactor : HedgeMs;
+        return read.Reply is null && pg.NowMs - read.StartedAtMs >= limitMs;
+    }
 
-    /// <summary>Keeps k reads of different shards under way that are not slow, if possible.</summary>
+    /// <summary>Sends reads for decoding until k different shards are covered, or no candidate is left.</summary>
     private void RequestForDecoding()
     {
         _decodedRanges ??= ByteRange.Merge(request.Ranges.Select(static r => r.Range));
-        bool IsCovered(int shard) => _reads.Exists(r => r.IsForDecoding && r.Shard == shard && !IsSlow(r));
-        foreach (
-            PeerId copy in candidates
-                .OrderBy(c => _reads.Exists(r => r.Copy == c && IsSlow(r)))
-                .ThenBy(c => c != pg.Whoami && !pg.Replicas.Contains(c))
-                .ThenBy(c => !_wanted.Contains(c.Shard.Value))
-                .ToList()
-        )
+
+        // Slow copies come last. Among the others, strays come last, and the wanted shards come first.
+        List<PeerId> ranked = candidates
+            .OrderBy(HasSlowRead)
+            .ThenBy(IsStray)
+            .ThenByDescending(copy => _wantedShards.Contains(copy.Shard.Value))
+            .ToList();
+        foreach (PeerId copy in ranked)
         {
-            if (
-                Enumerable.Range(0, pg.Pool.Size).Count(IsCovered) < backend.DataShards
-                && !IsCovered(copy.Shard.Value)
-                && !_reads.Exists(r => r.IsForDecoding && r.Copy == copy)
-            )
+            int coveredShards = Enumerable.Range(0, pg.Pool.Size).Count(IsCovered);
+            if (coveredShards >= backend.DataShards)
+            {
+                return;
+            }
+
+            if (!IsCovered(copy.Shard.Value) && !HasReadForDecoding(copy))
             {
                 Send(copy, _decodedRanges, isForDecoding: true);
             }
         }
     }
 
+    private bool IsStray(PeerId copy) => copy != pg.Whoami && !pg.Replicas.Contains(copy);
+
+    private bool HasSlowRead(PeerId copy) => _reads.Exists(r => r.Copy == copy && IsSlow(r));
+
+    private bool HasReadForDecoding(PeerId copy) => _reads.Exists(r => r.IsForDecoding && r.Copy == copy);
+
+    /// <summary>Whether the shard has a read for decoding that is answered or not yet slow.</summary>
+    private bool IsCovered(int shard) => _reads.Exists(r => r.IsForDecoding && r.Shard == shard && !IsSlow(r));
+
     private void Send(PeerId copy, List<ByteRange> ranges, bool isForDecoding)
     {
+        ulong sequence = backend.Reader.NextSequence();
+        List<DataRange> dataRanges = ranges.ConvertAll(static r => new DataRange(r.From, r.To));
         ShardRead message = new(
-            backend.Reader.NextSequence(),
+            sequence,
             request.State,
             request.Version,
-            ranges.ConvertAll(static r => new DataRange(r.From, r.To)),
+            dataRanges,
             request.Queries,
             request.IsRecovery
         )
@@ -220,51 +288,83 @@ internal sealed class ShardGather(
             Pg = pg.Id,
             Epoch = pg.Map.Epoch,
         };
-        _reads.Add(new Read(copy, message, ranges, isForDecoding, pg.NowMs) { SentAtMs = pg.NowMs });
+
+        _reads.Add(new Read(copy, message, ranges, isForDecoding, StartedAtMs: pg.NowMs) { SentAtMs = pg.NowMs });
         backend.Reader.SendRead(copy, message, this);
         pg.WakeAt(pg.NowMs + HedgeMs);
     }
 
+    /// <summary>Builds the result from answered reads: either all direct ones, or k reads for decoding.</summary>
     private void Complete(List<Read> reads)
     {
-        List<(int Shard, List<ByteRange> Ranges, ReadOnlyMemory<byte> Data)> shards = reads.ConvertAll(static r =>
-            (r.Shard, r.Ranges, r.Reply!.Data)
-        );
-        int[] absent = Array.FindAll(_wanted, shard => !reads.Exists(r => r.Shard == shard));
-        if (absent.Length > 0 && request.Ranges.Count > 0)
+        List<ShardData> shards = reads.ConvertAll(static r => new ShardData(r.Shard, r.Ranges, r.Reply!.Data));
+        int[] absentShards = Array.FindAll(_wantedShards, shard => !reads.Exists(r => r.Shard == shard));
+        if (absentShards.Length > 0 && request.Ranges.Count > 0)
         {
-            Memory<byte>[] decoded = [.. absent.Select(_ => request.Allocate(shards[0].Data.Length))];
-            backend
-                .Code.GetDecoder([.. shards.Select(static s => s.Shard)], absent)
-                .Apply([.. shards.Select(static s => s.Data)], decoded);
-            shards.AddRange(absent.Select((shard, i) => (shard, _decodedRanges!, (ReadOnlyMemory<byte>)decoded[i])));
+            AddDecodedShards(shards, absentShards);
         }
 
-        ReadOnlyMemory<byte> GetData(ShardRange wanted) =>
-            shards.Where(s => s.Shard == wanted.Shard).Select(s => Slice(s.Ranges, s.Data, wanted.Range)).First();
-        foreach (
-            ShardRange range in request.Sink is not null && reads is [{ IsForDecoding: true }, ..] ? request.Ranges : []
-        )
+        ReadOnlyMemory<byte>[] data = [];
+        if (request.Sink is null)
         {
-            request.Sink!(range, GetData(range).Span);
+            data = [.. request.Ranges.Select(range => GetData(shards, range))];
+        }
+        else if (reads.Exists(static r => r.IsForDecoding))
+        {
+            // Only direct reads were passed to the sink when they arrived.
+            foreach (ShardRange range in request.Ranges)
+            {
+                request.Sink(range, GetData(shards, range).Span);
+            }
         }
 
-        // Where k shards are empty or unchanged, all are. Their union therefore includes the extents of any other
-        // shard.
-        List<ByteRange> GetExtents(int query, int shard) =>
-            ByteRange.Merge(
-                reads
-                    .Where(r => r.Shard == shard || absent.Contains(shard))
-                    .SelectMany(r => r.Reply!.Extents[query])
-                    .Select(static r => new ByteRange(r.From, r.To))
-            );
-        Finish(
-            new GatherResult(
-                null,
-                request.Sink is null ? [.. request.Ranges.Select(GetData)] : [],
-                [.. request.Queries.Select((_, query) => Array.ConvertAll(_wanted, shard => GetExtents(query, shard)))]
-            )
-        );
+        List<ByteRange>[][] extents = [.. request.Queries.Select((_, query) => MergeExtents(reads, query))];
+        Finish(new GatherResult(Error: null, data, extents));
+    }
+
+    /// <summary>Decodes the absent shards from the k shards in the list, and appends them to it.</summary>
+    private void AddDecodedShards(List<ShardData> shards, int[] absentShards)
+    {
+        var decoded = new Memory<byte>[absentShards.Length];
+        for (int i = 0; i < decoded.Length; i++)
+        {
+            decoded[i] = request.Allocate(shards[0].Data.Length);
+        }
+
+        int[] sourceShards = [.. shards.Select(static s => s.Shard)];
+        ReadOnlyMemory<byte>[] sourceData = [.. shards.Select(static s => s.Data)];
+        CodingMatrix decoder = backend.Code.GetDecoder(sourceShards, absentShards);
+        decoder.Apply(sourceData, decoded);
+
+        for (int i = 0; i < decoded.Length; i++)
+        {
+            shards.Add(new ShardData(absentShards[i], _decodedRanges!, decoded[i]));
+        }
+    }
+
+    private static ReadOnlyMemory<byte> GetData(List<ShardData> shards, ShardRange wanted) =>
+        shards.First(s => s.Shard == wanted.Shard).Slice(wanted.Range);
+
+    /// <summary>Returns the answer to one query for each wanted shard.</summary>
+    private List<ByteRange>[] MergeExtents(List<Read> reads, int query)
+    {
+        var extents = new List<ByteRange>[_wantedShards.Length];
+        for (int i = 0; i < extents.Length; i++)
+        {
+            int shard = _wantedShards[i];
+            List<Read> sources = reads.FindAll(r => r.Shard == shard);
+            if (sources.Count == 0)
+            {
+                // Where k shards are empty or unchanged, all are. The union of their extents therefore includes the
+                // extents of a shard that was not read.
+                sources = reads;
+            }
+
+            IEnumerable<DataRange> ranges = sources.SelectMany(r => r.Reply!.Extents[query]);
+            extents[i] = ByteRange.Merge(ranges.Select(static r => new ByteRange(r.From, r.To)));
+        }
+
+        return extents;
     }
 
     private void Finish(GatherResult result)
@@ -273,6 +373,24 @@ internal sealed class ShardGather(
         callback(result);
     }
 
+    /// <summary>The content of some ranges of a shard, concatenated in order.</summary>
+    private readonly record struct ShardData(int Shard, List<ByteRange> Ranges, ReadOnlyMemory<byte> Data)
+    {
+        /// <summary>Returns the content of a range, which must be within one of <see cref="Ranges"/>.</summary>
+        public ReadOnlyMemory<byte> Slice(ByteRange wanted)
+        {
+            ByteRange before = new(0, wanted.From);
+            int offset = 0;
+            foreach (ByteRange range in Ranges)
+            {
+                offset += range.Intersect(before).Length;
+            }
+
+            return Data.Slice(offset, wanted.Length);
+        }
+    }
+
+    /// <summary>A request to one copy, and its reply once that has arrived.</summary>
     private sealed record Read(
         PeerId Copy,
         ShardRead Message,

@@ -14,15 +14,11 @@ internal sealed class ShardLocator(PgCore pg)
     /// The shards that failed a read for which too few others were found. They are not declared missing, because they
     /// cannot be rebuilt.
     /// </summary>
-    private readonly HashSet<(PeerId Copy, ObjectId Object, Eversion Version)> _unusable = [];
+    private readonly HashSet<ObjectShard> _unusable = [];
 
     /// <summary>The objects that are missing on a copy that takes part in writes, each listed once.</summary>
     public IEnumerable<MissingItem> Missing =>
-        pg
-            .Missing.Items.Concat(
-                pg.Replicas.SelectMany(copy => pg.Peers.TryGet(copy, out Peer? peer) ? peer.Missing?.Items ?? [] : [])
-            )
-            .DistinctBy(static item => item.Object);
+        pg.Missing.Items.Concat(pg.Replicas.SelectMany(ListMissingOnPeer)).DistinctBy(static item => item.Object);
 
     public void EndInterval() => _unusable.Clear();
 
@@ -42,14 +38,27 @@ internal sealed class ShardLocator(PgCore pg)
     {
         List<PeerId> copies = pg.Missing.Contains(id) ? [] : [pg.Whoami];
         copies.AddRange(pg.Replicas.Where(copy => pg.Peers[copy].HasObject(id, version)));
-        if (copies.Count < pg.Pool.Size || !pg.BackfillTargets.IsEmpty)
+
+        bool hasEveryShard = copies.Count >= pg.Pool.Size && pg.BackfillTargets.IsEmpty;
+        if (hasEveryShard)
         {
-            copies.AddRange(
-                pg.Peers.All.Where(p => !copies.Contains(p.Id) && p.HasObject(id, version)).Select(static p => p.Id)
-            );
-            copies.AddRange(
-                pg.Peers.All.Where(p => pg.MissingLocator.MightHaveObject(p, id, version)).Select(static p => p.Id)
-            );
+            return copies;
+        }
+
+        foreach (Peer peer in pg.Peers.All)
+        {
+            if (!copies.Contains(peer.Id) && peer.HasObject(id, version))
+            {
+                copies.Add(peer.Id);
+            }
+        }
+
+        foreach (Peer peer in pg.Peers.All)
+        {
+            if (pg.MissingLocator.MightHaveObject(peer, id, version))
+            {
+                copies.Add(peer.Id);
+            }
         }
 
         return copies;
@@ -59,16 +68,20 @@ internal sealed class ShardLocator(PgCore pg)
     public List<PeerId> FindRecoverySources(ObjectId id, Eversion version)
     {
         List<PeerId> copies = FindCopies(id, version);
-        copies.RemoveAll(copy => _unusable.Contains((copy, id, version)));
+        copies.RemoveAll(copy => _unusable.Contains(new ObjectShard(copy, id, version)));
         return HasEnoughShards(copies) ? copies : [];
     }
 
+    /// <summary>Whether the copies hold at least k different shards.</summary>
     public bool HasEnoughShards(List<PeerId> copies) =>
         copies.DistinctBy(static copy => copy.Shard).Count() >= pg.Backend.DataShards;
 
-    public void RecordUnusable(PeerId copy, ObjectId id, Eversion version) => _unusable.Add((copy, id, version));
+    public void RecordUnusable(PeerId copy, ObjectId id, Eversion version) =>
+        _unusable.Add(new ObjectShard(copy, id, version));
 
-    /// <summary>Has a shard rebuilt that turned out to be corrupt or absent.</summary>
+    /// <summary>
+    /// Marks a shard that turned out to be corrupt or absent as missing, so that recovery rebuilds it.
+    /// </summary>
     public void Repair(PeerId copy, ObjectId id, Eversion version)
     {
         if (copy == pg.Whoami)
@@ -80,8 +93,22 @@ internal sealed class ShardLocator(PgCore pg)
             pg.MissingLocator.RecordMissingOnPeer(copy, id, version);
         }
 
-        pg.IsClean &= !IsMissingAnywhere(id);
+        if (IsMissingAnywhere(id))
+        {
+            pg.IsClean = false;
+        }
+
         pg.MarkStatsDirty();
         pg.WakeAt(pg.NowMs);
+    }
+
+    private IEnumerable<MissingItem> ListMissingOnPeer(PeerId copy)
+    {
+        if (!pg.Peers.TryGet(copy, out Peer? peer) || peer.Missing is null)
+        {
+            return [];
+        }
+
+        return peer.Missing.Items;
     }
 }

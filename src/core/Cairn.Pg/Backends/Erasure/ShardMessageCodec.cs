@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Scrub;
 using Cairn.Pg.Storage;
@@ -14,11 +15,20 @@ internal static class ShardMessageCodec
 
     private delegate T ElementReader<out T>(ref ByteReader reader);
 
+    /// <summary>
+    /// Writes the fields that erasure-coded PGs add to messages. Every message has all of them, and those that do not
+    /// apply to its type are empty.
+    /// </summary>
     public static void WriteHeader(ByteWriter writer, PgMessage message)
     {
         writer.WriteByte((byte)message.FromShard.Value);
-        WriteVersions(writer, message.CommittedThrough is { } committed ? [committed] : []);
-        WriteVersions(writer, (message as PgLogReply)?.Pending ?? []);
+
+        IReadOnlyCollection<Eversion> committed = message.CommittedThrough is { } version ? [version] : [];
+        WriteVersions(writer, committed);
+
+        IReadOnlyCollection<Eversion> pending = (message as PgLogReply)?.Pending ?? [];
+        WriteVersions(writer, pending);
+
         IReadOnlyList<ScrubEntry> entries = (message as ScrubMap)?.Entries ?? [];
         writer.WriteVarUInt((ulong)entries.Count);
         foreach (ScrubEntry entry in entries)
@@ -32,9 +42,10 @@ internal static class ShardMessageCodec
     public static Header ReadHeader(ref ByteReader reader)
     {
         var from = new ShardId(reader.ReadCount(ShardId.MaxCount - 1));
-        Eversion? committed = ReadList(ref reader, PgCodec.ReadEversion) is [var only] ? only : null;
+        List<Eversion> committedOrEmpty = ReadList(ref reader, PgCodec.ReadEversion);
+        Eversion? committed = committedOrEmpty.Count == 1 ? committedOrEmpty[0] : null;
         List<Eversion> pending = ReadList(ref reader, PgCodec.ReadEversion);
-        List<byte[]> signatures = ReadList(ref reader, static (ref r) => r.ReadBytes().ToArray());
+        List<byte[]> signatures = ReadList(ref reader, ReadSignature);
         CommitPoint? commitPoint = ReadCommitPoint(ref reader);
         return new Header(from, committed, pending, signatures, commitPoint);
     }
@@ -42,38 +53,19 @@ internal static class ShardMessageCodec
     /// <returns>False if replicated PGs have this message too.</returns>
     public static bool TryEncode(PgMessage message, ByteWriter writer, ICollection<ReadOnlyMemory<byte>> payload)
     {
-        if (message is ShardRead read)
+        switch (message)
         {
-            writer.WriteVarUInt(read.Sequence);
-            PgCodec.Write(writer, read.State);
-            PgCodec.Write(writer, read.Version);
-            ObjectChangesCodec.Write(writer, read.Ranges);
-            writer.WriteVarUInt((ulong)read.Queries.Count);
-            foreach (ExtentQuery query in read.Queries)
-            {
-                writer.WriteVarUInt(query.Snapshot);
-                writer.WriteByte((byte)query.Kind);
-            }
-
-            writer.WriteByte(read.IsRecovery ? (byte)1 : (byte)0);
+            case ShardRead read:
+                WriteShardRead(writer, read);
+                return true;
+            case ShardReadReply reply:
+                WriteShardReadReply(writer, reply, payload);
+                return true;
+            case CommitPoll:
+                return true;
+            default:
+                return false;
         }
-        else if (message is ShardReadReply reply)
-        {
-            writer.WriteVarUInt(reply.Sequence);
-            writer.WriteString(reply.Error);
-            writer.WriteVarUInt((ulong)reply.Extents.Count);
-            foreach (IReadOnlyList<Log.DataRange> ranges in reply.Extents)
-            {
-                ObjectChangesCodec.Write(writer, ranges);
-            }
-
-            if (!reply.Data.IsEmpty)
-            {
-                payload.Add(reply.Data);
-            }
-        }
-
-        return message is ShardRead or ShardReadReply or CommitPoll;
     }
 
     /// <returns>Null if replicated PGs have this message too.</returns>
@@ -83,36 +75,85 @@ internal static class ShardMessageCodec
         Epoch epoch,
         ref ByteReader reader,
         ReadOnlyMemory<byte> payload
-    ) =>
-        tag switch
+    )
+    {
+        return tag switch
         {
-            PgMessageTag.ShardRead => new ShardRead(
-                reader.ReadVarUInt(),
-                PgCodec.ReadObjectId(ref reader),
-                PgCodec.ReadEversion(ref reader),
-                ObjectChangesCodec.ReadRanges(ref reader),
-                ReadList(ref reader, static (ref r) =>
-                    new ExtentQuery(r.ReadVarUInt(), (ExtentKind)r.ReadCount((int)ExtentKind.ChangedBefore))
-                ),
-                reader.ReadCount(1) == 1
-            )
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
-            PgMessageTag.ShardReadReply => new ShardReadReply(
-                reader.ReadVarUInt(),
-                reader.ReadString(),
-                payload,
-                ReadList(ref reader, ObjectChangesCodec.ReadRanges)
-            )
-            {
-                Pg = pg,
-                Epoch = epoch,
-            },
+            PgMessageTag.ShardRead => ReadShardRead(ref reader, pg, epoch),
+            PgMessageTag.ShardReadReply => ReadShardReadReply(ref reader, pg, epoch, payload),
             PgMessageTag.CommitPoll => new CommitPoll { Pg = pg, Epoch = epoch },
             _ => null,
         };
+    }
+
+    private static void WriteShardRead(ByteWriter writer, ShardRead read)
+    {
+        writer.WriteVarUInt(read.Sequence);
+        PgCodec.Write(writer, read.State);
+        PgCodec.Write(writer, read.Version);
+        ObjectChangesCodec.Write(writer, read.Ranges);
+        writer.WriteVarUInt((ulong)read.Queries.Count);
+        foreach (ExtentQuery query in read.Queries)
+        {
+            writer.WriteVarUInt(query.Snapshot);
+            writer.WriteByte((byte)query.Kind);
+        }
+
+        writer.WriteByte(read.IsRecovery ? (byte)1 : (byte)0);
+    }
+
+    private static ShardRead ReadShardRead(ref ByteReader reader, PgId pg, Epoch epoch)
+    {
+        ulong sequence = reader.ReadVarUInt();
+        ObjectId state = PgCodec.ReadObjectId(ref reader);
+        Eversion version = PgCodec.ReadEversion(ref reader);
+        DataRange[] ranges = ObjectChangesCodec.ReadRanges(ref reader);
+        List<ExtentQuery> queries = ReadList(ref reader, ReadExtentQuery);
+        bool isRecovery = reader.ReadCount(1) == 1;
+        return new ShardRead(sequence, state, version, ranges, queries, isRecovery) { Pg = pg, Epoch = epoch };
+    }
+
+    private static ExtentQuery ReadExtentQuery(ref ByteReader reader)
+    {
+        ulong snapshot = reader.ReadVarUInt();
+        var kind = (ExtentKind)reader.ReadCount((int)ExtentKind.ChangedBefore);
+        return new ExtentQuery(snapshot, kind);
+    }
+
+    private static void WriteShardReadReply(
+        ByteWriter writer,
+        ShardReadReply reply,
+        ICollection<ReadOnlyMemory<byte>> payload
+    )
+    {
+        writer.WriteVarUInt(reply.Sequence);
+        writer.WriteString(reply.Error);
+        writer.WriteVarUInt((ulong)reply.Extents.Count);
+        foreach (IReadOnlyList<DataRange> ranges in reply.Extents)
+        {
+            ObjectChangesCodec.Write(writer, ranges);
+        }
+
+        if (!reply.Data.IsEmpty)
+        {
+            payload.Add(reply.Data);
+        }
+    }
+
+    private static ShardReadReply ReadShardReadReply(
+        ref ByteReader reader,
+        PgId pg,
+        Epoch epoch,
+        ReadOnlyMemory<byte> payload
+    )
+    {
+        ulong sequence = reader.ReadVarUInt();
+        string error = reader.ReadString();
+        List<DataRange[]> extents = ReadList(ref reader, ObjectChangesCodec.ReadRanges);
+        return new ShardReadReply(sequence, error, payload, extents) { Pg = pg, Epoch = epoch };
+    }
+
+    private static byte[] ReadSignature(ref ByteReader reader) => reader.ReadBytes().ToArray();
 
     private static void WriteCommitPoint(ByteWriter writer, CommitPoint? commitPoint)
     {
@@ -151,7 +192,8 @@ internal static class ShardMessageCodec
     private static List<T> ReadList<T>(ref ByteReader reader, ElementReader<T> read)
     {
         List<T> list = [];
-        for (int left = reader.ReadCount(MaxCount); left > 0; left--)
+        int count = reader.ReadCount(MaxCount);
+        for (int i = 0; i < count; i++)
         {
             list.Add(read(ref reader));
         }
@@ -159,6 +201,7 @@ internal static class ShardMessageCodec
         return list;
     }
 
+    /// <summary>The decoded fields of <see cref="WriteHeader"/>.</summary>
     public sealed record Header(
         ShardId From,
         Eversion? Committed,
@@ -167,25 +210,25 @@ internal static class ShardMessageCodec
         CommitPoint? CommitPoint
     )
     {
-        public PgMessage ApplyTo(PgMessage message) =>
-            (
-                message switch
-                {
-                    PgLogReply reply => reply with { Pending = Pending },
-                    PgNotify notify => notify with { LastCommitPoint = CommitPoint },
-                    ScrubMap map => map with
-                    {
-                        Entries =
-                        [
-                            .. map.Entries.Zip(Signatures, static (entry, bytes) => entry with { Signature = bytes }),
-                        ],
-                    },
-                    _ => message,
-                }
-            ) with
+        /// <summary>Returns a decoded message with the header's fields filled in.</summary>
+        public PgMessage ApplyTo(PgMessage message)
+        {
+            PgMessage completed = message switch
+            {
+                PgLogReply reply => reply with { Pending = Pending },
+                PgNotify notify => notify with { LastCommitPoint = CommitPoint },
+                ScrubMap map => map with { Entries = AddSignatures(map.Entries) },
+                _ => message,
+            };
+
+            return completed with
             {
                 FromShard = From,
                 CommittedThrough = Committed,
             };
+        }
+
+        private IReadOnlyList<ScrubEntry> AddSignatures(IReadOnlyList<ScrubEntry> entries) =>
+            [.. entries.Zip(Signatures, static (entry, signature) => entry with { Signature = signature })];
     }
 }

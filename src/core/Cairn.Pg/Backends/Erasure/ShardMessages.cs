@@ -19,7 +19,9 @@ public enum ExtentKind : byte
     ChangedBefore,
 }
 
+/// <summary>Asks a shard to list one kind of ranges of a head or clone.</summary>
 /// <param name="Snapshot">The clone, or <see cref="ObjectId.Head"/>.</param>
+/// <param name="Kind">The ranges to list.</param>
 public readonly record struct ExtentQuery(ulong Snapshot, ExtentKind Kind);
 
 /// <summary>The primary's request for parts of one shard of an object.</summary>
@@ -27,6 +29,7 @@ public readonly record struct ExtentQuery(ulong Snapshot, ExtentKind Kind);
 /// <param name="State">The head or clone to read.</param>
 /// <param name="Version">The version that the object's head must have. It is committed.</param>
 /// <param name="Ranges">The ranges of the shard to read.</param>
+/// <param name="Queries">The extents of the shard to list.</param>
 /// <param name="IsRecovery">Whether the read is charged to recovery instead of to a client.</param>
 public sealed record ShardRead(
     ulong Sequence,
@@ -37,6 +40,8 @@ public sealed record ShardRead(
     bool IsRecovery
 ) : PgMessage;
 
+/// <summary>A shard's reply to a <see cref="ShardRead"/>.</summary>
+/// <param name="Sequence">The sequence number of the request.</param>
 /// <param name="Error">Why the shard cannot provide this version, or an empty string.</param>
 /// <param name="Data">The content of the requested ranges, concatenated.</param>
 /// <param name="Extents">The answer to each query.</param>
@@ -48,7 +53,7 @@ public sealed record ShardReadReply(
 ) : PgMessage;
 
 /// <summary>
-/// Sent by a shard that has had pending writes for a while, and sent back by the primary for its
-/// <see cref="PgMessage.CommittedThrough"/>.
+/// A shard that has had pending writes for a while sends this to the primary. The primary sends it back, so that the
+/// shard learns the committed version from <see cref="PgMessage.CommittedThrough"/>.
 /// </summary>
 public sealed record CommitPoll : PgMessage;

@@ -16,65 +16,35 @@ namespace Cairn.Pg.Backends.Erasure;
 /// </summary>
 internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
 {
+    /// <summary>
+    /// Outlines the chunk that starts at a cursor. If the target has the version <paramref name="since"/> and little
+    /// has changed, a single chunk covers only the changes.
+    /// </summary>
     /// <returns>Null if this shard does not have the version.</returns>
     public Push? Outline(ObjectId id, Eversion version, Eversion since, TransferCursor from)
     {
-        (ObjectId Id, ObjectStat Stat)[] states =
-        [
-            .. ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Reverse(),
-        ];
-        int at = from.Snapshot == 0 ? 0 : Array.FindIndex(states, s => s.Id.Snapshot == from.Snapshot);
-        if (states.Length == 0 || at < 0 || states[^1].Stat.Version != version || pg.Missing.Contains(id))
+        // The clones are transferred oldest first, and the head last.
+        var states = ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Reverse().ToArray();
+        if (states.Length == 0)
         {
             return null;
         }
 
         ObjectStat head = states[^1].Stat;
-        if (from == TransferCursor.Start && FindDelta(id, head, since) is { } delta)
+        int index = from.Snapshot == 0 ? 0 : Array.FindIndex(states, s => s.Id.Snapshot == from.Snapshot);
+        if (index < 0 || head.Version != version || pg.Missing.Contains(id))
         {
-            return Create(states[^1], delta, null, pg.Catalog.GetXattrs(pg.Id, id), null) with { Since = since };
+            return null;
         }
 
-        // A clone is built on the previous one, whose shards may be longer.
-        ulong size = states[at].Stat.Size,
-            longest = Math.Max(size, at > 0 ? states[at - 1].Stat.Size : 0);
-        ulong length = Math.Min(size, backend.Layout.GetShardBytes(0, longest));
-        ulong end = Math.Min(length, from.DataOffset + (ulong)Math.Max(1, pg.Options.RecoveryChunkBytes / 2));
-        Entries? unchanged = head.HasSnapshotHistory ? null : [];
-        Entries? xattrs = from is { DataOffset: 0, DataDone: false }
-            ? pg.Catalog.GetXattrs(pg.Id, states[at].Id)
-            : unchanged;
-        TransferCursor reached = new(end, end == length, from.OmapAfter)
+        DataRange[]? delta = from == TransferCursor.Start ? FindDelta(id, head, since) : null;
+        if (delta is null)
         {
-            Snapshot = head.HasSnapshotHistory ? states[at].Id.Snapshot : 0,
-        };
-        OmapBatch? omap = reached.DataDone ? OmapBatch.Read(pg, states[at].Id, null, xattrs, reached) : null;
-        TransferCursor? following =
-            at + 1 < states.Length ? TransferCursor.Start with { Snapshot = states[at + 1].Id.Snapshot } : null;
-        return Create(
-            states[at],
-            end > from.DataOffset ? [new DataRange(from.DataOffset, end)] : [],
-            omap is null ? reached : omap.Next ?? following,
-            xattrs,
-            omap?.Entries ?? unchanged
-        );
+            return OutlineChunk(id, states, index, from);
+        }
 
-        Push Create(
-            (ObjectId Id, ObjectStat Stat) state,
-            DataRange[] ranges,
-            TransferCursor? next,
-            Entries? xattrs,
-            Entries? omap
-        ) =>
-            new(id, version, state.Stat.ModifiedUnixMs, state.Stat.Size, from, next, [], xattrs, omap)
-            {
-                Pg = pg.Id,
-                Epoch = pg.Map.Epoch,
-                Extents = ranges,
-                CloneInfo = head.HasSnapshotHistory
-                    ? ClonePushBuilder.GetCloneInfo(pg, state, state.Id.Snapshot, isLast: next is null)
-                    : null,
-            };
+        Push outline = CreateEmptyOutline(id, head, states[^1], from, next: null);
+        return outline with { Since = since, Extents = delta, Xattrs = pg.Catalog.GetXattrs(pg.Id, id) };
     }
 
     /// <summary>
@@ -82,7 +52,8 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
     /// </summary>
     public void CheckRebuild(ObjectId id, Eversion version, PeerId copy, TransferCursor from, Action<bool> callback)
     {
-        if (Outline(id, version, Eversion.Zero, from) is not { } outline)
+        Push? outline = Outline(id, version, Eversion.Zero, from);
+        if (outline is null)
         {
             callback(false);
             return;
@@ -90,25 +61,25 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
 
         Fill(outline, copy.Shard.Value, without: copy, (push, _) =>
         {
-            if (push?.Next is { } next)
-            {
-                CheckRebuild(id, version, copy, next, callback);
-            }
-            else
+            if (push?.Next is null)
             {
                 callback(push is not null);
+                return;
             }
+
+            CheckRebuild(id, version, copy, push.Next, callback);
         });
     }
 
-    /// <param name="outline">It has no data, so it can be kept while the shards are read.</param>
-    /// <param name="without">A copy that must not be read.</param>
+    /// <summary>Decodes one shard's data for an outlined chunk, and does not read <paramref name="without"/>.</summary>
+    /// <remarks>The outline has no data, so it can be kept while the shards are read.</remarks>
     [Borrows(Until.InputEnds)]
     public void Fill(Push outline, int shard, PeerId? without, Action<Push?, string> callback)
     {
         ObjectId state = outline.Object.AtSnapshot(outline.CloneInfo?.Snapshot ?? ObjectId.Head);
         List<ByteRange> ranges = [.. outline.Extents.Select(static r => new ByteRange(r.From, r.To))];
-        if (outline.CloneInfo is null || outline.Since != Eversion.Zero || ranges is not [var chunk])
+        bool buildsOnPreviousClone = outline.CloneInfo is not null && outline.Since == Eversion.Zero;
+        if (!buildsOnPreviousClone || ranges.Count != 1)
         {
             Decode(ranges);
             return;
@@ -116,22 +87,27 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
 
         // Only what differs from the previous clone is written, so that the new shard's clones share their data too.
         ExtentQuery query = new(state.Snapshot, ExtentKind.ChangedBefore);
-        backend.Reader.Gather(
-            new GatherRequest(state, outline.Version, [], [query], IsRecovery: true) { Without = without },
-            result =>
-            {
-                if (result.Error is not null)
-                {
-                    callback(null, result.Error);
-                    return;
-                }
+        Gather([], [query], OnChangesListed);
 
-                IEnumerable<ByteRange> own =
-                    shard < backend.DataShards ? result.Extents[0][shard] : result.Extents[0].SelectMany(static r => r);
-                List<ByteRange> changed = ByteRange.Merge(own.Select(chunk.Intersect));
-                Decode(changed.Count <= DeltaPushBuilder.MaxParts ? changed : ranges);
+        void OnChangesListed(GatherResult result)
+        {
+            if (result.Error is not null)
+            {
+                callback(null, result.Error);
+                return;
             }
-        );
+
+            // A parity shard changes wherever any data shard does.
+            List<ByteRange>[] changesByShard = result.Extents[0];
+            bool isParity = shard >= backend.DataShards;
+            IEnumerable<ByteRange> changes = isParity
+                ? changesByShard.SelectMany(static r => r)
+                : changesByShard[shard];
+
+            ByteRange chunk = ranges[0];
+            List<ByteRange> changed = ByteRange.Merge(changes.Select(chunk.Intersect));
+            Decode(changed.Count <= DeltaPushBuilder.MaxParts ? changed : ranges);
+        }
 
         void Decode(List<ByteRange> parts)
         {
@@ -141,53 +117,160 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
                 return;
             }
 
-            GatherRequest request = new(
-                state,
-                outline.Version,
-                parts.ConvertAll(r => new ShardRange(shard, r)),
-                [],
-                IsRecovery: true
-            );
-            backend.Reader.Gather(request with { Without = without }, result =>
-            {
-                DataPart[] data = [.. parts.Zip(result.Data, static (range, bytes) => new DataPart(range.From, bytes))];
+            Gather(parts.ConvertAll(r => new ShardRange(shard, r)), [], result => OnDecoded(parts, result));
+        }
 
-                // Decoding cannot distinguish holes from zeroes, so all blocks of zeroes become holes.
-                DataRange[] extents =
-                [
-                    .. parts
-                        .Zip(result.Data)
-                        .SelectMany(static p => new RangeWrite(p.First, p.Second).FindDataBlocks())
-                        .Select(static r => new DataRange(r.From, r.To)),
-                ];
-                callback(
-                    result.Error is null ? outline with { Data = data, Extents = extents } : null,
-                    result.Error ?? ""
-                );
-            });
+        void OnDecoded(List<ByteRange> parts, GatherResult result)
+        {
+            if (result.Error is not null)
+            {
+                callback(null, result.Error);
+                return;
+            }
+
+            callback(AddData(outline, parts, result.Data), "");
+        }
+
+        void Gather(
+            IReadOnlyList<ShardRange> wanted,
+            IReadOnlyList<ExtentQuery> queries,
+            Action<GatherResult> onGathered
+        )
+        {
+            GatherRequest request = new(state, outline.Version, wanted, queries, IsRecovery: true)
+            {
+                Without = without,
+            };
+            backend.Reader.Gather(request, onGathered);
         }
     }
 
-    /// <summary>The log records the ranges that a write has changed on any shard.</summary>
-    /// <returns>
-    /// The ranges that changed since a version, or null if they are unknown or too large for one push.
-    /// </returns>
+    private static Push AddData(Push outline, List<ByteRange> parts, ReadOnlyMemory<byte>[] decoded)
+    {
+        var data = new DataPart[parts.Count];
+        List<DataRange> extents = [];
+        for (int i = 0; i < parts.Count; i++)
+        {
+            data[i] = new DataPart(parts[i].From, decoded[i]);
+
+            // Decoding cannot distinguish holes from zeroes, so all blocks of zeroes become holes.
+            RangeWrite part = new(parts[i], decoded[i]);
+            foreach (ByteRange blocks in part.FindDataBlocks())
+            {
+                extents.Add(new DataRange(blocks.From, blocks.To));
+            }
+        }
+
+        return outline with
+        {
+            Data = data,
+            Extents = extents.ToArray(),
+        };
+    }
+
+    /// <summary>
+    /// Outlines the next chunk of the clone or head at an index. Its xattrs go with the first chunk, and its omap
+    /// starts in the chunk that ends the data.
+    /// </summary>
+    private Push OutlineChunk(ObjectId id, (ObjectId Id, ObjectStat Stat)[] states, int index, TransferCursor from)
+    {
+        ObjectStat head = states[^1].Stat;
+        (ObjectId stateId, ObjectStat stat) = states[index];
+
+        // A clone is built on the previous one, whose shards may be longer.
+        ulong previousSize = index > 0 ? states[index - 1].Stat.Size : 0;
+        ulong longestShard = backend.Layout.GetShardBytes(0, Math.Max(stat.Size, previousSize));
+        ulong dataEnd = Math.Min(stat.Size, longestShard);
+        ulong maxChunkBytes = (ulong)Math.Max(1, pg.Options.RecoveryChunkBytes / 2);
+        ulong chunkEnd = Math.Min(dataEnd, from.DataOffset + maxChunkBytes);
+        DataRange[] extents = chunkEnd > from.DataOffset ? [new DataRange(from.DataOffset, chunkEnd)] : [];
+
+        Entries? unchanged = head.HasSnapshotHistory ? null : [];
+        bool isFirstChunk = from.DataOffset == 0 && !from.DataDone;
+        Entries? xattrs = isFirstChunk ? pg.Catalog.GetXattrs(pg.Id, stateId) : unchanged;
+
+        TransferCursor afterData = new(chunkEnd, DataDone: chunkEnd == dataEnd, from.OmapAfter)
+        {
+            Snapshot = head.HasSnapshotHistory ? stateId.Snapshot : 0,
+        };
+        TransferCursor? next = afterData;
+        Entries? omap = unchanged;
+        if (afterData.DataDone)
+        {
+            OmapBatch batch = OmapBatch.Read(pg, stateId, null, xattrs, afterData);
+            omap = batch.Entries;
+            next = batch.Next;
+        }
+
+        if (next is null && index + 1 < states.Length)
+        {
+            next = TransferCursor.Start with { Snapshot = states[index + 1].Id.Snapshot };
+        }
+
+        Push outline = CreateEmptyOutline(id, head, states[index], from, next);
+        return outline with { Extents = extents, Xattrs = xattrs, Omap = omap };
+    }
+
+    /// <summary>Creates a push that describes a clone or head, but has no extents, xattrs or omap yet.</summary>
+    private Push CreateEmptyOutline(
+        ObjectId id,
+        ObjectStat head,
+        (ObjectId Id, ObjectStat Stat) state,
+        TransferCursor from,
+        TransferCursor? next
+    )
+    {
+        PushedClone? cloneInfo = null;
+        if (head.HasSnapshotHistory)
+        {
+            cloneInfo = ClonePushBuilder.GetCloneInfo(pg, state, state.Id.Snapshot, isLast: next is null);
+        }
+
+        ObjectStat stat = state.Stat;
+        return new Push(
+            id,
+            head.Version,
+            stat.ModifiedUnixMs,
+            stat.Size,
+            from,
+            next,
+            Data: [],
+            Xattrs: null,
+            Omap: null
+        )
+        {
+            Pg = pg.Id,
+            Epoch = pg.Map.Epoch,
+            CloneInfo = cloneInfo,
+        };
+    }
+
+    /// <summary>
+    /// Finds the ranges that have changed since a version. The log records the ranges that a write has changed on any
+    /// shard.
+    /// </summary>
+    /// <returns>Null if the changes are unknown, include the omap, or are too large for one push.</returns>
     private DataRange[]? FindDelta(ObjectId id, ObjectStat head, Eversion since)
     {
-        ObjectChanges changes =
-            since == Eversion.Zero || ClonePushBuilder.HasClonesSince(pg, id, head, since)
-                ? ObjectChanges.All
-                : pg.Log.GetChangesBetween(id, since, head.Version);
-        DataRange[] ranges =
-        [
-            .. changes.Data.Where(r => r.From < head.Size).Select(r => r with { To = Math.Min(r.To, head.Size) }),
-        ];
-        long limit = Math.Min(pg.Options.RecoveryChunkBytes / 2, (long)backend.Layout.GetShardBytes(0, head.Size));
-        return
-            changes.HasOmap
-            || ranges.Length > DeltaPushBuilder.MaxParts
-            || ranges.Sum(static r => (long)r.Length) > limit
-            ? null
-            : ranges;
+        bool needsEverything = since == Eversion.Zero || ClonePushBuilder.HasClonesSince(pg, id, head, since);
+        ObjectChanges changes = needsEverything ? ObjectChanges.All : pg.Log.GetChangesBetween(id, since, head.Version);
+        if (changes.HasOmap)
+        {
+            return null;
+        }
+
+        DataRange[] ranges = changes
+            .Data.Where(r => r.From < head.Size)
+            .Select(r => r with { To = Math.Min(r.To, head.Size) })
+            .ToArray();
+        if (ranges.Length > DeltaPushBuilder.MaxParts)
+        {
+            return null;
+        }
+
+        long shardBytes = (long)backend.Layout.GetShardBytes(0, head.Size);
+        long maxBytes = Math.Min(pg.Options.RecoveryChunkBytes / 2, shardBytes);
+        long changedBytes = ranges.Sum(static r => (long)r.Length);
+        return changedBytes > maxBytes ? null : ranges;
     }
 }

@@ -16,12 +16,14 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
     /// <summary>The unit in which the store detects damage.</summary>
     private const ulong BlockBytes = 4096;
 
+    /// <summary>The running gathers. Each has a sequence number of its own, and one for each of its reads.</summary>
     private readonly SortedDictionary<ulong, ShardGather> _gathers = [];
 
     /// <summary>
     /// The damaged shards that are being checked or cannot be rebuilt. Further reads do not check them again.
     /// </summary>
-    private readonly HashSet<(PeerId Copy, ObjectId Object, Eversion Version)> _damaged = [];
+    private readonly HashSet<ObjectShard> _damaged = [];
+
     private ulong _sequence;
 
     public void EndInterval()
@@ -30,37 +32,54 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
         _damaged.Clear();
     }
 
-    public void OnTick() =>
-        _gathers.Values.Distinct().ToList().ForEach(static gather => (gather.IsDone ? null : gather)?.OnTick());
+    public void OnTick()
+    {
+        List<ShardGather> gathers = [.. _gathers.Values.Distinct()];
+        foreach (ShardGather gather in gathers)
+        {
+            if (!gather.IsDone)
+            {
+                gather.OnTick();
+            }
+        }
+    }
 
-    public void OnReply(ShardReadReply reply) => _gathers.GetValueOrDefault(reply.Sequence)?.OnReply(reply);
+    public void OnReply(ShardReadReply reply)
+    {
+        if (_gathers.TryGetValue(reply.Sequence, out ShardGather? gather))
+        {
+            gather.OnReply(reply);
+        }
+    }
 
     public ulong NextSequence() => ++_sequence;
 
-    /// <param name="callback">
-    /// Not called within this call. The caller must keep the object from being written until then.
-    /// </param>
+    /// <summary>Gathers from the shards, and has those that turn out to be damaged rebuilt.</summary>
+    /// <remarks>
+    /// The callback is not called within this call. The caller must keep the object from being written until then.
+    /// </remarks>
     [Borrows(Until.RequestEnds)]
     public void Gather(GatherRequest request, Action<GatherResult> callback)
     {
         Dictionary<PeerId, string> failures = [];
-        GatherInParts(request, failures, result =>
+        GatherInParts(request, failures, OnGathered);
+
+        void OnGathered(GatherResult result)
         {
-            foreach ((PeerId copy, string error) in request.Without is null ? failures : [])
+            bool isRebuildCheck = request.Without is not null;
+            if (!isRebuildCheck)
             {
-                pg.LogEvent(
-                    pg.Interval.Acting.Contains(copy) ? PgEventLevel.Error : PgEventLevel.Debug,
-                    $"cannot read {request.State}: {error}"
-                );
-                if (result.Error is not null)
-                {
-                    backend.Locator.RecordUnusable(copy, request.State.HeadId, request.Version);
-                }
+                ReportFailures(request, result, failures);
             }
 
-            bool mayRepair = result.Error is null && request.Without is null;
-            Repair(request.State.HeadId, request.Version, new(mayRepair ? failures.Keys : []), () => callback(result));
-        });
+            if (isRebuildCheck || result.Error is not null)
+            {
+                callback(result);
+                return;
+            }
+
+            Repair(request.State.HeadId, request.Version, new Queue<PeerId>(failures.Keys), () => callback(result));
+        }
     }
 
     public void SendRead(PeerId copy, ShardRead request, ShardGather gather)
@@ -76,6 +95,19 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
         }
     }
 
+    private void ReportFailures(GatherRequest request, GatherResult result, Dictionary<PeerId, string> failures)
+    {
+        foreach ((PeerId copy, string error) in failures)
+        {
+            PgEventLevel level = pg.Interval.Acting.Contains(copy) ? PgEventLevel.Error : PgEventLevel.Debug;
+            pg.LogEvent(level, $"cannot read {request.State}: {error}");
+            if (result.Error is not null)
+            {
+                backend.Locator.RecordUnusable(copy, request.State.HeadId, request.Version);
+            }
+        }
+    }
+
     /// <summary>
     /// If too many shards fail, they may do so in different stripes, so each half is then gathered by itself.
     /// </summary>
@@ -86,88 +118,150 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
         Action<GatherResult> callback
     )
     {
-        ObjectId id = request.State.HeadId;
-        List<PeerId> copies = request.IsRecovery
-            ? backend.Locator.FindRecoverySources(id, request.Version)
-            : backend.Locator.FindCopies(id, request.Version);
-        copies.RemoveAll(copy => copy == request.Without);
-        ShardGather gather = new(backend, pg, request, copies, failures, result =>
+        ShardGather gather = new(backend, pg, request, FindCandidates(request), failures, OnGathered);
+
+        // The gather must get ticks even if it has too few copies to send a read, because it then fails on a tick.
+        _gathers.Add(NextSequence(), gather);
+        gather.Start();
+
+        void OnGathered(GatherResult result)
         {
-            _gathers.Where(static g => g.Value.IsDone).ToList().ForEach(g => _gathers.Remove(g.Key));
-            if (
-                result.Error is null
-                || failures.Count == 0
-                || request.Queries.Count > 0
-                || FindMiddle(request.Ranges) is not { } middle
-            )
+            RemoveFinishedGathers();
+
+            bool mayHalve = result.Error is not null && failures.Count > 0 && request.Queries.Count == 0;
+            ulong? middle = mayHalve ? FindMiddle(request.Ranges) : null;
+            if (middle is null)
             {
                 callback(result);
                 return;
             }
 
-            ByteRange low = new(0, middle),
-                high = new(middle, ulong.MaxValue);
-            GatherInParts(Clip(request, low), failures, first =>
-            {
-                if (first.Error is not null)
-                {
-                    callback(first);
-                    return;
-                }
+            GatherHalves(request, middle.Value, failures, callback);
+        }
+    }
 
-                GatherInParts(Clip(request, high), failures, second =>
-                    callback(
-                        second.Error is null && request.Sink is null
-                            ? second with
-                            {
-                                Data = Join(request, middle, first, second),
-                            }
-                            : second
-                    )
-                );
-            });
-        });
-        _gathers.Add(NextSequence(), gather); // If it has too few copies, it fails on the next tick.
-        gather.Start();
+    [Borrows(Until.RequestEnds)]
+    private void GatherHalves(
+        GatherRequest request,
+        ulong middle,
+        Dictionary<PeerId, string> failures,
+        Action<GatherResult> callback
+    )
+    {
+        GatherInParts(Clip(request, new ByteRange(0, middle)), failures, OnLowerHalf);
+
+        void OnLowerHalf(GatherResult lower)
+        {
+            if (lower.Error is not null)
+            {
+                callback(lower);
+                return;
+            }
+
+            GatherRequest upperHalf = Clip(request, new ByteRange(middle, ulong.MaxValue));
+            GatherInParts(upperHalf, failures, upper => OnUpperHalf(lower, upper));
+        }
+
+        void OnUpperHalf(GatherResult lower, GatherResult upper)
+        {
+            if (upper.Error is not null || request.Sink is not null)
+            {
+                callback(upper);
+                return;
+            }
+
+            callback(upper with { Data = Join(request, middle, lower, upper) });
+        }
+    }
+
+    private List<PeerId> FindCandidates(GatherRequest request)
+    {
+        ObjectId id = request.State.HeadId;
+        List<PeerId> copies = request.IsRecovery
+            ? backend.Locator.FindRecoverySources(id, request.Version)
+            : backend.Locator.FindCopies(id, request.Version);
+        copies.RemoveAll(copy => copy == request.Without);
+        return copies;
+    }
+
+    private void RemoveFinishedGathers()
+    {
+        List<ulong> finished = [.. _gathers.Where(static g => g.Value.IsDone).Select(static g => g.Key)];
+        foreach (ulong sequence in finished)
+        {
+            _gathers.Remove(sequence);
+        }
     }
 
     /// <returns>A block boundary with data on both sides, or null if there is none.</returns>
-    private static ulong? FindMiddle(IReadOnlyList<ShardRange> ranges) =>
-        ranges.Count > 0
-        && (ranges.Min(static r => r.Range.From) / BlockBytes, (ranges.Max(static r => r.Range.To) - 1) / BlockBytes)
-            is var (first, last)
-        && first < last
-            ? (first + last + 1) / 2 * BlockBytes
-            : null;
-
-    private static GatherRequest Clip(GatherRequest request, ByteRange half) =>
-        request with
+    private static ulong? FindMiddle(IReadOnlyList<ShardRange> ranges)
+    {
+        if (ranges.Count == 0)
         {
-            Ranges =
-            [
-                .. request
-                    .Ranges.Select(r => r with { Range = r.Range.Intersect(half) })
-                    .Where(static r => !r.Range.IsEmpty),
-            ],
-        };
+            return null;
+        }
 
+        ulong firstBlock = ranges.Min(static r => r.Range.From) / BlockBytes;
+        ulong lastBlock = (ranges.Max(static r => r.Range.To) - 1) / BlockBytes;
+        if (firstBlock >= lastBlock)
+        {
+            return null;
+        }
+
+        ulong middleBlock = (firstBlock + lastBlock + 1) / 2;
+        return middleBlock * BlockBytes;
+    }
+
+    private static GatherRequest Clip(GatherRequest request, ByteRange half)
+    {
+        List<ShardRange> clipped = [];
+        foreach (ShardRange wanted in request.Ranges)
+        {
+            ByteRange part = wanted.Range.Intersect(half);
+            if (!part.IsEmpty)
+            {
+                clipped.Add(new ShardRange(wanted.Shard, part));
+            }
+        }
+
+        return request with
+        {
+            Ranges = clipped,
+        };
+    }
+
+    /// <summary>Returns the content of each range of a request, from the results of its two halves.</summary>
     private static ReadOnlyMemory<byte>[] Join(
         GatherRequest request,
         ulong middle,
-        GatherResult first,
-        GatherResult second
+        GatherResult lower,
+        GatherResult upper
     )
     {
-        Queue<ReadOnlyMemory<byte>> low = new(first.Data),
-            high = new(second.Data);
-        return
-        [
-            .. request.Ranges.Select(r =>
-                r.Range.To <= middle ? low.Dequeue()
-                : r.Range.From >= middle ? high.Dequeue()
-                : (byte[])[.. low.Dequeue().Span, .. high.Dequeue().Span]
-            ),
-        ];
+        Queue<ReadOnlyMemory<byte>> lowerParts = new(lower.Data);
+        Queue<ReadOnlyMemory<byte>> upperParts = new(upper.Data);
+        var joined = new ReadOnlyMemory<byte>[request.Ranges.Count];
+        for (int i = 0; i < joined.Length; i++)
+        {
+            ByteRange range = request.Ranges[i].Range;
+            if (range.To <= middle)
+            {
+                joined[i] = lowerParts.Dequeue();
+            }
+            else if (range.From >= middle)
+            {
+                joined[i] = upperParts.Dequeue();
+            }
+            else
+            {
+                ReadOnlyMemory<byte> lowerPart = lowerParts.Dequeue();
+                ReadOnlyMemory<byte> upperPart = upperParts.Dequeue();
+                byte[] whole = [.. lowerPart.Span, .. upperPart.Span];
+                joined[i] = whole;
+            }
+        }
+
+        return joined;
     }
 
     /// <summary>
@@ -177,30 +271,41 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
     {
         while (copies.TryDequeue(out PeerId copy))
         {
+            // A stray is not rebuilt. Marking its shard as missing only keeps it from being asked again.
             if (copy != pg.Whoami && !pg.Replicas.Contains(copy))
             {
-                backend.Locator.Repair(copy, id, version); // A stray is only no longer asked.
+                backend.Locator.Repair(copy, id, version);
+                continue;
             }
-            else if (_damaged.Add((copy, id, version)))
+
+            ObjectShard shard = new(copy, id, version);
+            if (!_damaged.Add(shard))
             {
-                pushes.CheckRebuild(id, version, copy, TransferCursor.Start, canRebuild =>
-                {
-                    if (canRebuild || backend.Locator.IsMissingAnywhere(id)) // It may succeed once the missing shard is back.
-                    {
-                        _damaged.Remove((copy, id, version));
-                    }
-
-                    if (canRebuild)
-                    {
-                        backend.Locator.Repair(copy, id, version);
-                    }
-
-                    Repair(id, version, copies, callback);
-                });
-                return;
+                continue;
             }
+
+            pushes.CheckRebuild(id, version, copy, TransferCursor.Start, canRebuild =>
+            {
+                OnRebuildChecked(shard, canRebuild);
+                Repair(id, version, copies, callback);
+            });
+            return;
         }
 
         callback();
+    }
+
+    private void OnRebuildChecked(ObjectShard shard, bool canRebuild)
+    {
+        if (canRebuild)
+        {
+            _damaged.Remove(shard);
+            backend.Locator.Repair(shard.Copy, shard.Object, shard.Version);
+        }
+        else if (backend.Locator.IsMissingAnywhere(shard.Object))
+        {
+            // Another check may succeed once the missing shard has been recovered.
+            _damaged.Remove(shard);
+        }
     }
 }

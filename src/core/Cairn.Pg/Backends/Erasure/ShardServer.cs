@@ -1,6 +1,7 @@
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Inputs;
 using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Backends.Erasure;
@@ -9,90 +10,159 @@ namespace Cairn.Pg.Backends.Erasure;
 internal sealed class ShardServer(PgContext pg)
 {
     /// <summary>The requests that are being served, by sequence number.</summary>
-    private readonly Dictionary<ulong, ShardRead> _running = [];
+    private readonly Dictionary<ulong, LocalRead> _running = [];
 
     public void EndInterval() => _running.Clear();
 
     /// <summary>
-    /// Abandons the reads of an object, which could return a part of either content. Their requests will be repeated.
+    /// Abandons the reads of an object that is about to be overwritten, because they could mix its old and new content.
+    /// The primary will repeat their requests.
     /// </summary>
     public void OnOverwrite(ObjectId id)
     {
-        foreach (
-            ulong sequence in _running.Where(r => r.Value.State.HeadId.Equals(id)).Select(static r => r.Key).ToList()
-        )
+        List<LocalRead> affected = [.. _running.Values.Where(read => read.Request.State.HeadId.Equals(id))];
+        foreach (LocalRead read in affected)
         {
-            _running.Remove(sequence);
+            _running.Remove(read.Request.Sequence);
         }
     }
 
-    /// <param name="send">Receives the reply, but never within this call. Its data is borrowed.</param>
+    /// <summary>Starts reading from the store for a request, unless that request is already being served.</summary>
+    /// <remarks><paramref name="send"/> receives the reply, but never within this call. Its data is borrowed.</remarks>
     public void Serve(ShardRead request, Action<ShardReadReply> send)
     {
-        ObjectId head = request.State.HeadId;
-        request = request with { }; // Its identity distinguishes this attempt from an abandoned one.
-        if (!_running.TryAdd(request.Sequence, request))
+        LocalRead read = new(request, send);
+        if (!_running.TryAdd(request.Sequence, read))
         {
             return;
         }
 
-        bool hasVersion =
-            !pg.Missing.Contains(head)
-            && pg.Catalog.TryStat(pg.Id, head, out ObjectStat stat)
-            && stat.Version == request.Version;
-        string error = hasVersion ? "" : $"version {request.Version} of {head} is not on {pg.Whoami}";
-        IReadOnlyList<DataRange>[] extents = hasVersion
-            ? [.. request.Queries.Select(query => ListExtents(head, query))]
-            : [];
-        IReadOnlyList<DataRange> ranges = hasVersion && request.Ranges.Count > 0 ? request.Ranges : [default];
-        (byte[]? joined, int left, int next) = (
-            ranges.Count > 1 ? new byte[ranges.Sum(static r => (int)r.Length)] : null,
-            ranges.Count,
-            0
-        );
-        ReadPurpose purpose = request.IsRecovery ? ReadPurpose.Recovery : ReadPurpose.Client;
+        ObjectId head = request.State.HeadId;
+        bool hasVersion = HasVersion(head, request.Version);
+        if (hasVersion)
+        {
+            read.Extents = [.. request.Queries.Select(query => ListExtents(head, query))];
+        }
+        else
+        {
+            read.Error = $"version {request.Version} of {head} is not on {pg.Whoami}";
+        }
+
+        // If no data is needed, an empty range is read, so that the reply is still sent in a later input.
+        bool needsData = hasVersion && request.Ranges.Count > 0;
+        IReadOnlyList<DataRange> ranges = needsData ? request.Ranges : [new DataRange(0, 0)];
+        ReadRanges(read, ranges);
+    }
+
+    private bool HasVersion(ObjectId head, Eversion version)
+    {
+        if (pg.Missing.Contains(head))
+        {
+            return false;
+        }
+
+        return pg.Catalog.TryStat(pg.Id, head, out ObjectStat stat) && stat.Version == version;
+    }
+
+    private void ReadRanges(LocalRead read, IReadOnlyList<DataRange> ranges)
+    {
+        read.RangesLeft = ranges.Count;
+        if (ranges.Count > 1)
+        {
+            read.JoinedData = new byte[ranges.Sum(static r => (int)r.Length)];
+        }
+
+        ReadPurpose purpose = read.Request.IsRecovery ? ReadPurpose.Recovery : ReadPurpose.Client;
+        int nextOffset = 0;
         foreach (DataRange range in ranges)
         {
-            int at = next;
-            next += (int)range.Length;
-            pg.Reads.Read(request.State, range.From, (int)range.Length, purpose, read =>
-            {
-                if (range.Length > 0 && read.Data?.Length != (int)range.Length)
-                {
-                    error = read.Error ?? $"short read of {request.State} on {pg.Whoami}";
-                }
-                else if (joined is not null)
-                {
-                    read.Data?.CopyTo(joined.AsMemory(at));
-                }
-
-                if (--left == 0 && ReferenceEquals(_running.GetValueOrDefault(request.Sequence), request))
-                {
-                    _running.Remove(request.Sequence);
-                    ReadOnlyMemory<byte> data =
-                        error.Length > 0 ? default
-                        : joined is null ? read.Data.GetValueOrDefault()
-                        : joined;
-                    send(
-                        new ShardReadReply(request.Sequence, error, data, extents) { Pg = pg.Id, Epoch = pg.Map.Epoch }
-                    );
-                }
-            });
+            int offsetInReply = nextOffset;
+            nextOffset += (int)range.Length;
+            pg.Reads.Read(read.Request.State, range.From, (int)range.Length, purpose, result =>
+                OnRangeRead(read, range, offsetInReply, result)
+            );
         }
+    }
+
+    private void OnRangeRead(LocalRead read, DataRange range, int offsetInReply, DataRead result)
+    {
+        ReadOnlyMemory<byte> data = result.Data.GetValueOrDefault();
+        if (range.Length > 0 && result.Data?.Length != (int)range.Length)
+        {
+            read.Error = result.Error ?? $"short read of {read.Request.State} on {pg.Whoami}";
+        }
+        else if (read.JoinedData is not null)
+        {
+            data.CopyTo(read.JoinedData.AsMemory(offsetInReply));
+        }
+
+        read.RangesLeft--;
+        bool isAbandoned = _running.GetValueOrDefault(read.Request.Sequence) != read;
+        if (read.RangesLeft == 0 && !isAbandoned)
+        {
+            Reply(read, data);
+        }
+    }
+
+    private void Reply(LocalRead read, ReadOnlyMemory<byte> lastRangeData)
+    {
+        ulong sequence = read.Request.Sequence;
+        _running.Remove(sequence);
+
+        ReadOnlyMemory<byte> data = default;
+        if (read.Error.Length == 0)
+        {
+            data = read.JoinedData is null ? lastRangeData : read.JoinedData;
+        }
+
+        ShardReadReply reply = new(sequence, read.Error, data, read.Extents) { Pg = pg.Id, Epoch = pg.Map.Epoch };
+        read.Send(reply);
     }
 
     private DataRange[] ListExtents(ObjectId head, ExtentQuery query)
     {
-        ObjectId id = head.AtSnapshot(query.Snapshot);
-        pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat);
-        ObjectId olderId = head.AtSnapshot(stat.OlderClone);
-        IReadOnlyList<StoredRange> ranges =
-            query.Kind == ExtentKind.ChangedAfter ? pg.Catalog.ListChangedRanges(pg.Id, id)
-            : query.Kind == ExtentKind.ChangedBefore
-            && stat.OlderClone != 0
-            && pg.Catalog.TryStat(pg.Id, olderId, out ObjectStat older)
-                ? ObjectCloneQuery.ListChangesSinceClone(pg.Catalog, pg.Id, (olderId, older), stat)
-            : pg.Catalog.ListAllocatedRanges(pg.Id, id, 0, stat.Size);
+        IReadOnlyList<StoredRange> ranges = ListStoredRanges(head.AtSnapshot(query.Snapshot), query.Kind);
         return [.. ranges.Select(static r => new DataRange(r.Offset, r.End))];
+    }
+
+    private IReadOnlyList<StoredRange> ListStoredRanges(ObjectId state, ExtentKind kind)
+    {
+        pg.Catalog.TryStat(pg.Id, state, out ObjectStat stat);
+        if (kind == ExtentKind.ChangedAfter)
+        {
+            return pg.Catalog.ListChangedRanges(pg.Id, state);
+        }
+
+        if (kind == ExtentKind.ChangedBefore && stat.OlderClone != 0)
+        {
+            ObjectId olderClone = state.AtSnapshot(stat.OlderClone);
+            if (pg.Catalog.TryStat(pg.Id, olderClone, out ObjectStat olderStat))
+            {
+                return ObjectCloneQuery.ListChangesSinceClone(pg.Catalog, pg.Id, (olderClone, olderStat), stat);
+            }
+        }
+
+        // Without an older clone, the changes are those from an empty object, which are the allocated ranges.
+        return pg.Catalog.ListAllocatedRanges(pg.Id, state, 0, stat.Size);
+    }
+
+    /// <summary>One attempt to serve a request. A request that is repeated after an overwrite gets a new one.</summary>
+    private sealed class LocalRead(ShardRead request, Action<ShardReadReply> send)
+    {
+        public ShardRead Request { get; } = request;
+
+        public Action<ShardReadReply> Send { get; } = send;
+
+        /// <summary>The number of ranges that the store has not returned yet.</summary>
+        public int RangesLeft { get; set; }
+
+        /// <summary>The content of all ranges, or null if there is only one, which is sent without a copy.</summary>
+        public byte[]? JoinedData { get; set; }
+
+        /// <summary>The answer to each of the request's queries.</summary>
+        public IReadOnlyList<DataRange>[] Extents { get; set; } = [];
+
+        /// <summary>Why the request has failed, or an empty string.</summary>
+        public string Error { get; set; } = "";
     }
 }

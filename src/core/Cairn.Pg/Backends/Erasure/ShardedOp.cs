@@ -10,18 +10,27 @@ namespace Cairn.Pg.Backends.Erasure;
 /// until nothing is: first for extents, then for the data that its steps read, and last for the old data that the new
 /// parity depends on.
 /// </summary>
-/// <param name="head">The object's head, which is the same for all executions.</param>
 [Borrows(Until.RequestEnds)]
 internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat? head, Func<int, Memory<byte>> allocate)
 {
     /// <summary>This bounds the size of a reply if an object has thousands of clones.</summary>
     private const int MaxQueries = 32;
 
+    /// <summary>The queries that the shards have answered, with ranges at offsets within the object.</summary>
     private readonly Dictionary<ExtentQuery, StoredRange[]> _extents = [];
-    private readonly List<ExtentQuery> _unanswered = [];
-    private WritePlan? _plan;
-    private ReadOnlyMemory<byte>[]? _old;
 
+    /// <summary>The queries of the latest execution that the shards must still be asked.</summary>
+    private readonly List<ExtentQuery> _unanswered = [];
+
+    /// <summary>How to encode the write. It is null until an execution has completed and made changes.</summary>
+    private WritePlan? _plan;
+
+    /// <summary>The content of the ranges that the plan reads, once it has been gathered.</summary>
+    private ReadOnlyMemory<byte>[]? _oldData;
+
+    /// <summary>
+    /// The object's head, which is the same for all executions. It is null if there is no such object.
+    /// </summary>
     public ObjectStat? Head => head;
 
     /// <inheritdoc cref="PgEnvironment.Allocate"/>
@@ -30,30 +39,42 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
     /// <inheritdoc cref="WritePlan.BufferBytes"/>
     public long BufferBytes => _plan?.BufferBytes ?? 0;
 
-    /// <summary>What the shell has refused to reserve so far, or 0.</summary>
+    /// <summary>The memory that the shell has refused to reserve so far, or 0.</summary>
     public long AwaitedBytes { get; set; }
 
     public void BeginExecution() => _unanswered.Clear();
 
-    /// <returns>Nothing if the shards must be asked first. The result of the execution is then void.</returns>
+    /// <summary>Lists extents of the object, at offsets within the object.</summary>
+    /// <returns>Nothing if the shards must be asked first. The result of the execution is then discarded.</returns>
     public IEnumerable<StoredRange> ListExtents(ExtentQuery query)
     {
-        if (!_extents.ContainsKey(query) && !_unanswered.Contains(query) && _unanswered.Count < MaxQueries)
+        if (_extents.TryGetValue(query, out StoredRange[]? extents))
+        {
+            return extents;
+        }
+
+        if (!_unanswered.Contains(query) && _unanswered.Count < MaxQueries)
         {
             _unanswered.Add(query);
         }
 
-        return _extents.GetValueOrDefault(query, []);
+        return [];
     }
 
+    /// <summary>Returns whether the execution that has just ended needs extents or old data from the shards.</summary>
     /// <param name="changes">The result of a complete execution, or null if the steps still need data.</param>
     public bool NeedsGather(StoreTransaction? changes)
     {
-        (_plan, _old) =
-            _unanswered.Count > 0 || changes is not { IsEmpty: false }
-                ? (null, null)
-                : (_plan ?? CreatePlan(changes), _old);
-        return _unanswered.Count > 0 || (_plan is { Reads.Count: > 0 } && _old is null);
+        bool needsExtents = _unanswered.Count > 0;
+        if (needsExtents || changes is null || changes.IsEmpty)
+        {
+            _plan = null;
+            _oldData = null;
+            return needsExtents;
+        }
+
+        _plan ??= CreatePlan(changes);
+        return _plan.Reads.Count > 0 && _oldData is null;
     }
 
     public void Gather(Action<string?> callback)
@@ -62,26 +83,7 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
         GatherRequest request = new(id, head!.Value.Version, _plan?.Reads ?? [], queries) { Allocate = allocate };
         backend.Reader.Gather(request, result =>
         {
-            _old = result.Error is null && queries.Length == 0 ? result.Data : null;
-            foreach ((ExtentQuery query, List<ByteRange>[] shards) in queries.Zip(result.Extents))
-            {
-                IEnumerable<ByteRange> ranges = shards.SelectMany(
-                    (own, shard) =>
-                        own.SelectMany(r =>
-                            backend.Layout.ToObject(
-                                shard,
-                                r.Intersect(
-                                    new ByteRange(0, backend.GetStoredBytes(id.AtSnapshot(query.Snapshot), shard))
-                                )
-                            )
-                        )
-                );
-                _extents[query] =
-                [
-                    .. ByteRange.Merge(ranges).Select(static r => new StoredRange(r.From, r.To - r.From)),
-                ];
-            }
-
+            StoreResult(queries, result);
             callback(result.Error);
         });
     }
@@ -89,67 +91,158 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
     /// <summary>Gives each shard all changes to metadata, and its own changes to data.</summary>
     public StoreTransaction[] Encode(StoreTransaction changes)
     {
-        (ulong oldSize, ulong size, _) = ListWrites(changes);
-        return Array.ConvertAll(_plan!.Encode(_old ?? [], allocate), writes =>
-        {
-            StoreTransaction shard = new();
-            foreach (
-                StoreOp op in changes.Ops.Where(static op =>
-                    op is not (WriteData or ZeroData or TruncateData { Size: > 0 })
-                )
-            )
-            {
-                if (op is SetVersion) // It follows all other changes to the object.
-                {
-                    writes.ForEach(w =>
-                        shard.Add(
-                            w.Bytes.IsEmpty
-                                ? new ZeroData(id, w.Range.From, w.Range.To - w.Range.From)
-                                : new WriteData(id, w.Range.From, w.Bytes)
-                        )
-                    );
-                    _ =
-                        size != oldSize || writes.Exists(w => w.Range.To > size)
-                            ? shard.Add(new TruncateData(id, size))
-                            : shard;
-                }
+        DataChanges data = ListDataChanges(changes);
+        List<RangeWrite>[] writesByShard = _plan!.Encode(_oldData ?? [], allocate);
 
-                shard.Add(op);
+        var transactions = new StoreTransaction[writesByShard.Length];
+        for (int shard = 0; shard < transactions.Length; shard++)
+        {
+            transactions[shard] = BuildShardTransaction(changes, data, writesByShard[shard]);
+        }
+
+        return transactions;
+    }
+
+    private void StoreResult(ExtentQuery[] queries, GatherResult result)
+    {
+        _oldData = null;
+        if (result.Error is not null)
+        {
+            return;
+        }
+
+        if (queries.Length == 0)
+        {
+            _oldData = result.Data;
+        }
+
+        for (int i = 0; i < queries.Length; i++)
+        {
+            _extents[queries[i]] = ToObjectExtents(queries[i], result.Extents[i]);
+        }
+    }
+
+    /// <summary>Translates the data shards' answers to a query into ranges of the object.</summary>
+    private StoredRange[] ToObjectExtents(ExtentQuery query, List<ByteRange>[] rangesByShard)
+    {
+        ObjectId state = id.AtSnapshot(query.Snapshot);
+        List<ByteRange> objectRanges = [];
+        for (int shard = 0; shard < rangesByShard.Length; shard++)
+        {
+            ByteRange stored = new(0, backend.GetStoredBytes(state, shard));
+            foreach (ByteRange range in rangesByShard[shard])
+            {
+                objectRanges.AddRange(backend.Layout.ToObject(shard, range.Intersect(stored)));
+            }
+        }
+
+        return [.. ByteRange.Merge(objectRanges).Select(static r => new StoredRange(r.From, r.To - r.From))];
+    }
+
+    private StoreTransaction BuildShardTransaction(StoreTransaction changes, DataChanges data, List<RangeWrite> writes)
+    {
+        StoreTransaction transaction = new();
+        foreach (StoreOp op in changes)
+        {
+            bool isReplacedByShardWrites = op is WriteData or ZeroData or TruncateData { Size: > 0 };
+            if (isReplacedByShardWrites)
+            {
+                continue;
             }
 
-            return shard;
-        });
+            // The new version follows all other changes to the object, so the shard's data goes just before it.
+            if (op is SetVersion)
+            {
+                AddShardWrites(transaction, data, writes);
+            }
+
+            transaction.Add(op);
+        }
+
+        return transaction;
+    }
+
+    private void AddShardWrites(StoreTransaction transaction, DataChanges data, List<RangeWrite> writes)
+    {
+        bool writesBeyondSize = false;
+        foreach (RangeWrite write in writes)
+        {
+            ByteRange range = write.Range;
+            if (write.Bytes.IsEmpty)
+            {
+                transaction.Add(new ZeroData(id, range.From, range.To - range.From));
+            }
+            else
+            {
+                transaction.Add(new WriteData(id, range.From, write.Bytes));
+            }
+
+            writesBeyondSize |= range.To > data.NewSize;
+        }
+
+        // Every shard records the size of the whole object.
+        if (data.NewSize != data.OldSize || writesBeyondSize)
+        {
+            transaction.Add(new TruncateData(id, data.NewSize));
+        }
     }
 
     private WritePlan CreatePlan(StoreTransaction changes)
     {
-        (ulong oldSize, _, List<RangeWrite> writes) = ListWrites(changes);
-        List<PeerId> copies = oldSize == 0 ? [] : backend.Locator.FindCopies(id, head!.Value.Version);
-        return new WritePlan(backend.Code, backend.Layout, oldSize, writes, shard =>
-            copies.Exists(copy => copy.Shard.Value == shard)
-        );
+        DataChanges data = ListDataChanges(changes);
+        List<PeerId> copies = data.OldSize == 0 ? [] : backend.Locator.FindCopies(id, head!.Value.Version);
+        return new WritePlan(backend.Code, backend.Layout, data.OldSize, data.Writes, IsAvailable);
+
+        bool IsAvailable(int shard) => copies.Exists(copy => copy.Shard.Value == shard);
     }
 
-    /// <returns>The changes since the object was last emptied, and its size before and after them.</returns>
-    private (ulong OldSize, ulong Size, List<RangeWrite> Writes) ListWrites(StoreTransaction changes)
+    private DataChanges ListDataChanges(StoreTransaction changes)
     {
-        (ulong oldSize, ulong size, List<RangeWrite> writes) = (head?.Size ?? 0, head?.Size ?? 0, []);
+        ulong oldSize = head?.Size ?? 0;
+        ulong size = oldSize;
+        List<RangeWrite> writes = [];
         foreach (StoreOp op in changes)
         {
-            (RangeWrite write, size) = op switch
+            ByteRange range = default;
+            ReadOnlyMemory<byte> bytes = default;
+            switch (op)
             {
-                WriteData w => (
-                    new(new(w.Offset, w.Offset + (ulong)w.Data.Length), w.Data),
-                    Math.Max(size, w.Offset + (ulong)w.Data.Length)
-                ),
-                ZeroData z => (new(new(z.Offset, z.Offset + z.Length), default), Math.Max(size, z.Offset + z.Length)),
-                TruncateData t => (new(new(Math.Min(t.Size, size), size), default), t.Size),
-                _ => (default(RangeWrite), op is RemoveObject ? 0 : size),
-            };
-            (oldSize, writes) = size == 0 ? (0, []) : (oldSize, writes);
-            writes.AddRange(size == 0 || write.Range.IsEmpty ? [] : [write]);
+                case WriteData write:
+                    range = new ByteRange(write.Offset, write.Offset + (ulong)write.Data.Length);
+                    bytes = write.Data;
+                    size = Math.Max(size, range.To);
+                    break;
+                case ZeroData zero:
+                    range = new ByteRange(zero.Offset, zero.Offset + zero.Length);
+                    size = Math.Max(size, range.To);
+                    break;
+                case TruncateData truncate:
+                    // The part that is cut off counts as a write of zeroes.
+                    range = new ByteRange(Math.Min(truncate.Size, size), size);
+                    size = truncate.Size;
+                    break;
+                case RemoveObject:
+                    size = 0;
+                    break;
+            }
+
+            if (size == 0)
+            {
+                oldSize = 0;
+                writes.Clear();
+            }
+            else if (!range.IsEmpty)
+            {
+                writes.Add(new RangeWrite(range, bytes));
+            }
         }
 
-        return (oldSize, size, writes);
+        return new DataChanges(oldSize, size, writes);
     }
+
+    /// <summary>
+    /// An operation's changes to the object's data, and the size before and after them. If the operation empties the
+    /// object, only the later changes count, and the old size is 0.
+    /// </summary>
+    private readonly record struct DataChanges(ulong OldSize, ulong NewSize, List<RangeWrite> Writes);
 }

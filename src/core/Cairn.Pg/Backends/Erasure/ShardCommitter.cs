@@ -1,0 +1,191 @@
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+using Cairn.Pg.Log;
+using Cairn.Pg.Messages;
+using Cairn.Pg.Peering;
+
+namespace Cairn.Pg.Backends.Erasure;
+
+/// <summary>
+/// Tracks how far the PG's writes are committed, and applies this shard's pending writes up to there. The primary
+/// commits a write when all shards have stored it, and reports the committed version in each of its messages.
+/// </summary>
+/// <remarks>
+/// A write is applied and removed from the pending writes in one transaction. If a crash loses that transaction, the
+/// write is still pending and is in every log, so it is applied after the next activation.
+/// </remarks>
+internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
+{
+    /// <summary>The newest write that another shard has reported as applied.</summary>
+    private Eversion _appliedElsewhere;
+
+    /// <summary>The latest input in which this shard, as the primary, applied writes.</summary>
+    private ulong _appliedInInput;
+
+    private long _polledAtMs;
+
+    /// <summary>
+    /// The version up to which all shards of this interval have the log. It is null until they have all been activated.
+    /// </summary>
+    public Eversion? Committed { get; private set; }
+
+    /// <summary>
+    /// The commit point of the latest interval that this shard has led, or that another shard has reported.
+    /// </summary>
+    public CommitPoint? LastCommitPoint { get; set; }
+
+    /// <summary>The newest write that any shard is known to have applied.</summary>
+    public Eversion NewestApplied => _appliedElsewhere > pending.LastApplied ? _appliedElsewhere : pending.LastApplied;
+
+    public void EndInterval() => Committed = null;
+
+    /// <summary>Records what another shard reports during peering about applied and committed writes.</summary>
+    public void OnNotify(PgNotify notify)
+    {
+        if (notify.CommittedThrough is null)
+        {
+            return;
+        }
+
+        if (notify.CommittedThrough.Value > _appliedElsewhere)
+        {
+            _appliedElsewhere = notify.CommittedThrough.Value;
+        }
+
+        CommitPoint? reported = notify.LastCommitPoint;
+        if (reported is null)
+        {
+            return;
+        }
+
+        if (LastCommitPoint is null || reported.Value.Interval > LastCommitPoint.Value.Interval)
+        {
+            LastCommitPoint = reported;
+        }
+    }
+
+    /// <summary>
+    /// Applies each pending write whose object has a later write in the merged log. An object is written again only
+    /// after its previous write has been committed.
+    /// </summary>
+    public void OnLogMerged(StoreTransaction transaction, LogMergeResult result)
+    {
+        foreach (LogEntry entry in result.Added)
+        {
+            if (entry.ChangesObject)
+            {
+                pending.Commit(transaction, entry.Object, version =>
+                    version < entry.Version && IsKept(version, result)
+                );
+            }
+        }
+    }
+
+    /// <summary>Asks the primary for the committed version, if a write has been pending here for a while.</summary>
+    public void PollIfIdle()
+    {
+        long? oldestStoredAtMs = pending.OldestStoredAtMs;
+        if (pg.State is not ReplicaActive || oldestStoredAtMs is null)
+        {
+            return;
+        }
+
+        long waitingSinceMs = Math.Max(_polledAtMs, oldestStoredAtMs.Value);
+        if (pg.NowMs - waitingSinceMs >= pg.Options.ResendMs)
+        {
+            _polledAtMs = pg.NowMs;
+            pg.Send(pg.Interval.Primary, new CommitPoll { Pg = pg.Id, Epoch = pg.Map.Epoch });
+        }
+    }
+
+    /// <summary>Adds the committed writes to the transaction that stores the next write from the primary.</summary>
+    public void BeginWrite(StoreTransaction transaction)
+    {
+        if (Committed is not null)
+        {
+            pending.Commit(transaction, Committed.Value);
+        }
+    }
+
+    /// <inheritdoc cref="PoolBackend.TryCommit"/>
+    public bool TryCommit(Eversion version)
+    {
+        Eversion committed = AdvanceCommitted(version);
+        LastCommitPoint = new CommitPoint(pg.Interval.Since, committed);
+
+        StoreTransaction transaction = new();
+        bool hasApplied = pending.Commit(transaction, committed);
+        if (hasApplied)
+        {
+            _appliedInInput = pg.InputSerial;
+            pg.Durability.Persist(transaction, null);
+            pg.WakeAt(pg.NowMs);
+        }
+
+        return _appliedInInput != pg.InputSerial;
+    }
+
+    /// <summary>Applies the writes that a message from the primary shows to be committed.</summary>
+    /// <returns>
+    /// Whether any write was applied or discarded. If so, the catalog does not show the result until the next input.
+    /// </returns>
+    public bool ApplyWritesBefore(PgMessage message)
+    {
+        if (pg.State is ReplicaActive && message.CommittedThrough is not null)
+        {
+            AdvanceCommitted(message.CommittedThrough.Value);
+        }
+
+        // A write applies the committed writes in its own transaction, and a lease request does not read any object.
+        if (message is RepOp or LeaseRequest)
+        {
+            return false;
+        }
+
+        StoreTransaction transaction = new();
+        bool hasApplied = false;
+        if (Committed is not null)
+        {
+            hasApplied = pending.Commit(transaction, Committed.Value, isScanning: message is BackfillScan);
+        }
+
+        // A stray, or a backfill target whose log does not reach back to a write, learns that the write is committed
+        // only from a request for its version.
+        if (message is ShardRead read)
+        {
+            hasApplied |= CommitRequestedVersion(transaction, read.State.HeadId, read.Version);
+        }
+        else if (message is Pull pull)
+        {
+            hasApplied |= CommitRequestedVersion(transaction, pull.Object, pull.Version);
+        }
+
+        if (hasApplied)
+        {
+            pg.Durability.Persist(transaction, null);
+        }
+
+        return hasApplied;
+    }
+
+    /// <summary>Raises the committed version, unless it is already newer, and returns it.</summary>
+    private Eversion AdvanceCommitted(Eversion version)
+    {
+        if (Committed is null || version > Committed.Value)
+        {
+            Committed = version;
+        }
+
+        return Committed.Value;
+    }
+
+    private bool CommitRequestedVersion(StoreTransaction transaction, ObjectId id, Eversion requested) =>
+        pending.Commit(transaction, id, version => version == requested);
+
+    /// <summary>Whether a write is part of the log after a merge.</summary>
+    private bool IsKept(Eversion version, LogMergeResult result)
+    {
+        bool isInCommonLog = version <= result.CommonVersion && pg.Log.Contains(version);
+        return isInCommonLog || result.Restored.Contains(version);
+    }
+}
