@@ -31,9 +31,6 @@ internal abstract class PoolBackend
     /// <summary>The PG's own objects and metadata in the store.</summary>
     public abstract IObjectCatalog Catalog { get; }
 
-    /// <summary>The objects as operations see them.</summary>
-    public virtual IObjectCatalog ClientCatalog => Catalog;
-
     /// <summary>The logged writes that this copy has stored but not applied, and can therefore still discard.</summary>
     public virtual IReadOnlyCollection<Eversion> PendingVersions => [];
 
@@ -85,7 +82,8 @@ internal abstract class PoolBackend
     public abstract bool CanWriteDegraded(ObjectId id);
 
     /// <summary>Called before each execution of an operation.</summary>
-    public virtual void BeginExecution(WaitingOp op, ObjectId id) { }
+    /// <returns>The catalog from which this execution must list the object's extents.</returns>
+    public virtual IObjectCatalog BeginExecution(WaitingOp op, ObjectId id) => Catalog;
 
     /// <summary>
     /// Returns whether the execution that has just produced this outcome and these changes must be repeated, after

@@ -74,7 +74,7 @@ internal sealed class ClientOpDispatcher
         _watches = new WatchNotifier(pg, _objectLeases, _replies);
         _space = new WriteSpaceChecker(pg, writeReplicator);
 
-        var executor = new OpExecutor(pg.Backend.ClientCatalog, pg.Id, () => pg.Options.Limits, _objectLeases);
+        var executor = new OpExecutor(pg.Backend.Catalog, pg.Id, () => pg.Options.Limits, _objectLeases);
         var fetcher = new ObjectDataFetcher(pg, recovery);
         _reads = new ClientReadHandler(
             pg,

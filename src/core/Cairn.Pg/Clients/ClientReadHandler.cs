@@ -65,7 +65,7 @@ internal sealed class ClientReadHandler(
         }
 
         ObjectId target = FindObjectToRead(op.Op.Object!, id);
-        pg.Backend.BeginExecution(op, id);
+        IObjectCatalog extentCatalog = pg.Backend.BeginExecution(op, id);
         OpOutcome outcome = executor.Execute(
             target,
             op.Op.Steps,
@@ -73,7 +73,8 @@ internal sealed class ClientReadHandler(
             nowUnixMs: 0,
             _emptyTransaction,
             fetched,
-            caller: op.Caller
+            caller: op.Caller,
+            extentCatalog: extentCatalog
         );
 
         if (pg.Backend.NeedsGather(op, outcome, _emptyTransaction))

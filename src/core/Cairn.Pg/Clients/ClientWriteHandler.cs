@@ -65,7 +65,7 @@ internal sealed class ClientWriteHandler(
         Eversion version = writeReplicator.NextVersion;
         var changes = new StoreTransaction();
         SnapshotSet snapshots = pg.Map.GetSnapshots(id.Pool, id.Namespace);
-        pg.Backend.BeginExecution(op, id);
+        IObjectCatalog extentCatalog = pg.Backend.BeginExecution(op, id);
         OpOutcome outcome = executor.Execute(
             id,
             op.Op.Steps,
@@ -74,7 +74,8 @@ internal sealed class ClientWriteHandler(
             changes,
             fetched,
             snapshots.Newest,
-            op.Caller
+            op.Caller,
+            extentCatalog
         );
 
         if (pg.Backend.NeedsGather(op, outcome, changes))

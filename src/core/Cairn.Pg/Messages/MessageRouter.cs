@@ -63,10 +63,10 @@ internal sealed class MessageRouter(PgCore pg)
     }
 
     /// <summary>Whether the sender is still up and has not restarted since it sent the message.</summary>
-    private bool IsFromCurrentIncarnation(PeerId from, PgMessage message) =>
+    public bool IsFromCurrentIncarnation(PeerId from, PgMessage message) =>
         pg.Map.GetOsd(from.Osd) is { Up: true } sender && sender.UpFrom <= message.Epoch;
 
-    private void Route(PeerId from, PgMessage message)
+    public void Route(PeerId from, PgMessage message)
     {
         switch (message)
         {

@@ -50,6 +50,7 @@ public sealed class OpExecutor
     /// The newest live snapshot of the object's namespace, or 0 if there is none. The object is cloned if necessary to
     /// preserve it.
     /// </param>
+    /// <param name="extentCatalog">The catalog that lists the object's extents, or null for the executor's own.</param>
     public OpOutcome Execute(
         ObjectId id,
         IReadOnlyList<ObjectOp> steps,
@@ -58,12 +59,14 @@ public sealed class OpExecutor
         StoreTransaction transaction,
         FetchedData? fetched = null,
         ulong newestSnapshot = 0,
-        OpCaller caller = default
+        OpCaller caller = default,
+        IObjectCatalog? extentCatalog = null
     )
     {
         _context.Caller = caller;
         _context.Steps = steps;
         _context.RemovedKeyBytes = 0;
+        _object.ExtentCatalog = extentCatalog;
         _context.Start(id, version, nowUnixMs, fetched, newestSnapshot);
 
         bool canShareResults = steps.Count == 1 && IsWriteWithoutResult(steps[0]);

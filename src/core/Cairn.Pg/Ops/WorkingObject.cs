@@ -21,6 +21,12 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 
     public ObjectId Id { get; private set; } = null!;
 
+    /// <summary>
+    /// The catalog that lists extents in this execution, or null for the PG's own. In an erasure-coded pool, each
+    /// operation gathers the extents from the shards.
+    /// </summary>
+    public IObjectCatalog? ExtentCatalog { get; set; }
+
     /// <summary>The stat in the store. For a removed object that still has clones, this is a whiteout.</summary>
     public ObjectStat? Stored { get; private set; }
 
@@ -245,7 +251,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
             return [];
         }
 
-        return ObjectCloneQuery.ListChangesSince(catalog, pg, (Id, Before.Value), since);
+        return ObjectCloneQuery.ListChangesSince(ExtentCatalog ?? catalog, pg, (Id, Before.Value), since);
     }
 
     /// <summary>Returns the stored xattrs of a head or clone, without those that are hidden from clients.</summary>
@@ -257,11 +263,11 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 
     /// <summary>Lists the ranges within a given range where a clone has data.</summary>
     public IReadOnlyList<StoredRange> ListCloneAllocatedRanges(ObjectId clone, StoredRange within) =>
-        StoredRange.Merge(catalog.ListAllocatedRanges(pg, clone, within.Offset, within.Length));
+        StoredRange.Merge((ExtentCatalog ?? catalog).ListAllocatedRanges(pg, clone, within.Offset, within.Length));
 
     /// <summary>Lists the ranges that held data before this operation.</summary>
     public IReadOnlyList<StoredRange> ListAllocatedRanges(ulong offset, ulong length) =>
-        catalog.ListAllocatedRanges(pg, Id, offset, length);
+        (ExtentCatalog ?? catalog).ListAllocatedRanges(pg, Id, offset, length);
 
     /// <returns>Null if the xattr does not exist.</returns>
     public ReadOnlyMemory<byte>? GetXattr(string name)

@@ -17,48 +17,39 @@ using Cairn.Pg.Scrub;
 namespace Cairn.Pg.Backends.Erasure;
 
 /// <summary>The backend of an erasure-coded pool. The README in this directory describes the design.</summary>
+/// <remarks>
+/// Work that spans several inputs is an object with a phase, such as a <see cref="ShardedOp"/> or a
+/// <see cref="ChunkRebuild"/>. This class starts those objects, and dispatches the messages and ticks that advance
+/// them.
+/// </remarks>
 internal sealed class ErasureBackend : PoolBackend
 {
     private const long MemoryRetryMs = 10;
-
-    /// <summary>
-    /// A write reserves this many times the size of the data that it reads, because it usually encodes that data
-    /// again, as in a rollback.
-    /// </summary>
-    private const int MemoryPerByteRead = 3;
 
     private readonly PgCore _pg;
     private readonly PendingWrites _pending;
     private readonly ShardCommitter _committer;
     private readonly ShardServer _server;
-    private readonly ShardPushBuilder _pushes;
     private readonly ShardScrubComparer _scrubComparer;
 
     /// <summary>
     /// The primary's messages that wait for a later input, in which the writes that have just been applied are visible.
     /// </summary>
-    private readonly List<DeferredMessage> _deferred = [];
+    private readonly Queue<DeferredMessage> _deferred = [];
 
-    private readonly List<MemoryWaiter> _waitingForMemory = [];
-
-    /// <summary>Whether the message that is being routed comes from the front of <see cref="_deferred"/>.</summary>
-    private bool _isRoutingDeferred;
-
-    /// <summary>The operation for which <see cref="ClientCatalog"/> lists extents.</summary>
-    private ShardedOp? _executing;
+    private readonly List<ShardedOp> _waitingForMemory = [];
 
     public ErasureBackend(PgCore pg, bool isStored)
     {
         _pg = pg;
         _pending = new PendingWrites(pg, isStored);
         _committer = new ShardCommitter(pg, _pending);
-        _server = new ShardServer(pg);
-        _pushes = new ShardPushBuilder(this, pg);
+        _server = new ShardServer(this, pg);
         _scrubComparer = new ShardScrubComparer(this, pg);
+        Pushes = new ShardPushBuilder(this, pg);
         Locator = new ShardLocator(pg);
-        Reader = new ShardReader(this, pg, _server, _pushes);
+        Reader = new ShardReader(this, pg, _server);
         Catalog = new ShardCatalog(pg.Environment.Catalog);
-        ClientCatalog = new ShardCatalog(pg.Environment.Catalog, query => _executing!.ListExtents(query));
     }
 
     public override int DataShards => _pg.Pool.DataShards;
@@ -71,9 +62,9 @@ internal sealed class ErasureBackend : PoolBackend
 
     public ShardReader Reader { get; }
 
-    public override IObjectCatalog Catalog { get; }
+    public ShardPushBuilder Pushes { get; }
 
-    public override IObjectCatalog ClientCatalog { get; }
+    public override IObjectCatalog Catalog { get; }
 
     public override IReadOnlyCollection<Eversion> PendingVersions => _pending.Versions;
 
@@ -121,7 +112,11 @@ internal sealed class ErasureBackend : PoolBackend
     {
         if (_deferred.Count > 0)
         {
-            RouteNextDeferred();
+            RetryDeferred();
+            if (_deferred.Count > 0)
+            {
+                _pg.WakeAt(_pg.NowMs);
+            }
         }
         else
         {
@@ -166,7 +161,7 @@ internal sealed class ErasureBackend : PoolBackend
         }
 
         // The primary's messages must stay in order, so a new one waits behind those that are already deferred.
-        if (_deferred.Count > 0 && !_isRoutingDeferred)
+        if (_deferred.Count > 0)
         {
             Defer(from, message);
             return true;
@@ -225,7 +220,7 @@ internal sealed class ErasureBackend : PoolBackend
 
     public override bool CanWriteDegraded(ObjectId id) => !Locator.IsMissingAnywhere(id);
 
-    public override void BeginExecution(WaitingOp op, ObjectId id)
+    public override IObjectCatalog BeginExecution(WaitingOp op, ObjectId id)
     {
         ObjectStat? head = _pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) ? stat : null;
 
@@ -233,63 +228,38 @@ internal sealed class ErasureBackend : PoolBackend
         var sharded = (ShardedOp?)op.BackendState;
         if (sharded is null || sharded.Head != head)
         {
-            sharded = new ShardedOp(this, id, head, length => _pg.Environment.Allocate(op.ConnectionToken, length));
+            sharded = new ShardedOp(this, _pg, op, id, head);
             op.BackendState = sharded;
         }
 
-        _executing = sharded;
         sharded.BeginExecution();
+        return sharded.Catalog;
     }
 
     /// <remarks>An execution is also repeated if it is a write that must wait for memory.</remarks>
-    public override bool NeedsGather(WaitingOp op, OpOutcome outcome, StoreTransaction changes)
-    {
-        ShardedOp sharded = GetShardedOp(op);
-        bool needsShards = sharded.NeedsGather(outcome.NeedsData ? null : changes);
-
-        sharded.AwaitedBytes = 0;
-        long bytes = op.IsWrite ? EstimateWriteMemory(sharded, outcome) : 0;
-        if (bytes != 0)
-        {
-            bool isReserved = _pg.Environment.TryReserve(op.ConnectionToken, bytes);
-            sharded.AwaitedBytes = isReserved ? 0 : bytes;
-        }
-
-        return needsShards || sharded.AwaitedBytes > 0;
-    }
+    public override bool NeedsGather(WaitingOp op, OpOutcome outcome, StoreTransaction changes) =>
+        GetShardedOp(op).EndExecution(outcome, changes);
 
     public override void Gather(WaitingOp op, Action<string?> callback)
     {
         ShardedOp sharded = GetShardedOp(op);
-        if (sharded.AwaitedBytes == 0)
+        if (!sharded.NeedsMemory)
         {
             sharded.Gather(callback);
             return;
         }
 
-        _waitingForMemory.Add(new MemoryWaiter(op, callback));
+        sharded.WaitForMemory(callback);
+        _waitingForMemory.Add(sharded);
         _pg.WakeAt(_pg.NowMs + MemoryRetryMs);
     }
 
-    [Borrows(Until.RequestEnds)]
     public override void Read(
         WaitingOp op,
         ObjectId state,
         IReadOnlyList<DataExtent> extents,
         Action<string?, ReadOnlyMemory<byte>[]> callback
-    )
-    {
-        Func<int, Memory<byte>> allocate = GetShardedOp(op).Allocate;
-        ShardedRead read = new(Layout, extents, allocate);
-        _pg.Catalog.TryStat(_pg.Id, state.HeadId, out ObjectStat head);
-
-        GatherRequest request = new(state, head.Version, read.ListShardRanges(), Queries: [])
-        {
-            Allocate = allocate,
-            Sink = read.Scatter,
-        };
-        Reader.Gather(request, result => callback(result.Error, result.Error is null ? read.GetData() : []));
-    }
+    ) => GetShardedOp(op).Read(state, extents, callback);
 
     public override StoreTransaction[]? Encode(WaitingOp op, StoreTransaction changes) =>
         changes.IsEmpty ? null : GetShardedOp(op).Encode(changes);
@@ -335,12 +305,15 @@ internal sealed class ErasureBackend : PoolBackend
         Action<Push?, string> callback
     )
     {
-        Push? outline = _pushes.Outline(id, version, since, from);
+        Push? outline = Pushes.Outline(id, version, since, from);
         callback(outline, $"version {version} of {id} is not on {_pg.Whoami}");
     }
 
-    public override void CompletePush(Push push, PeerId target, Action<Push?, string> callback) =>
-        _pushes.Fill(push, target.Shard.Value, without: null, callback);
+    public override void CompletePush(Push push, PeerId target, Action<Push?, string> callback)
+    {
+        ChunkRebuild rebuild = new(this, push, target.Shard.Value, without: null, new PushCompletion(callback));
+        rebuild.Start();
+    }
 
     public override void OnPushReceived(ObjectId id) => _server.OnOverwrite(id);
 
@@ -377,16 +350,6 @@ internal sealed class ErasureBackend : PoolBackend
         return readsOmap || writesOmap;
     }
 
-    private static long EstimateWriteMemory(ShardedOp sharded, OpOutcome outcome)
-    {
-        if (outcome.NeedsData)
-        {
-            return MemoryPerByteRead * outcome.RequiredExtents.Sum(static e => (long)e.Length);
-        }
-
-        return sharded.BufferBytes;
-    }
-
     /// <summary>Handles the messages that only erasure-coded PGs have.</summary>
     /// <returns>False if the message must be routed to the rest of the PG.</returns>
     private bool TryHandle(PeerId from, PgMessage message)
@@ -414,7 +377,7 @@ internal sealed class ErasureBackend : PoolBackend
     {
         if (from == _pg.Interval.Primary)
         {
-            _server.Serve(request, reply => _pg.Send(from, reply));
+            _server.Serve(request, requester: from);
         }
     }
 
@@ -429,24 +392,36 @@ internal sealed class ErasureBackend : PoolBackend
 
     private void Defer(PeerId from, PgMessage message)
     {
-        // A message that is deferred again keeps its place at the front.
-        int position = _isRoutingDeferred ? 0 : _deferred.Count;
-        _deferred.Insert(position, new DeferredMessage(from, Owned.Copy(message)));
+        _deferred.Enqueue(new DeferredMessage(from, Owned.Copy(message)));
         _pg.WakeAt(_pg.NowMs);
     }
 
-    private void RouteNextDeferred()
+    /// <summary>Retries the oldest deferred message. Each of the others gets a tick of its own.</summary>
+    private void RetryDeferred()
     {
-        DeferredMessage next = _deferred[0];
-        _deferred.RemoveAt(0);
+        DeferredMessage oldest = _deferred.Peek();
+        PgMessage message = oldest.Message.Value;
 
-        _isRoutingDeferred = true;
-        _pg.Router.OnMessage(next.From, next.Message.Value, canAct: true);
-        _isRoutingDeferred = false;
-
-        if (_deferred.Count > 0)
+        // The end of an interval empties the queue, so only the sender's incarnation must be checked again.
+        if (!_pg.Router.IsFromCurrentIncarnation(oldest.From, message))
         {
+            _deferred.Dequeue();
+            return;
+        }
+
+        bool hasAppliedWrites = _committer.ApplyWritesBefore(message);
+        if (hasAppliedWrites)
+        {
+            // The message stays at the front of the queue until these writes are visible too.
             _pg.WakeAt(_pg.NowMs);
+            return;
+        }
+
+        _deferred.Dequeue();
+        bool isHandled = TryHandle(oldest.From, message);
+        if (!isHandled)
+        {
+            _pg.Router.Route(oldest.From, message);
         }
     }
 
@@ -455,14 +430,13 @@ internal sealed class ErasureBackend : PoolBackend
     {
         for (int i = 0; i < _waitingForMemory.Count; i++)
         {
-            MemoryWaiter waiter = _waitingForMemory[i];
-            long bytes = GetShardedOp(waiter.Op).AwaitedBytes;
-            bool isReserved = _pg.Environment.TryReserve(waiter.Op.ConnectionToken, bytes);
-            if (isReserved)
+            ShardedOp sharded = _waitingForMemory[i];
+            sharded.RequestMemory();
+            if (!sharded.NeedsMemory)
             {
                 _pg.WakeAt(_pg.NowMs);
                 _waitingForMemory.RemoveAt(i);
-                waiter.Resume(null);
+                sharded.OnMemoryReserved();
                 return;
             }
         }
@@ -472,5 +446,11 @@ internal sealed class ErasureBackend : PoolBackend
 
     private readonly record struct DeferredMessage(PeerId From, Owned<PgMessage> Message);
 
-    private readonly record struct MemoryWaiter(WaitingOp Op, Action<string?> Resume);
+    /// <summary>Reports the result of a chunk rebuild to the caller of <see cref="CompletePush"/>.</summary>
+    private sealed class PushCompletion(Action<Push?, string> callback) : IChunkRebuildObserver
+    {
+        public void OnChunkRebuilt(Push chunk) => callback(chunk, "");
+
+        public void OnChunkFailed(string error) => callback(null, error);
+    }
 }

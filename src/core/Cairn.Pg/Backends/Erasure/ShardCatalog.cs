@@ -9,24 +9,22 @@ namespace Cairn.Pg.Backends.Erasure;
 /// attributes, but only its own part of the data, at offsets within the shard.
 /// </summary>
 /// <param name="store">The store's catalog.</param>
-/// <param name="listExtents">
-/// Lists extents at offsets within the object, for clients. If null, those of the shard are listed.
+/// <param name="clientOp">
+/// The client operation that uses this catalog, and lists extents at offsets within the object. If it is null, the
+/// extents of the shard are listed.
 /// </param>
-internal sealed class ShardCatalog(
-    IObjectCatalog store,
-    Func<ExtentQuery, IEnumerable<StoredRange>>? listExtents = null
-) : IObjectCatalog
+internal sealed class ShardCatalog(IObjectCatalog store, ShardedOp? clientOp = null) : IObjectCatalog
 {
     public IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length)
     {
-        if (listExtents is null || !TryStat(pg, id, out ObjectStat stat) || offset >= stat.Size)
+        if (clientOp is null || !TryStat(pg, id, out ObjectStat stat) || offset >= stat.Size)
         {
             return store.ListAllocatedRanges(pg, id, offset, length);
         }
 
         ulong end = offset + Math.Min(length, stat.Size - offset);
         List<StoredRange> clipped = [];
-        foreach (StoredRange range in listExtents(new ExtentQuery(id.Snapshot, ExtentKind.Allocated)))
+        foreach (StoredRange range in clientOp.ListExtents(new ExtentQuery(id.Snapshot, ExtentKind.Allocated)))
         {
             if (range.Offset < end && range.End > offset)
             {
@@ -41,12 +39,12 @@ internal sealed class ShardCatalog(
 
     public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone)
     {
-        if (listExtents is null)
+        if (clientOp is null)
         {
             return store.ListChangedRanges(pg, clone);
         }
 
-        return [.. listExtents(new ExtentQuery(clone.Snapshot, ExtentKind.ChangedAfter))];
+        return [.. clientOp.ListExtents(new ExtentQuery(clone.Snapshot, ExtentKind.ChangedAfter))];
     }
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) =>

@@ -30,7 +30,7 @@ internal sealed record GatherRequest(
     /// If this is set, it receives each range at least once, and the result contains no data. That saves a copy unless
     /// the data is decoded.
     /// </summary>
-    public Action<ShardRange, ReadOnlySpan<byte>>? Sink { get; init; }
+    public ShardedRead? Sink { get; init; }
 }
 
 /// <summary>What the shards have provided for a <see cref="GatherRequest"/>.</summary>
@@ -40,8 +40,9 @@ internal sealed record GatherRequest(
 internal sealed record GatherResult(string? Error, ReadOnlyMemory<byte>[] Data, List<ByteRange>[][] Extents);
 
 /// <summary>
-/// Reads exactly the requested ranges from their shards. If one of those is missing, fails or is slow, it reads the
-/// same offsets from any k shards and decodes. Whichever completes first provides the result.
+/// One attempt of a <see cref="GatherOp"/>. It reads exactly the requested ranges from their shards. If one of those is
+/// missing, fails or is slow, it reads the same offsets from any k shards and decodes. Whichever completes first
+/// provides the result.
 /// </summary>
 /// <remarks>
 /// Only the copies in <paramref name="candidates"/> are read, and earlier ones are preferred. A copy that fails is
@@ -53,7 +54,7 @@ internal sealed class ShardGather(
     GatherRequest request,
     List<PeerId> candidates,
     Dictionary<PeerId, string> failures,
-    Action<GatherResult> callback
+    GatherOp owner
 )
 {
     /// <summary>
@@ -74,7 +75,20 @@ internal sealed class ShardGather(
     /// <summary>The ranges that each read for decoding covers: the union of all requested ranges.</summary>
     private List<ByteRange>? _decodedRanges;
 
-    public bool IsDone { get; private set; }
+    private Phase _phase = Phase.ReadingDirectly;
+
+    private enum Phase
+    {
+        /// <summary>Only the shards that hold the requested ranges have been asked.</summary>
+        ReadingDirectly,
+
+        /// <summary>Any k shards are being read for decoding. The direct reads may still complete first.</summary>
+        ReadingForDecoding,
+
+        Done,
+    }
+
+    public bool IsDone => _phase == Phase.Done;
 
     /// <summary>
     /// Sends the first reads. The gather never ends within this call: with too few candidates, it fails on the next
@@ -189,7 +203,7 @@ internal sealed class ShardGather(
         {
             if (range.Shard == read.Shard)
             {
-                request.Sink(range, received.Slice(range.Range).Span);
+                request.Sink.Scatter(range, received.Slice(range.Range).Span);
             }
         }
 
@@ -240,7 +254,11 @@ internal sealed class ShardGather(
     /// <summary>Sends reads for decoding until k different shards are covered, or no candidate is left.</summary>
     private void RequestForDecoding()
     {
-        _decodedRanges ??= ByteRange.Merge(request.Ranges.Select(static r => r.Range));
+        if (_phase == Phase.ReadingDirectly)
+        {
+            _phase = Phase.ReadingForDecoding;
+            _decodedRanges = ByteRange.Merge(request.Ranges.Select(static r => r.Range));
+        }
 
         // Slow copies come last. Among the others, strays come last, and the wanted shards come first.
         List<PeerId> ranked = candidates
@@ -258,7 +276,7 @@ internal sealed class ShardGather(
 
             if (!IsCovered(copy.Shard.Value) && !HasReadForDecoding(copy))
             {
-                Send(copy, _decodedRanges, isForDecoding: true);
+                Send(copy, _decodedRanges!, isForDecoding: true);
             }
         }
     }
@@ -314,7 +332,7 @@ internal sealed class ShardGather(
             // Only direct reads were passed to the sink when they arrived.
             foreach (ShardRange range in request.Ranges)
             {
-                request.Sink(range, GetData(shards, range).Span);
+                request.Sink.Scatter(range, GetData(shards, range).Span);
             }
         }
 
@@ -369,8 +387,9 @@ internal sealed class ShardGather(
 
     private void Finish(GatherResult result)
     {
-        IsDone = true;
-        callback(result);
+        _phase = Phase.Done;
+        backend.Reader.Remove(this);
+        owner.OnAttemptFinished(result);
     }
 
     /// <summary>The content of some ranges of a shard, concatenated in order.</summary>

@@ -1,7 +1,5 @@
-using Cairn.Erasure;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
-using Cairn.Pg.Buffers;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Recovery;
@@ -10,9 +8,9 @@ using Entries = System.Collections.Generic.IReadOnlyList<System.Collections.Gene
 namespace Cairn.Pg.Backends.Erasure;
 
 /// <summary>
-/// Rebuilds one shard of an object, chunk by chunk. Any shard that has the object outlines a chunk: its metadata, and
-/// in <see cref="Push.Extents"/> the ranges that it covers. The primary then decodes those ranges for the shard that is
-/// missing.
+/// Divides an object into the chunks in which one of its shards is rebuilt. Any shard that has the object can outline a
+/// chunk: its metadata, and in <see cref="Push.Extents"/> the ranges that it covers. The primary then decodes those
+/// ranges for the shard that is missing, in a <see cref="ChunkRebuild"/>.
 /// </summary>
 internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
 {
@@ -45,127 +43,6 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
 
         Push outline = CreateEmptyOutline(id, head, states[^1], from, next: null);
         return outline with { Since = since, Extents = delta, Xattrs = pg.Catalog.GetXattrs(pg.Id, id) };
-    }
-
-    /// <summary>
-    /// Finds out whether all of an object could be rebuilt on a copy without that copy's help. It writes nothing.
-    /// </summary>
-    public void CheckRebuild(ObjectId id, Eversion version, PeerId copy, TransferCursor from, Action<bool> callback)
-    {
-        Push? outline = Outline(id, version, Eversion.Zero, from);
-        if (outline is null)
-        {
-            callback(false);
-            return;
-        }
-
-        Fill(outline, copy.Shard.Value, without: copy, (push, _) =>
-        {
-            if (push?.Next is null)
-            {
-                callback(push is not null);
-                return;
-            }
-
-            CheckRebuild(id, version, copy, push.Next, callback);
-        });
-    }
-
-    /// <summary>Decodes one shard's data for an outlined chunk, and does not read <paramref name="without"/>.</summary>
-    /// <remarks>The outline has no data, so it can be kept while the shards are read.</remarks>
-    [Borrows(Until.InputEnds)]
-    public void Fill(Push outline, int shard, PeerId? without, Action<Push?, string> callback)
-    {
-        ObjectId state = outline.Object.AtSnapshot(outline.CloneInfo?.Snapshot ?? ObjectId.Head);
-        List<ByteRange> ranges = [.. outline.Extents.Select(static r => new ByteRange(r.From, r.To))];
-        bool buildsOnPreviousClone = outline.CloneInfo is not null && outline.Since == Eversion.Zero;
-        if (!buildsOnPreviousClone || ranges.Count != 1)
-        {
-            Decode(ranges);
-            return;
-        }
-
-        // Only what differs from the previous clone is written, so that the new shard's clones share their data too.
-        ExtentQuery query = new(state.Snapshot, ExtentKind.ChangedBefore);
-        Gather([], [query], OnChangesListed);
-
-        void OnChangesListed(GatherResult result)
-        {
-            if (result.Error is not null)
-            {
-                callback(null, result.Error);
-                return;
-            }
-
-            // A parity shard changes wherever any data shard does.
-            List<ByteRange>[] changesByShard = result.Extents[0];
-            bool isParity = shard >= backend.DataShards;
-            IEnumerable<ByteRange> changes = isParity
-                ? changesByShard.SelectMany(static r => r)
-                : changesByShard[shard];
-
-            ByteRange chunk = ranges[0];
-            List<ByteRange> changed = ByteRange.Merge(changes.Select(chunk.Intersect));
-            Decode(changed.Count <= DeltaPushBuilder.MaxParts ? changed : ranges);
-        }
-
-        void Decode(List<ByteRange> parts)
-        {
-            if (parts.Count == 0)
-            {
-                callback(outline with { Extents = [] }, "");
-                return;
-            }
-
-            Gather(parts.ConvertAll(r => new ShardRange(shard, r)), [], result => OnDecoded(parts, result));
-        }
-
-        void OnDecoded(List<ByteRange> parts, GatherResult result)
-        {
-            if (result.Error is not null)
-            {
-                callback(null, result.Error);
-                return;
-            }
-
-            callback(AddData(outline, parts, result.Data), "");
-        }
-
-        void Gather(
-            IReadOnlyList<ShardRange> wanted,
-            IReadOnlyList<ExtentQuery> queries,
-            Action<GatherResult> onGathered
-        )
-        {
-            GatherRequest request = new(state, outline.Version, wanted, queries, IsRecovery: true)
-            {
-                Without = without,
-            };
-            backend.Reader.Gather(request, onGathered);
-        }
-    }
-
-    private static Push AddData(Push outline, List<ByteRange> parts, ReadOnlyMemory<byte>[] decoded)
-    {
-        var data = new DataPart[parts.Count];
-        List<DataRange> extents = [];
-        for (int i = 0; i < parts.Count; i++)
-        {
-            data[i] = new DataPart(parts[i].From, decoded[i]);
-
-            // Decoding cannot distinguish holes from zeroes, so all blocks of zeroes become holes.
-            RangeWrite part = new(parts[i], decoded[i]);
-            foreach (ByteRange blocks in part.FindDataBlocks())
-            {
-                extents.Add(new DataRange(blocks.From, blocks.To));
-            }
-        }
-
-        return outline with
-        {
-            Data = data,
-            Extents = extents.ToArray(),
-        };
     }
 
     /// <summary>

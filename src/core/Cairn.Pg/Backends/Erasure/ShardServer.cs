@@ -7,12 +7,31 @@ using Cairn.Pg.Log;
 namespace Cairn.Pg.Backends.Erasure;
 
 /// <summary>Answers requests for the local shard, and only ever with the version that they name.</summary>
-internal sealed class ShardServer(PgContext pg)
+internal sealed class ShardServer(ErasureBackend backend, PgContext pg)
 {
     /// <summary>The requests that are being served, by sequence number.</summary>
     private readonly Dictionary<ulong, LocalRead> _running = [];
 
-    public void EndInterval() => _running.Clear();
+    private enum Phase
+    {
+        /// <summary>The store is reading the ranges.</summary>
+        Reading,
+
+        /// <summary>The store may still return ranges, but no reply will be sent.</summary>
+        Abandoned,
+
+        Done,
+    }
+
+    public void EndInterval()
+    {
+        foreach (LocalRead read in _running.Values)
+        {
+            read.Phase = Phase.Abandoned;
+        }
+
+        _running.Clear();
+    }
 
     /// <summary>
     /// Abandons the reads of an object that is about to be overwritten, because they could mix its old and new content.
@@ -23,15 +42,16 @@ internal sealed class ShardServer(PgContext pg)
         List<LocalRead> affected = [.. _running.Values.Where(read => read.Request.State.HeadId.Equals(id))];
         foreach (LocalRead read in affected)
         {
+            read.Phase = Phase.Abandoned;
             _running.Remove(read.Request.Sequence);
         }
     }
 
     /// <summary>Starts reading from the store for a request, unless that request is already being served.</summary>
-    /// <remarks><paramref name="send"/> receives the reply, but never within this call. Its data is borrowed.</remarks>
-    public void Serve(ShardRead request, Action<ShardReadReply> send)
+    /// <remarks>The requester, which may be this shard, never receives the reply within this call.</remarks>
+    public void Serve(ShardRead request, PeerId requester)
     {
-        LocalRead read = new(request, send);
+        LocalRead read = new(request, requester);
         if (!_running.TryAdd(request.Sequence, read))
         {
             return;
@@ -97,8 +117,7 @@ internal sealed class ShardServer(PgContext pg)
         }
 
         read.RangesLeft--;
-        bool isAbandoned = _running.GetValueOrDefault(read.Request.Sequence) != read;
-        if (read.RangesLeft == 0 && !isAbandoned)
+        if (read.RangesLeft == 0 && read.Phase == Phase.Reading)
         {
             Reply(read, data);
         }
@@ -107,6 +126,7 @@ internal sealed class ShardServer(PgContext pg)
     private void Reply(LocalRead read, ReadOnlyMemory<byte> lastRangeData)
     {
         ulong sequence = read.Request.Sequence;
+        read.Phase = Phase.Done;
         _running.Remove(sequence);
 
         ReadOnlyMemory<byte> data = default;
@@ -116,7 +136,14 @@ internal sealed class ShardServer(PgContext pg)
         }
 
         ShardReadReply reply = new(sequence, read.Error, data, read.Extents) { Pg = pg.Id, Epoch = pg.Map.Epoch };
-        read.Send(reply);
+        if (read.Requester == pg.Whoami)
+        {
+            backend.Reader.OnReply(reply);
+        }
+        else
+        {
+            pg.Send(read.Requester, reply);
+        }
     }
 
     private DataRange[] ListExtents(ObjectId head, ExtentQuery query)
@@ -147,11 +174,13 @@ internal sealed class ShardServer(PgContext pg)
     }
 
     /// <summary>One attempt to serve a request. A request that is repeated after an overwrite gets a new one.</summary>
-    private sealed class LocalRead(ShardRead request, Action<ShardReadReply> send)
+    private sealed class LocalRead(ShardRead request, PeerId requester)
     {
         public ShardRead Request { get; } = request;
 
-        public Action<ShardReadReply> Send { get; } = send;
+        public PeerId Requester { get; } = requester;
+
+        public Phase Phase { get; set; } = Phase.Reading;
 
         /// <summary>The number of ranges that the store has not returned yet.</summary>
         public int RangesLeft { get; set; }

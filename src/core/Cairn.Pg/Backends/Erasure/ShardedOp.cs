@@ -1,20 +1,39 @@
+using System.Diagnostics;
 using Cairn.Erasure;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Buffers;
+using Cairn.Pg.Locking;
+using Cairn.Pg.Ops;
 
 namespace Cairn.Pg.Backends.Erasure;
 
 /// <summary>
-/// What one client operation has gathered from the shards. Executing it reveals what is still needed, so it is executed
-/// until nothing is: first for extents, then for the data that its steps read, and last for the old data that the new
-/// parity depends on.
+/// The progress of one client operation, and what it has gathered from the shards. Executing the operation reveals what
+/// is still needed, so it is executed until nothing is: first for extents, then for the data that its steps read, and
+/// last for the old data that the new parity depends on. A write may also have to wait for memory in between.
 /// </summary>
+/// <remarks>
+/// Every wait ends in <see cref="Phase.Executing"/>, with a call to the client handler that began it. If the interval
+/// ends during a wait, that call never happens, and the next interval executes the operation again.
+/// </remarks>
 [Borrows(Until.RequestEnds)]
-internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat? head, Func<int, Memory<byte>> allocate)
+internal sealed class ShardedOp : IGatherObserver
 {
     /// <summary>This bounds the size of a reply if an object has thousands of clones.</summary>
     private const int MaxQueries = 32;
+
+    /// <summary>
+    /// A write reserves this many times the size of the data that it reads, because it usually encodes that data again,
+    /// as in a rollback.
+    /// </summary>
+    private const int MemoryPerByteRead = 3;
+
+    private readonly ErasureBackend _backend;
+    private readonly PgContext _pg;
+    private readonly WaitingOp _op;
+    private readonly ObjectId _id;
+    private readonly Func<int, Memory<byte>> _allocate;
 
     /// <summary>The queries that the shards have answered, with ranges at offsets within the object.</summary>
     private readonly Dictionary<ExtentQuery, StoredRange[]> _extents = [];
@@ -28,21 +47,65 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
     /// <summary>The content of the ranges that the plan reads, once it has been gathered.</summary>
     private ReadOnlyMemory<byte>[]? _oldData;
 
+    /// <summary>The memory that the shell has refused to reserve for the latest execution, or 0.</summary>
+    private long _awaitedBytes;
+
+    private Phase _phase = Phase.Executing;
+
+    /// <summary>The buffers that are being filled in <see cref="Phase.ReadingData"/>.</summary>
+    private ShardedRead? _read;
+
+    /// <summary>The client handler's callback for <see cref="PoolBackend.Read"/>, while it waits.</summary>
+    private Action<string?, ReadOnlyMemory<byte>[]>? _readCallback;
+
+    /// <summary>The client handler's callback for <see cref="PoolBackend.Gather"/>, while it waits.</summary>
+    private Action<string?>? _gatherCallback;
+
+    public ShardedOp(ErasureBackend backend, PgContext pg, WaitingOp op, ObjectId id, ObjectStat? head)
+    {
+        _backend = backend;
+        _pg = pg;
+        _op = op;
+        _id = id;
+        _allocate = Allocate;
+        Head = head;
+        Catalog = new ShardCatalog(pg.Environment.Catalog, this);
+    }
+
+    private enum Phase
+    {
+        /// <summary>The operation waits for nothing here. It is being executed, or is queued to be.</summary>
+        Executing,
+
+        /// <summary>The shell has refused to reserve the memory that the write needs.</summary>
+        WaitingForMemory,
+
+        /// <summary>The shards are listing the extents that the steps have asked for.</summary>
+        ListingExtents,
+
+        /// <summary>The data that the steps read is being gathered.</summary>
+        ReadingData,
+
+        /// <summary>The old data that the new parity depends on is being gathered.</summary>
+        ReadingOldData,
+    }
+
     /// <summary>
     /// The object's head, which is the same for all executions. It is null if there is no such object.
     /// </summary>
-    public ObjectStat? Head => head;
+    public ObjectStat? Head { get; }
 
-    /// <inheritdoc cref="PgEnvironment.Allocate"/>
-    public Func<int, Memory<byte>> Allocate => allocate;
+    /// <summary>The objects as this operation sees them. Its extents come from <see cref="ListExtents"/>.</summary>
+    public IObjectCatalog Catalog { get; }
 
-    /// <inheritdoc cref="WritePlan.BufferBytes"/>
-    public long BufferBytes => _plan?.BufferBytes ?? 0;
+    /// <summary>Whether the latest execution must wait for memory, before anything is gathered for it.</summary>
+    public bool NeedsMemory => _awaitedBytes > 0;
 
-    /// <summary>The memory that the shell has refused to reserve so far, or 0.</summary>
-    public long AwaitedBytes { get; set; }
-
-    public void BeginExecution() => _unanswered.Clear();
+    public void BeginExecution()
+    {
+        _phase = Phase.Executing;
+        _unanswered.Clear();
+    }
 
     /// <summary>Lists extents of the object, at offsets within the object.</summary>
     /// <returns>Nothing if the shards must be asked first. The result of the execution is then discarded.</returns>
@@ -61,38 +124,104 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
         return [];
     }
 
-    /// <summary>Returns whether the execution that has just ended needs extents or old data from the shards.</summary>
-    /// <param name="changes">The result of a complete execution, or null if the steps still need data.</param>
-    public bool NeedsGather(StoreTransaction? changes)
+    /// <summary>Plans the write, if the execution was complete, and requests the memory that it needs.</summary>
+    /// <returns>Whether the operation must wait for the shards or for memory, and then be executed again.</returns>
+    public bool EndExecution(OpOutcome outcome, StoreTransaction changes)
     {
         bool needsExtents = _unanswered.Count > 0;
-        if (needsExtents || changes is null || changes.IsEmpty)
+        if (needsExtents || outcome.NeedsData || changes.IsEmpty)
         {
             _plan = null;
             _oldData = null;
-            return needsExtents;
+        }
+        else
+        {
+            _plan ??= CreatePlan(changes);
         }
 
-        _plan ??= CreatePlan(changes);
-        return _plan.Reads.Count > 0 && _oldData is null;
+        _awaitedBytes = _op.IsWrite ? EstimateWriteMemory(outcome) : 0;
+        if (NeedsMemory)
+        {
+            RequestMemory();
+        }
+
+        bool needsOldData = _plan is not null && _plan.Reads.Count > 0 && _oldData is null;
+        return needsExtents || needsOldData || NeedsMemory;
     }
 
+    /// <summary>Asks the shell to reserve memory. If it refuses, <see cref="NeedsMemory"/> stays true.</summary>
+    public void RequestMemory()
+    {
+        bool isReserved = _pg.Environment.TryReserve(_op.ConnectionToken, _awaitedBytes);
+        if (isReserved)
+        {
+            _awaitedBytes = 0;
+        }
+    }
+
+    public void WaitForMemory(Action<string?> callback)
+    {
+        _phase = Phase.WaitingForMemory;
+        _gatherCallback = callback;
+    }
+
+    public void OnMemoryReserved() => Resume(error: null);
+
+    /// <summary>Starts gathering the extents that the latest execution has asked for, or else the old data.</summary>
     public void Gather(Action<string?> callback)
     {
+        _phase = _unanswered.Count > 0 ? Phase.ListingExtents : Phase.ReadingOldData;
+        _gatherCallback = callback;
+
+        IReadOnlyList<ShardRange> ranges = _phase == Phase.ReadingOldData ? _plan!.Reads : [];
         ExtentQuery[] queries = [.. _unanswered];
-        GatherRequest request = new(id, head!.Value.Version, _plan?.Reads ?? [], queries) { Allocate = allocate };
-        backend.Reader.Gather(request, result =>
+        GatherRequest request = new(_id, Head!.Value.Version, ranges, queries) { Allocate = _allocate };
+        _backend.Reader.Gather(request, this);
+    }
+
+    /// <summary>Starts gathering the data of a head or clone that the steps read.</summary>
+    public void Read(
+        ObjectId state,
+        IReadOnlyList<DataExtent> extents,
+        Action<string?, ReadOnlyMemory<byte>[]> callback
+    )
+    {
+        _phase = Phase.ReadingData;
+        _readCallback = callback;
+        _read = new ShardedRead(_backend.Layout, extents, _allocate);
+
+        _pg.Catalog.TryStat(_pg.Id, state.HeadId, out ObjectStat head);
+        GatherRequest request = new(state, head.Version, _read.ListShardRanges(), Queries: [])
         {
-            StoreResult(queries, result);
-            callback(result.Error);
-        });
+            Allocate = _allocate,
+            Sink = _read,
+        };
+        _backend.Reader.Gather(request, this);
+    }
+
+    public void OnGathered(GatherResult result)
+    {
+        switch (_phase)
+        {
+            case Phase.ListingExtents:
+                OnExtentsListed(result);
+                break;
+            case Phase.ReadingData:
+                OnDataRead(result);
+                break;
+            case Phase.ReadingOldData:
+                OnOldDataRead(result);
+                break;
+            default:
+                throw new UnreachableException($"a client operation does not gather in phase {_phase}");
+        }
     }
 
     /// <summary>Gives each shard all changes to metadata, and its own changes to data.</summary>
     public StoreTransaction[] Encode(StoreTransaction changes)
     {
         DataChanges data = ListDataChanges(changes);
-        List<RangeWrite>[] writesByShard = _plan!.Encode(_oldData ?? [], allocate);
+        List<RangeWrite>[] writesByShard = _plan!.Encode(_oldData ?? [], _allocate);
 
         var transactions = new StoreTransaction[writesByShard.Length];
         for (int shard = 0; shard < transactions.Length; shard++)
@@ -103,36 +232,76 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
         return transactions;
     }
 
-    private void StoreResult(ExtentQuery[] queries, GatherResult result)
+    private void OnExtentsListed(GatherResult result)
     {
-        _oldData = null;
-        if (result.Error is not null)
+        if (result.Error is null)
         {
-            return;
+            for (int i = 0; i < _unanswered.Count; i++)
+            {
+                ExtentQuery query = _unanswered[i];
+                _extents[query] = ToObjectExtents(query, result.Extents[i]);
+            }
         }
 
-        if (queries.Length == 0)
+        Resume(result.Error);
+    }
+
+    private void OnOldDataRead(GatherResult result)
+    {
+        if (result.Error is null)
         {
             _oldData = result.Data;
         }
 
-        for (int i = 0; i < queries.Length; i++)
+        Resume(result.Error);
+    }
+
+    private void OnDataRead(GatherResult result)
+    {
+        ReadOnlyMemory<byte>[] data = result.Error is null ? _read!.GetData() : [];
+        Action<string?, ReadOnlyMemory<byte>[]> callback = _readCallback!;
+
+        // The state is reset first, because the handler may execute the operation again and start its next wait.
+        _phase = Phase.Executing;
+        _read = null;
+        _readCallback = null;
+        callback(result.Error, data);
+    }
+
+    /// <summary>
+    /// Returns the operation to its handler, which may execute it again at once and start its next wait.
+    /// </summary>
+    private void Resume(string? error)
+    {
+        Action<string?> callback = _gatherCallback!;
+        _phase = Phase.Executing;
+        _gatherCallback = null;
+        callback(error);
+    }
+
+    private Memory<byte> Allocate(int length) => _pg.Environment.Allocate(_op.ConnectionToken, length);
+
+    private long EstimateWriteMemory(OpOutcome outcome)
+    {
+        if (outcome.NeedsData)
         {
-            _extents[queries[i]] = ToObjectExtents(queries[i], result.Extents[i]);
+            return MemoryPerByteRead * outcome.RequiredExtents.Sum(static e => (long)e.Length);
         }
+
+        return _plan?.BufferBytes ?? 0;
     }
 
     /// <summary>Translates the data shards' answers to a query into ranges of the object.</summary>
     private StoredRange[] ToObjectExtents(ExtentQuery query, List<ByteRange>[] rangesByShard)
     {
-        ObjectId state = id.AtSnapshot(query.Snapshot);
+        ObjectId state = _id.AtSnapshot(query.Snapshot);
         List<ByteRange> objectRanges = [];
         for (int shard = 0; shard < rangesByShard.Length; shard++)
         {
-            ByteRange stored = new(0, backend.GetStoredBytes(state, shard));
+            ByteRange stored = new(0, _backend.GetStoredBytes(state, shard));
             foreach (ByteRange range in rangesByShard[shard])
             {
-                objectRanges.AddRange(backend.Layout.ToObject(shard, range.Intersect(stored)));
+                objectRanges.AddRange(_backend.Layout.ToObject(shard, range.Intersect(stored)));
             }
         }
 
@@ -170,11 +339,11 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
             ByteRange range = write.Range;
             if (write.Bytes.IsEmpty)
             {
-                transaction.Add(new ZeroData(id, range.From, range.To - range.From));
+                transaction.Add(new ZeroData(_id, range.From, range.To - range.From));
             }
             else
             {
-                transaction.Add(new WriteData(id, range.From, write.Bytes));
+                transaction.Add(new WriteData(_id, range.From, write.Bytes));
             }
 
             writesBeyondSize |= range.To > data.NewSize;
@@ -183,22 +352,22 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
         // Every shard records the size of the whole object.
         if (data.NewSize != data.OldSize || writesBeyondSize)
         {
-            transaction.Add(new TruncateData(id, data.NewSize));
+            transaction.Add(new TruncateData(_id, data.NewSize));
         }
     }
 
     private WritePlan CreatePlan(StoreTransaction changes)
     {
         DataChanges data = ListDataChanges(changes);
-        List<PeerId> copies = data.OldSize == 0 ? [] : backend.Locator.FindCopies(id, head!.Value.Version);
-        return new WritePlan(backend.Code, backend.Layout, data.OldSize, data.Writes, IsAvailable);
+        List<PeerId> copies = data.OldSize == 0 ? [] : _backend.Locator.FindCopies(_id, Head!.Value.Version);
+        return new WritePlan(_backend.Code, _backend.Layout, data.OldSize, data.Writes, IsAvailable);
 
         bool IsAvailable(int shard) => copies.Exists(copy => copy.Shard.Value == shard);
     }
 
     private DataChanges ListDataChanges(StoreTransaction changes)
     {
-        ulong oldSize = head?.Size ?? 0;
+        ulong oldSize = Head?.Size ?? 0;
         ulong size = oldSize;
         List<RangeWrite> writes = [];
         foreach (StoreOp op in changes)

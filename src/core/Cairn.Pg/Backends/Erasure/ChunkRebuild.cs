@@ -1,0 +1,151 @@
+using System.Diagnostics;
+using Cairn.Erasure;
+using Cairn.Objects;
+using Cairn.Pg.Buffers;
+using Cairn.Pg.Log;
+using Cairn.Pg.Messages;
+using Cairn.Pg.Recovery;
+
+namespace Cairn.Pg.Backends.Erasure;
+
+/// <summary>
+/// Fills a chunk that <see cref="ShardPushBuilder"/> has outlined with the data of one shard. For an object with
+/// clones, it first asks the shards which ranges differ from the previous clone. Only those are decoded and written, so
+/// that the new shard's clones share their data too.
+/// </summary>
+/// <param name="backend">The PG's backend.</param>
+/// <param name="outline">The chunk. It has no data, so it can be kept while the shards are read.</param>
+/// <param name="shard">The shard to rebuild.</param>
+/// <param name="without">A copy that must not be read.</param>
+/// <param name="observer">Receives the result.</param>
+[Borrows(Until.InputEnds)]
+internal sealed class ChunkRebuild(
+    ErasureBackend backend,
+    Push outline,
+    int shard,
+    PeerId? without,
+    IChunkRebuildObserver observer
+) : IGatherObserver
+{
+    private readonly ObjectId _state = outline.Object.AtSnapshot(outline.CloneInfo?.Snapshot ?? ObjectId.Head);
+
+    /// <summary>The ranges of the shard to decode. They are narrowed to the changes, once those are known.</summary>
+    private List<ByteRange> _ranges = [.. outline.Extents.Select(static r => new ByteRange(r.From, r.To))];
+
+    private Phase _phase = Phase.NotStarted;
+
+    private enum Phase
+    {
+        NotStarted,
+
+        /// <summary>The shards are listing the ranges that differ from the previous clone.</summary>
+        ListingChanges,
+
+        /// <summary>The shard's data is being read, or decoded from the other shards.</summary>
+        Decoding,
+
+        Done,
+    }
+
+    /// <summary>Starts the rebuild. It ends within this call if the chunk has no ranges.</summary>
+    public void Start()
+    {
+        bool buildsOnPreviousClone = outline.CloneInfo is not null && outline.Since == Eversion.Zero;
+        if (buildsOnPreviousClone && _ranges.Count == 1)
+        {
+            StartListingChanges();
+        }
+        else
+        {
+            StartDecoding();
+        }
+    }
+
+    public void OnGathered(GatherResult result)
+    {
+        if (result.Error is not null)
+        {
+            _phase = Phase.Done;
+            observer.OnChunkFailed(result.Error);
+            return;
+        }
+
+        switch (_phase)
+        {
+            case Phase.ListingChanges:
+                OnChangesListed(result.Extents[0]);
+                break;
+            case Phase.Decoding:
+                OnDecoded(result.Data);
+                break;
+            default:
+                throw new UnreachableException($"a chunk rebuild does not gather in phase {_phase}");
+        }
+    }
+
+    private void StartListingChanges()
+    {
+        _phase = Phase.ListingChanges;
+        ExtentQuery query = new(_state.Snapshot, ExtentKind.ChangedBefore);
+        Gather(ranges: [], [query]);
+    }
+
+    private void OnChangesListed(List<ByteRange>[] changesByShard)
+    {
+        // A parity shard changes wherever any data shard does.
+        bool isParity = shard >= backend.DataShards;
+        IEnumerable<ByteRange> changes = isParity ? changesByShard.SelectMany(static r => r) : changesByShard[shard];
+
+        ByteRange chunk = _ranges[0];
+        List<ByteRange> changesInChunk = ByteRange.Merge(changes.Select(chunk.Intersect));
+        if (changesInChunk.Count <= DeltaPushBuilder.MaxParts)
+        {
+            _ranges = changesInChunk;
+        }
+
+        StartDecoding();
+    }
+
+    private void StartDecoding()
+    {
+        if (_ranges.Count == 0)
+        {
+            Finish(outline with { Extents = [] });
+            return;
+        }
+
+        _phase = Phase.Decoding;
+        Gather([.. _ranges.Select(range => new ShardRange(shard, range))], queries: []);
+    }
+
+    private void OnDecoded(ReadOnlyMemory<byte>[] decoded)
+    {
+        var data = new DataPart[_ranges.Count];
+        List<DataRange> extents = [];
+        for (int i = 0; i < _ranges.Count; i++)
+        {
+            data[i] = new DataPart(_ranges[i].From, decoded[i]);
+
+            // Decoding cannot distinguish holes from zeroes, so all blocks of zeroes become holes.
+            RangeWrite part = new(_ranges[i], decoded[i]);
+            foreach (ByteRange blocks in part.FindDataBlocks())
+            {
+                extents.Add(new DataRange(blocks.From, blocks.To));
+            }
+        }
+
+        Finish(outline with { Data = data, Extents = extents.ToArray() });
+    }
+
+    private void Gather(IReadOnlyList<ShardRange> ranges, IReadOnlyList<ExtentQuery> queries)
+    {
+        GatherRequest request = new(_state, outline.Version, ranges, queries, IsRecovery: true) { Without = without };
+        backend.Reader.Gather(request, this);
+    }
+
+    private void Finish(Push chunk)
+    {
+        _phase = Phase.Done;
+        observer.OnChunkRebuilt(chunk);
+    }
+}
