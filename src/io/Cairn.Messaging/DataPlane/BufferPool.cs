@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Cairn.Common;
 
@@ -17,6 +18,9 @@ internal sealed class BufferPool
     public const int PageBytes = 4096;
     private const int MinAlignedBytes = 16 << 10;
 
+    /// <summary>An array of at least this length is pinned. A shorter one belongs to the shared .NET pool.</summary>
+    private const int MinPinnedArrayBytes = MinAlignedBytes + PageBytes;
+
     /// <summary>
     /// The extra space in each size class beyond its power of two. Object sizes are often a power of two, and a replica
     /// receives a few hundred bytes along with the object's data.
@@ -32,8 +36,10 @@ internal sealed class BufferPool
 
     private readonly Lock _lock = new();
     private readonly SizeClass[] _classes = [.. Enumerable.Range(0, ClassCount).Select(static _ => new SizeClass())];
-    private long _bytes;
-    private long _decommitted;
+
+    /// <summary>The size of all large arrays: rented, idle and decommitted.</summary>
+    private long _totalBytes;
+    private long _decommittedBytes;
     private long _lastNotifiedBytes;
 
     public static BufferPool Shared { get; } = new();
@@ -53,11 +59,15 @@ internal sealed class BufferPool
         {
             lock (_lock)
             {
-                return _bytes - _decommitted;
+                return _totalBytes - _decommittedBytes;
             }
         }
     }
 
+    /// <summary>
+    /// Rents a buffer. When it is disposed, it releases the budget that the caller has reserved in
+    /// <paramref name="share"/>.
+    /// </summary>
     public PooledBuffer Rent(int length, ClientReceiveBudget? share, int pendingBytes = 0)
     {
         if (length == 0 && share is null)
@@ -68,7 +78,8 @@ internal sealed class BufferPool
         if (length < MinAlignedBytes)
         {
             // An empty buffer only tracks its share of the budget.
-            return new PooledBuffer(length == 0 ? [] : ArrayPool<byte>.Shared.Rent(length), 0, length, share);
+            byte[] small = length == 0 ? [] : ArrayPool<byte>.Shared.Rent(length);
+            return new PooledBuffer(small, start: 0, length, share);
         }
 
         (byte[] large, int start) = RentArray(length);
@@ -81,35 +92,11 @@ internal sealed class BufferPool
     public (byte[] Array, int Start) RentArray(int length)
     {
         int index = GetSizeClass(length);
-        int size = (index < ClassCount ? GetSizeClassBytes(index) : length + SlackBytes) + PageBytes;
-        byte[]? array = null;
-        bool hasGrown = false;
-        lock (_lock)
-        {
-            if (index >= ClassCount || !_classes[index].TryTakeIdle(out array))
-            {
-                if (index < ClassCount && _classes[index].Decommitted.TryPop(out array))
-                {
-                    _decommitted -= size;
-                }
-                else
-                {
-                    _bytes += size;
-                }
+        int usableBytes = index < ClassCount ? GetSizeClassBytes(index) : length + SlackBytes;
+        int arrayBytes = usableBytes + PageBytes;
 
-                hasGrown = ShouldNotifyGrowth();
-            }
-        }
-
-        if (array is null)
-        {
-            array = GC.AllocateUninitializedArray<byte>(size, pinned: true);
-            if (size >= MemoryAdvisor.MinHugeBytes)
-            {
-                MemoryAdvisor.AdviseHugePages(array);
-            }
-        }
-
+        byte[]? array = TakeFromPool(index, arrayBytes, out bool hasGrown);
+        array ??= AllocatePinned(arrayBytes);
         if (hasGrown)
         {
             OnGrowth?.Invoke();
@@ -121,11 +108,11 @@ internal sealed class BufferPool
     /// <summary>Releases an array to the garbage collector and stops accounting for it.</summary>
     public void Untrack(byte[] array)
     {
-        if (array.Length >= MinAlignedBytes + PageBytes)
+        if (array.Length >= MinPinnedArrayBytes)
         {
             lock (_lock)
             {
-                _bytes -= array.Length;
+                _totalBytes -= array.Length;
             }
         }
     }
@@ -137,34 +124,38 @@ internal sealed class BufferPool
     /// </summary>
     public void Return(byte[] array, int usedBytes)
     {
-        if (array.Length < MinAlignedBytes + PageBytes)
+        if (array.Length < MinPinnedArrayBytes)
         {
             BufferRelease.ReturnToSharedPool(array, usedBytes);
             return;
         }
 
         BufferRelease.OnReleased(array.AsSpan(0, usedBytes));
-        int usable = array.Length - PageBytes;
-        int index = GetSizeClass(usable);
-        if (index >= ClassCount || usable != GetSizeClassBytes(index))
+        int usableBytes = array.Length - PageBytes;
+        int index = GetSizeClass(usableBytes);
+        if (index >= ClassCount || usableBytes != GetSizeClassBytes(index))
         {
             Untrack(array);
             MemoryAdvisor.Decommit(array); // The garbage collector may not run for a long time.
             return;
         }
 
-        List<byte[]>? dropped = null;
+        List<byte[]>? evicted;
         lock (_lock)
         {
             _classes[index].Idle.Push(array);
-            while (_bytes > MaxBytes && EvictIdleArray(index) is { } other)
-            {
-                _bytes -= other.Length;
-                (dropped ??= []).Add(other);
-            }
+            evicted = EvictToLimit(index);
         }
 
-        dropped?.ForEach(MemoryAdvisor.Decommit);
+        if (evicted is null)
+        {
+            return;
+        }
+
+        foreach (byte[] evictedArray in evicted)
+        {
+            MemoryAdvisor.Decommit(evictedArray);
+        }
     }
 
     /// <summary>Decommits the arrays that have not been used since the previous call.</summary>
@@ -172,25 +163,7 @@ internal sealed class BufferPool
     {
         foreach (SizeClass sizeClass in _classes)
         {
-            byte[]? array;
-            do
-            {
-                lock (_lock)
-                {
-                    array = sizeClass.TakeUnused();
-                }
-
-                if (array is not null)
-                {
-                    MemoryAdvisor.Decommit(array);
-                    lock (_lock)
-                    {
-                        sizeClass.Decommitted.Push(array);
-                        _decommitted += array.Length;
-                    }
-                }
-            } while (array is not null);
-
+            DecommitUnusedArrays(sizeClass);
             lock (_lock)
             {
                 sizeClass.Unused = sizeClass.Idle.Count;
@@ -199,30 +172,125 @@ internal sealed class BufferPool
 
         lock (_lock)
         {
-            _lastNotifiedBytes = Math.Min(_lastNotifiedBytes, _bytes - _decommitted);
+            _lastNotifiedBytes = Math.Min(_lastNotifiedBytes, _totalBytes - _decommittedBytes);
         }
     }
 
-    private bool ShouldNotifyGrowth()
+    /// <summary>Takes an idle or decommitted array, and accounts for any memory that this adds.</summary>
+    /// <param name="index">The size class. The pool keeps no arrays beyond the largest class.</param>
+    /// <param name="arrayBytes">The length of the array.</param>
+    /// <param name="hasGrown">Whether the caller must call <see cref="OnGrowth"/>.</param>
+    /// <returns>The array, or null if the caller must allocate one, which has already been accounted for.</returns>
+    private byte[]? TakeFromPool(int index, int arrayBytes, out bool hasGrown)
     {
-        if (_bytes - _decommitted < _lastNotifiedBytes + GrowthBytes)
+        SizeClass? sizeClass = index < ClassCount ? _classes[index] : null;
+        lock (_lock)
+        {
+            if (sizeClass is not null && sizeClass.TryTakeIdle(out byte[]? idle))
+            {
+                hasGrown = false;
+                return idle;
+            }
+
+            byte[]? decommitted = null;
+            if (sizeClass is not null && sizeClass.Decommitted.TryPop(out decommitted))
+            {
+                _decommittedBytes -= arrayBytes;
+            }
+            else
+            {
+                _totalBytes += arrayBytes;
+            }
+
+            hasGrown = TryClaimGrowthNotification();
+            return decommitted;
+        }
+    }
+
+    private static byte[] AllocatePinned(int arrayBytes)
+    {
+        byte[] array = GC.AllocateUninitializedArray<byte>(arrayBytes, pinned: true);
+        if (arrayBytes >= MemoryAdvisor.MinHugeBytes)
+        {
+            MemoryAdvisor.AdviseHugePages(array);
+        }
+
+        return array;
+    }
+
+    /// <summary>Decommits a class's unused arrays one by one. The lock is not held during the system calls.</summary>
+    private void DecommitUnusedArrays(SizeClass sizeClass)
+    {
+        while (true)
+        {
+            byte[]? array;
+            lock (_lock)
+            {
+                array = sizeClass.TakeUnused();
+            }
+
+            if (array is null)
+            {
+                return;
+            }
+
+            MemoryAdvisor.Decommit(array);
+            lock (_lock)
+            {
+                sizeClass.Decommitted.Push(array);
+                _decommittedBytes += array.Length;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Returns true if the pool has grown enough since the last notification, in which case the caller must notify the
+    /// owner. The lock must be held.
+    /// </summary>
+    private bool TryClaimGrowthNotification()
+    {
+        long committedBytes = _totalBytes - _decommittedBytes;
+        if (committedBytes < _lastNotifiedBytes + GrowthBytes)
         {
             return false;
         }
 
-        _lastNotifiedBytes = _bytes - _decommitted;
+        _lastNotifiedBytes = committedBytes;
         return true;
     }
 
-    // Decommitted arrays are dropped first, then the others. Size classes that are no longer used must free space for
-    // those in use.
+    /// <summary>Evicts arrays until the pool is within its limit or has no idle array. The lock must be held.</summary>
+    /// <returns>The evicted arrays, or null if there are none.</returns>
+    private List<byte[]>? EvictToLimit(int keptClass)
+    {
+        List<byte[]>? evicted = null;
+        while (_totalBytes > MaxBytes)
+        {
+            byte[]? array = EvictIdleArray(keptClass);
+            if (array is null)
+            {
+                break;
+            }
+
+            _totalBytes -= array.Length;
+            evicted ??= [];
+            evicted.Add(array);
+        }
+
+        return evicted;
+    }
+
+    /// <summary>
+    /// Removes one array from the pool, or returns null if it has none. Decommitted arrays are evicted first, and those
+    /// of <paramref name="keptClass"/> last, so that size classes that are no longer used free space for those in use.
+    /// </summary>
     private byte[]? EvictIdleArray(int keptClass)
     {
         for (int index = ClassCount - 1; index >= 0; index--)
         {
             if (_classes[index].Decommitted.TryPop(out byte[]? empty))
             {
-                _decommitted -= empty.Length;
+                _decommittedBytes -= empty.Length;
                 return empty;
             }
         }
@@ -238,18 +306,26 @@ internal sealed class BufferPool
         return _classes[keptClass].TryTakeIdle(out byte[]? own) ? own : null;
     }
 
-    private static int GetSizeClass(int length) =>
-        length - SlackBytes <= MinAlignedBytes
-            ? 0
-            : BitOperations.Log2((uint)(length - SlackBytes) - 1) + 1 - MinClassLog2;
+    /// <summary>Returns the smallest size class that holds this many bytes. It may be beyond the last class.</summary>
+    private static int GetSizeClass(int length)
+    {
+        int bytesWithoutSlack = length - SlackBytes;
+        if (bytesWithoutSlack <= MinAlignedBytes)
+        {
+            return 0;
+        }
+
+        int log2RoundedUp = BitOperations.Log2((uint)bytesWithoutSlack - 1) + 1;
+        return log2RoundedUp - MinClassLog2;
+    }
 
     private static int GetSizeClassBytes(int index) => (1 << (MinClassLog2 + index)) + SlackBytes;
 
+    /// <summary>Returns the offset of the first page boundary in the array.</summary>
     private static unsafe int GetAlignedOffset(byte[] array)
     {
         // The array is pinned, so its address never changes.
-        nuint address = (nuint)
-            System.Runtime.CompilerServices.Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(array));
+        nuint address = (nuint)Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(array));
         return (int)(-(nint)address & (PageBytes - 1));
     }
 

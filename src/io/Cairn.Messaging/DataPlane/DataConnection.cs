@@ -15,6 +15,11 @@ namespace Cairn.Messaging.DataPlane;
 /// sends the entire queue in as few system calls as possible. An event loop receives frames and calls the handler.
 /// Frames arrive in the order in which they were sent, or the connection is closed.
 /// </summary>
+/// <remarks>
+/// The thread that sets <see cref="_isSending"/> becomes the sender. It swaps the queue for an empty list, sends that
+/// batch without holding the lock, and repeats until the queue is empty. When the connection closes, the receive loop
+/// waits for the sender to stop, releases the frames that are left, and notifies the handler.
+/// </remarks>
 public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
 {
     private const int FrameOverheadBytes = 256;
@@ -30,7 +35,8 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     private const int FramesPerIteration = 64;
 
     /// <summary>
-    /// A peer that has not received the newest map yet makes a connection secure again, so that is not retried at once.
+    /// The age that a secure connection must reach before it is replaced by one in crc mode. If the peer has not
+    /// received the newest map yet, the replacement is secure again, so the downgrade is not retried immediately.
     /// </summary>
     private const int DowngradeDelayMs = 3000;
 
@@ -47,14 +53,22 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private IFrameHandler _handler = null!;
     private List<QueuedFrame> _queue = [];
-    private List<QueuedFrame> _sending = [];
+
+    /// <summary>The frames that the sender has taken from the queue.</summary>
+    private List<QueuedFrame> _batch = [];
     private long _queuedBytes;
+
+    /// <summary>Completed when the send queue is short enough for a paused receive loop to continue.</summary>
     private TaskCompletionSource? _drained;
+
+    /// <summary>Completed when the sender stops. It is created only if the closing connection waits for that.</summary>
     private TaskCompletionSource? _sendingCompleted;
     private bool _isSending;
     private bool _isClosed;
     private Exception? _closeReason;
-    private long _pendingChunk;
+
+    /// <summary>The chunk that the reader was waiting for at the last <see cref="CloseIfStalled"/>.</summary>
+    private long _lastPendingChunk;
 
     internal DataConnection(HandshakeResult handshake, DataPlaneOptions options, HostPort remote, bool isAccepted)
     {
@@ -65,8 +79,10 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         _startTimestamp = handshake.StartTimestamp;
         Credential = handshake.Peer;
         Remote = remote;
+
         // Only clients are paused. Two OSDs that both stopped reading would deadlock.
         _pausesForSlowReader = isAccepted && !Peer.IsOsd;
+
         // A client limits its own in-flight data. Closing its connection would only make it resend everything.
         _maxQueuedBytes = options.Identity.Name.IsOsd ? options.HardMaxSendQueueBytes : long.MaxValue;
     }
@@ -94,10 +110,19 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     /// <summary>
     /// Whether the cluster has changed to another mode, so that the initiator should replace the connection.
     /// </summary>
-    public bool HasOutdatedMode =>
-        _options.ClusterMode is { } wanted
-        && wanted != Mode
-        && (wanted == DataPlaneMode.Secure || ConnectedMs > DowngradeDelayMs);
+    public bool HasOutdatedMode
+    {
+        get
+        {
+            DataPlaneMode? clusterMode = _options.ClusterMode;
+            if (clusterMode is null || clusterMode == Mode)
+            {
+                return false;
+            }
+
+            return clusterMode == DataPlaneMode.Secure || ConnectedMs > DowngradeDelayMs;
+        }
+    }
 
     /// <summary>The error that closed the connection, or null if it is open or was closed cleanly.</summary>
     internal Exception? CloseReason => _closeReason;
@@ -145,33 +170,39 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         }
 
         int bytes = frame.PayloadLength + FrameOverheadBytes;
-        bool start = false;
-        long queued = -1;
+        bool wasClosed;
+        bool becameSender = false;
+        long queuedBytes = 0;
         lock (_lock)
         {
-            if (!_isClosed)
+            wasClosed = _isClosed;
+            if (!wasClosed)
             {
-                start = !_isSending && !isDeferred;
-                _isSending |= start;
+                if (!_isSending && !isDeferred)
+                {
+                    _isSending = true;
+                    becameSender = true;
+                }
+
                 _queue.Add(new QueuedFrame(frame, release, bytes));
-                queued = Interlocked.Add(ref _queuedBytes, bytes);
+                queuedBytes = Interlocked.Add(ref _queuedBytes, bytes);
             }
         }
 
-        if (queued < 0)
+        if (wasClosed)
         {
             release?.Dispose();
             return false;
         }
 
-        if (start)
+        if (becameSender)
         {
             StartSending();
         }
 
-        if (queued > _maxQueuedBytes)
+        if (queuedBytes > _maxQueuedBytes)
         {
-            Close(new IOException($"{Peer} is not reading from the connection: {queued} bytes are queued for it"));
+            Close(new IOException($"{Peer} is not reading from the connection: {queuedBytes} bytes are queued for it"));
         }
 
         return true;
@@ -206,12 +237,12 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     internal void CloseIfStalled()
     {
         long pending = _reader.PendingChunk;
-        if (pending != 0 && pending == _pendingChunk)
+        if (pending != 0 && pending == _lastPendingChunk)
         {
             Close(new IOException($"{Peer} stalled in the middle of a frame"));
         }
 
-        _pendingChunk = pending;
+        _lastPendingChunk = pending;
     }
 
     void ILoopWorkItem.RunOnLoop()
@@ -239,6 +270,7 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         _ = Task.Run(RunAsync);
     }
 
+    /// <summary>Receives until the connection closes, and then releases its resources.</summary>
     private async Task RunAsync()
     {
         await ReceiveLoopAsync().ConfigureAwait(false);
@@ -246,6 +278,7 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         DropQueuedFrames();
         _reader.Dispose();
         _channel.Dispose();
+
         try
         {
             _handler.OnClosed(this, _closeReason);
@@ -260,7 +293,11 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     {
         try
         {
-            while (await ReceiveBatchAsync().ConfigureAwait(false)) { }
+            bool isOpen = true;
+            while (isOpen)
+            {
+                isOpen = await ReceiveBatchAsync().ConfigureAwait(false);
+            }
 
             Close();
         }
@@ -277,17 +314,18 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     }
 
     /// <summary>Waits for a frame and handles it along with any frames that arrived with it.</summary>
-    /// <returns>False at the end of the stream.</returns>
+    /// <returns>False at the end of the stream, or if the connection has been closed.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<bool> ReceiveBatchAsync()
     {
         (Frame Frame, PooledBuffer Payload)? received = await _reader.ReadAsync(_closing.Token).ConfigureAwait(false);
-        if (received is not { } first)
+        if (received is null)
         {
             return false;
         }
 
-        if (!HandleBatch(first.Frame, first.Payload))
+        bool isOpen = HandleBatch(received.Value.Frame, received.Value.Payload);
+        if (!isOpen)
         {
             return false;
         }
@@ -306,23 +344,35 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     /// </summary>
     private bool IsReaderSlow => _pausesForSlowReader && QueuedBytes > _options.MaxSendQueueBytes;
 
+    /// <summary>The size to which the send queue must shrink before a paused receive loop continues.</summary>
+    private long ResumeThresholdBytes => _options.MaxSendQueueBytes / 2;
+
+    /// <summary>Handles a frame, and the frames that are already buffered after it, in one loop iteration.</summary>
+    /// <returns>False if the connection has been closed.</returns>
     private bool HandleBatch(Frame frame, PooledBuffer payload)
     {
         LoopIteration.Begin();
         try
         {
-            for (int handled = 1; ; handled++)
+            int handled = 0;
+            while (TryHandleFrame(frame, payload))
             {
-                if (!HandleFrame(frame, payload))
-                {
-                    return false;
-                }
-
-                if (handled >= FramesPerIteration || IsReaderSlow || !_reader.TryReadBuffered(out frame!, out payload!))
+                handled++;
+                if (handled >= FramesPerIteration || IsReaderSlow)
                 {
                     return true;
                 }
+
+                if (!_reader.TryReadBuffered(out Frame? nextFrame, out PooledBuffer? nextPayload))
+                {
+                    return true;
+                }
+
+                frame = nextFrame;
+                payload = nextPayload;
             }
+
+            return false;
         }
         finally
         {
@@ -330,7 +380,8 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         }
     }
 
-    private bool HandleFrame(Frame frame, PooledBuffer payload)
+    /// <summary>Passes a frame to the handler, or drops it and returns false if the connection is closed.</summary>
+    private bool TryHandleFrame(Frame frame, PooledBuffer payload)
     {
         if (IsClosed)
         {
@@ -341,17 +392,17 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
 
         if (frame is HandshakeFrame)
         {
-            payload.Dispose(); // It is empty but holds a share of the budget.
+            payload.Dispose(); // The payload is empty but holds a share of the budget.
             throw new FrameFormatException("unexpected handshake frame after the handshake");
         }
 
-        _handler.OnFrame(
-            this,
-            frame is OsdOpFrame { ConnectedMs: > 0 and var sentAtMs } op
-                ? op.WithTransitDelay(_transitEstimator.EstimateMs(sentAtMs, ConnectedMs))
-                : frame,
-            payload
-        );
+        if (frame is OsdOpFrame request && request.ConnectedMs > 0)
+        {
+            long transitMs = _transitEstimator.EstimateMs(sentMs: request.ConnectedMs, receivedMs: ConnectedMs);
+            frame = request.WithTransitDelay(transitMs);
+        }
+
+        _handler.OnFrame(this, frame, payload);
         return true;
     }
 
@@ -378,27 +429,32 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         catch (Exception e)
         {
             Close(e);
+
+            // The connection is closed now, so this takes no frames. It only records that the sender has stopped.
             TryTakeBatch();
         }
     }
 
+    /// <summary>Moves the queued frames to <see cref="_batch"/>, or else records that the sender has stopped.</summary>
     /// <returns>False if the queue is empty or the connection is closed. The next frame restarts sending.</returns>
     private bool TryTakeBatch()
     {
-        TaskCompletionSource? ended;
+        TaskCompletionSource? sendingCompleted;
         lock (_lock)
         {
             if (!_isClosed && _queue.Count > 0)
             {
-                (_queue, _sending) = (_sending, _queue);
+                List<QueuedFrame> emptyList = _batch;
+                _batch = _queue;
+                _queue = emptyList;
                 return true;
             }
 
             _isSending = false;
-            ended = _sendingCompleted;
+            sendingCompleted = _sendingCompleted;
         }
 
-        ended?.TrySetResult();
+        sendingCompleted?.TrySetResult();
         return false;
     }
 
@@ -407,11 +463,13 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     {
         lock (_lock)
         {
-            return _isSending
-                ? (
-                    _sendingCompleted ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
-                ).Task
-                : Task.CompletedTask;
+            if (!_isSending)
+            {
+                return Task.CompletedTask;
+            }
+
+            _sendingCompleted ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            return _sendingCompleted.Task;
         }
     }
 
@@ -420,7 +478,7 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         _writer.BeginBatch();
         try
         {
-            foreach (QueuedFrame queued in _sending)
+            foreach (QueuedFrame queued in _batch)
             {
                 if (!_writer.TryAdd(queued.Frame))
                 {
@@ -429,32 +487,34 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
             }
 
             await _writer.FlushAsync(_closing.Token).ConfigureAwait(false);
-            DataPlaneCounters.RecordFramesSent(
-                _sending.Count,
-                _writer.GetAndResetPayloadBytes(),
-                _writer.GetAndResetCopiedBytes()
-            );
+
+            long payloadBytes = _writer.GetAndResetPayloadBytes();
+            long copiedBytes = _writer.GetAndResetCopiedBytes();
+            DataPlaneCounters.RecordFramesSent(_batch.Count, payloadBytes, copiedBytes);
         }
         finally
         {
             _writer.EndBatch();
-            ReleaseFrames(_sending);
+            ReleaseFrames(_batch);
         }
     }
 
-    private void ReleaseFrames(List<QueuedFrame> sent)
+    /// <summary>Releases frames that were sent or dropped, and empties their list.</summary>
+    private void ReleaseFrames(List<QueuedFrame> frames)
     {
-        long bytes = 0;
-        foreach (QueuedFrame queued in sent)
+        long releasedBytes = 0;
+        foreach (QueuedFrame queued in frames)
         {
-            bytes += queued.Bytes;
+            releasedBytes += queued.Bytes;
             queued.Release?.Dispose();
         }
 
-        sent.Clear();
-        if (Interlocked.Add(ref _queuedBytes, -bytes) <= _options.MaxSendQueueBytes / 2)
+        frames.Clear();
+
+        long queuedBytes = Interlocked.Add(ref _queuedBytes, -releasedBytes);
+        if (queuedBytes <= ResumeThresholdBytes)
         {
-            Interlocked.Exchange(ref _drained, null)?.TrySetResult();
+            ResumeReceiving();
         }
     }
 
@@ -463,17 +523,27 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         lock (_lock)
         {
             ReleaseFrames(_queue);
-            ReleaseFrames(_sending);
+            ReleaseFrames(_batch);
         }
 
-        Interlocked.Exchange(ref _drained, null)?.TrySetResult();
+        ResumeReceiving();
     }
 
+    /// <summary>Wakes the receive loop if it is in <see cref="WaitForDrainAsync"/>.</summary>
+    private void ResumeReceiving()
+    {
+        TaskCompletionSource? drained = Interlocked.Exchange(ref _drained, null);
+        drained?.TrySetResult();
+    }
+
+    /// <summary>Pauses the receive loop until the peer has read enough of its replies.</summary>
     private async ValueTask WaitForDrainAsync()
     {
         TaskCompletionSource drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
         Volatile.Write(ref _drained, drained);
-        if (QueuedBytes > _options.MaxSendQueueBytes / 2 && !IsClosed)
+
+        // The sender may have drained the queue before it could see the waiter, so the queue is checked again.
+        if (QueuedBytes > ResumeThresholdBytes && !IsClosed)
         {
             await drained.Task.WaitAsync(_closing.Token).ConfigureAwait(false);
         }

@@ -12,9 +12,9 @@ namespace Cairn.Messaging.DataPlane;
 /// <remarks>All of its connections share one thread, on which their handlers are called.</remarks>
 public sealed class DataConnector(DataPlaneOptions options)
 {
-    public TimeProvider Time => options.Time;
-
     private readonly EventLoop _loop = EventLoop.GetNextClientLoop();
+
+    public TimeProvider Time => options.Time;
 
     public DataPlaneOptions Options => options;
 
@@ -46,12 +46,11 @@ public sealed class DataConnector(DataPlaneOptions options)
         try
         {
             IPEndPoint endPoint = await address.ResolveAsync(timeout.Token).ConfigureAwait(false);
-            handshaker = new Handshaker(
-                await ConnectSocketAsync(endPoint, timeout.Token).ConfigureAwait(false),
-                address,
-                options
-            );
+            LoopChannel channel = await ConnectSocketAsync(endPoint, timeout.Token).ConfigureAwait(false);
+
+            handshaker = new Handshaker(channel, address, options);
             HandshakeResult handshake = await handshaker.InitiateAsync(expected, timeout.Token).ConfigureAwait(false);
+
             DataConnection connection = new(handshake, options, address, isAccepted: false);
             connection.Start(handler);
             return connection;
@@ -60,16 +59,13 @@ public sealed class DataConnector(DataPlaneOptions options)
         {
             handshaker?.Abort();
             throw new TimeoutException(
-                $"{expected?.ToString() ?? "the peer"} at {address} did not respond within {options.ConnectTimeout.TotalSeconds} s"
+                $"{DescribePeer(expected, address)} did not respond within {options.ConnectTimeout.TotalSeconds} s"
             );
         }
         catch (SocketException e)
         {
             handshaker?.Abort();
-            throw new IOException(
-                $"cannot connect to {expected?.ToString() ?? "the peer"} at {address}: {e.Message}",
-                e
-            );
+            throw new IOException($"cannot connect to {DescribePeer(expected, address)}: {e.Message}", e);
         }
         catch
         {
@@ -78,15 +74,19 @@ public sealed class DataConnector(DataPlaneOptions options)
         }
     }
 
+    private static string DescribePeer(EntityName? expected, HostPort address) =>
+        $"{expected?.ToString() ?? "the peer"} at {address}";
+
+    /// <summary>Connects over a Unix socket if the peer has one on this host, and otherwise over TCP.</summary>
     private async ValueTask<LoopChannel> ConnectSocketAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
     {
-        if (
-            options.LocalSockets
-            && LocalSocket.IsLocalAddress(endPoint)
-            && await TryConnectUnixSocketAsync(endPoint, cancellationToken).ConfigureAwait(false) is { } local
-        )
+        if (options.LocalSockets && LocalSocket.IsLocalAddress(endPoint))
         {
-            return local;
+            LoopChannel? local = await TryConnectUnixSocketAsync(endPoint, cancellationToken).ConfigureAwait(false);
+            if (local is not null)
+            {
+                return local;
+            }
         }
 
         Socket socket = new(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);

@@ -9,6 +9,9 @@ namespace Cairn.Messaging.DataPlane;
 /// <summary>The settings used by both ends of a data-plane connection.</summary>
 public sealed record DataPlaneOptions
 {
+    /// <summary>A client's <see cref="SendTimeout"/> as a multiple of <see cref="UserTimeout"/>.</summary>
+    private const int ClientSendTimeoutFactor = 6;
+
     public required Guid Fsid { get; init; }
 
     public required EntityIdentity Identity { get; init; }
@@ -46,7 +49,7 @@ public sealed record DataPlaneOptions
     /// requests, which the client cannot distinguish from a dead peer. A client therefore waits longer and relies on
     /// the map to learn which OSDs are down.
     /// </summary>
-    internal TimeSpan SendTimeout => Identity.Name.IsOsd ? UserTimeout : 6 * UserTimeout;
+    internal TimeSpan SendTimeout => Identity.Name.IsOsd ? UserTimeout : ClientSendTimeoutFactor * UserTimeout;
 
     public TimeSpan KeepAliveIdle { get; init; } = TimeSpan.FromSeconds(15);
 

@@ -3,7 +3,7 @@ using Cairn.Messaging.DataPlane.Frames;
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>
-/// What the client library needs of a <see cref="DataConnection"/>. The simulator has the other implementation.
+/// The members of <see cref="DataConnection"/> that the client library uses. The simulator implements them too.
 /// </summary>
 public interface IDataConnection
 {

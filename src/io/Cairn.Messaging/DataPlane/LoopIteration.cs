@@ -20,8 +20,16 @@ public static class LoopIteration
     [ThreadStatic]
     private static State? ThreadState;
 
+    /// <summary>This thread's state, or null if the thread is not in an iteration.</summary>
+    private static State? CurrentIteration => ThreadState is { Depth: > 0 } state ? state : null;
+
     /// <summary>Begins an iteration on this thread. Nothing may be awaited until <see cref="End"/>.</summary>
-    public static void Begin() => (ThreadState ??= new State()).Depth++;
+    /// <remarks>Iterations may nest. The deferred work runs when the outermost one ends.</remarks>
+    public static void Begin()
+    {
+        ThreadState ??= new State();
+        ThreadState.Depth++;
+    }
 
     /// <summary>Ends the iteration by running the deferred work, including any work that it defers in turn.</summary>
     public static void End()
@@ -36,7 +44,7 @@ public static class LoopIteration
         try
         {
             // The iteration lasts until the work is done, so a shard's sends are also deferred and go out when the
-            // shard finishes.
+            // shard finishes. Both lists may grow while this loop runs.
             for (int sent = 0; state.Work.Count > 0 || sent < state.Sends.Count; sent++)
             {
                 RunDeferredWork();
@@ -57,11 +65,31 @@ public static class LoopIteration
     /// <returns>
     /// False if the thread is not in an iteration, in which case the caller must schedule the work elsewhere.
     /// </returns>
-    public static bool TryDefer(ILoopWorkItem work) => TryAdd(work, isSend: false);
+    public static bool TryDefer(ILoopWorkItem work)
+    {
+        State? iteration = CurrentIteration;
+        if (iteration is null)
+        {
+            return false;
+        }
+
+        iteration.Work.Add(work);
+        return true;
+    }
 
     /// <summary>Defers a send to the end of this thread's iteration, after all other work.</summary>
     /// <returns>False if the thread is not in an iteration, in which case the caller must send.</returns>
-    internal static bool TryDeferSend(ILoopWorkItem send) => TryAdd(send, isSend: true);
+    internal static bool TryDeferSend(ILoopWorkItem send)
+    {
+        State? iteration = CurrentIteration;
+        if (iteration is null)
+        {
+            return false;
+        }
+
+        iteration.Sends.Add(send);
+        return true;
+    }
 
     /// <summary>Runs the deferred work, but not the deferred sends.</summary>
     internal static void RunDeferredWork()
@@ -78,17 +106,6 @@ public static class LoopIteration
         {
             work.Clear();
         }
-    }
-
-    private static bool TryAdd(ILoopWorkItem work, bool isSend)
-    {
-        if (ThreadState is not { Depth: > 0 } state)
-        {
-            return false;
-        }
-
-        (isSend ? state.Sends : state.Work).Add(work);
-        return true;
     }
 
     private sealed class State

@@ -38,8 +38,13 @@ internal static class MemoryAdvisor
     private static unsafe void Advise(byte[] array, int advice)
     {
         nuint start = (nuint)Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(array));
-        nuint from = (start + PageBytes - 1) & ~(nuint)(PageBytes - 1);
-        nuint to = (start + (nuint)array.Length) & ~(nuint)(PageBytes - 1);
-        _ = Libc.madvise((void*)from, to - from, advice);
+        nuint end = start + (nuint)array.Length;
+
+        // The advice covers only the pages that are entirely inside the array.
+        nuint alignedStart = RoundDownToPage(start + PageBytes - 1);
+        nuint alignedEnd = RoundDownToPage(end);
+        _ = Libc.madvise((void*)alignedStart, alignedEnd - alignedStart, advice);
     }
+
+    private static nuint RoundDownToPage(nuint address) => address & ~(nuint)(PageBytes - 1);
 }

@@ -33,7 +33,7 @@ public sealed class PooledBuffer : IDisposable
     }
 
     /// <summary>The empty buffer. Retaining or disposing it has no effect.</summary>
-    public static PooledBuffer Empty { get; } = new([], 0, 0, null);
+    public static PooledBuffer Empty { get; } = new([], start: 0, length: 0, share: null);
 
     /// <summary>
     /// The total size of this process's large buffers, in use or idle, above which idle buffers are discarded.
@@ -55,15 +55,18 @@ public sealed class PooledBuffer : IDisposable
 
     public ReadOnlyMemory<byte> Memory => _checksummed?.Memory ?? new ReadOnlyMemory<byte>(_array, _start, Length);
 
+    internal Memory<byte> Writable => new(_array, _start, Length);
+
+    /// <summary>Whether the buffer has an array to return or a share of a budget to release.</summary>
+    private bool IsReferenceCounted => _array.Length > 0 || _share is not null;
+
     /// <summary>Decommits the large buffers that have not been used since the previous call.</summary>
     public static void DecommitIdle() => BufferPool.Shared.DecommitIdle();
 
-    internal Memory<byte> Writable => new(_array, _start, Length);
-
-    /// <summary>Rents a buffer with any content, for the caller to fill.</summary>
+    /// <summary>Rents a buffer with undefined contents, for the caller to fill.</summary>
     public static PooledBuffer Rent(int length, out Memory<byte> memory)
     {
-        PooledBuffer buffer = BufferPool.Shared.Rent(length, null);
+        PooledBuffer buffer = BufferPool.Shared.Rent(length, share: null);
         memory = buffer.Writable;
         return buffer;
     }
@@ -91,7 +94,7 @@ public sealed class PooledBuffer : IDisposable
         if (bytes > 0)
         {
             _pendingBytes -= bytes;
-            _share?.Adjust(0, -bytes);
+            _share?.Adjust(bytes: 0, pendingBytes: -bytes);
         }
     }
 
@@ -109,7 +112,7 @@ public sealed class PooledBuffer : IDisposable
     /// <summary>Adds a reference for an additional owner, which must dispose it.</summary>
     public PooledBuffer Retain()
     {
-        if (_array.Length > 0 || _share is not null)
+        if (IsReferenceCounted)
         {
             int references = Interlocked.Increment(ref _references);
             Invariant.Require(references > 1, "a buffer was retained after its last owner disposed it");
@@ -120,7 +123,7 @@ public sealed class PooledBuffer : IDisposable
 
     public void Dispose()
     {
-        if (_array.Length == 0 && _share is null)
+        if (!IsReferenceCounted)
         {
             return;
         }
@@ -130,7 +133,7 @@ public sealed class PooledBuffer : IDisposable
         if (references == 0)
         {
             int receivedBytes = Length - _pendingBytes;
-            BufferPool.Shared.Return(_array, _start + receivedBytes);
+            BufferPool.Shared.Return(_array, usedBytes: _start + receivedBytes);
             _share?.Release(_reservedBytes, _pendingBytes);
         }
     }

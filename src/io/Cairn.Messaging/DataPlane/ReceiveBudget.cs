@@ -19,6 +19,8 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
     private readonly Lock _lock = new();
     private readonly LinkedList<Waiter> _waiting = new();
     private readonly Dictionary<Credential, ClientReceiveBudget> _shares = [];
+    private long _maxBytes = maxBytes;
+    private int _maxCount = maxCount;
     private long _bytes;
 
     /// <summary>The part of the bytes that counts against other clients.</summary>
@@ -33,7 +35,7 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
     /// <summary>
     /// Whether more than half of the budget is in use, in which case requests that hold it for a long time must yield.
     /// </summary>
-    public bool IsHalfUsed => Volatile.Read(ref _chargedBytes) > maxBytes / 2 || Count > maxCount / 2;
+    public bool IsHalfUsed => Volatile.Read(ref _chargedBytes) > _maxBytes / 2 || Count > _maxCount / 2;
 
     /// <summary>Whether any request is waiting for budget.</summary>
     public bool HasWaiters
@@ -61,9 +63,15 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
             }
 
             (Credential topClient, ClientReceiveBudget topShare) = _shares.MaxBy(static s => s.Value.Bytes);
-            return _waiting.Any(w => w.Share != topShare && time.GetMonotonicMs() - w.SinceMs >= minWaitMs)
-                ? $"the memory limit for client requests has been reached; top consumer: {topClient.Name}"
-                : null;
+            bool isAnotherClientStarved = _waiting.Any(waiter =>
+                waiter.Share != topShare && time.GetMonotonicMs() - waiter.SinceMs >= minWaitMs
+            );
+            if (!isAnotherClientStarved)
+            {
+                return null;
+            }
+
+            return $"the memory limit for client requests has been reached; top consumer: {topClient.Name}";
         }
     }
 
@@ -72,7 +80,8 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
     {
         lock (_lock)
         {
-            (maxBytes, maxCount) = (bytes, count);
+            _maxBytes = bytes;
+            _maxCount = count;
             AdmitWaiters();
         }
     }
@@ -94,7 +103,8 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
         {
             if (!_shares.TryGetValue(client, out ClientReceiveBudget? share))
             {
-                _shares.Add(client, share = CreateClientBudget());
+                share = CreateClientBudget();
+                _shares.Add(client, share);
             }
 
             return share;
@@ -107,13 +117,13 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
     {
         lock (_lock)
         {
-            bool canAdmit = CanAdmit(share, bytes);
-            if (canAdmit)
+            if (!CanAdmit(share, bytes))
             {
-                Reserve(share, bytes, pendingBytes);
+                return false;
             }
 
-            return canAdmit;
+            Reserve(share, bytes, pendingBytes);
+            return true;
         }
     }
 
@@ -136,11 +146,12 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
             }
 
             Waiter waiter = new(share, bytes, pendingBytes, time.GetMonotonicMs());
-            return WaitAsync(_waiting.AddLast(waiter), cancellationToken);
+            LinkedListNode<Waiter> node = _waiting.AddLast(waiter);
+            return WaitAsync(node, cancellationToken);
         }
     }
 
-    /// <summary>Adjusts a share when the request, or its answer, is larger or smaller than what was reserved.</summary>
+    /// <summary>Adjusts a share when the request, or its reply, is larger or smaller than what was reserved.</summary>
     /// <param name="pendingBytes">The change in the bytes that have not arrived yet.</param>
     internal void Adjust(ClientReceiveBudget share, long bytes, long pendingBytes)
     {
@@ -151,6 +162,7 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
         }
     }
 
+    /// <summary>Releases the reservation of one request.</summary>
     internal void Release(ClientReceiveBudget share, long bytes, long pendingBytes)
     {
         lock (_lock)
@@ -163,9 +175,11 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
 
     private async ValueTask WaitAsync(LinkedListNode<Waiter> waiter, CancellationToken cancellationToken)
     {
-        await using (
-            cancellationToken.UnsafeRegister((_, token) => CancelWait(waiter, token), null).ConfigureAwait(false)
-        )
+        CancellationTokenRegistration registration = cancellationToken.UnsafeRegister(
+            (_, token) => CancelWait(waiter, token),
+            state: null
+        );
+        await using (registration.ConfigureAwait(false))
         {
             await waiter.Value.Admitted.Task.ConfigureAwait(false);
         }
@@ -182,33 +196,54 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
         }
     }
 
+    /// <summary>Admits the waiting requests that fit, oldest first. The lock must be held.</summary>
     private void AdmitWaiters()
     {
-        for (LinkedListNode<Waiter>? at = _waiting.First; at is not null && !IsFull; )
+        LinkedListNode<Waiter>? node = _waiting.First;
+        while (node is not null && !IsFull)
         {
-            (LinkedListNode<Waiter> waiter, at) = (at, at.Next);
-            if (CanAdmit(waiter.Value.Share, waiter.Value.Bytes))
+            LinkedListNode<Waiter>? next = node.Next;
+            Waiter waiter = node.Value;
+            if (CanAdmit(waiter.Share, waiter.Bytes))
             {
-                _waiting.Remove(waiter);
-                Reserve(waiter.Value.Share, waiter.Value.Bytes, waiter.Value.PendingBytes);
-                waiter.Value.Admitted.SetResult();
+                _waiting.Remove(node);
+                Reserve(waiter.Share, waiter.Bytes, waiter.PendingBytes);
+                waiter.Admitted.SetResult();
             }
+
+            node = next;
         }
     }
 
-    private bool IsFull => _count > 0 && (_count >= maxCount || _chargedBytes >= maxBytes);
+    /// <summary>Whether no client may add a request. A budget without any request is never full.</summary>
+    private bool IsFull => _count > 0 && (_count >= _maxCount || _chargedBytes >= _maxBytes);
 
-    // A request larger than the remaining budget is admitted if its client has no other request. Otherwise it might
-    // wait forever.
+    /// <summary>Whether a client may add a request of this size now. The lock must be held.</summary>
     private bool CanAdmit(ClientReceiveBudget share, int bytes)
     {
-        long used = _chargedBytes + share.PendingBytes;
-        return !IsFull
-            && (
-                share.Count == 0
-                || (_count <= maxCount / 2 && used <= maxBytes / 2)
-                || (share.Count < 2 * (maxCount - _count) && share.Bytes + bytes <= 2 * (maxBytes - used))
-            );
+        if (IsFull)
+        {
+            return false;
+        }
+
+        // A request larger than the remaining budget is admitted if its client has no other request. Otherwise it might
+        // wait forever.
+        if (share.Count == 0)
+        {
+            return true;
+        }
+
+        // Any client may use the first half of the budget.
+        long usedBytes = _chargedBytes + share.PendingBytes;
+        if (_count <= _maxCount / 2 && usedBytes <= _maxBytes / 2)
+        {
+            return true;
+        }
+
+        // Beyond the first half, a client may hold at most twice the free amount.
+        int freeCount = _maxCount - _count;
+        long freeBytes = _maxBytes - usedBytes;
+        return share.Count < 2 * freeCount && share.Bytes + bytes <= 2 * freeBytes;
     }
 
     private void Reserve(ClientReceiveBudget share, int bytes, int pendingBytes)
@@ -220,17 +255,19 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
 
     private void UpdateUsage(ClientReceiveBudget share, long bytes, long pendingBytes)
     {
-        long before = GetChargedBytes(share);
+        long chargedBefore = GetChargedBytes(share);
         share.Bytes += bytes;
         share.PendingBytes += pendingBytes;
         _bytes += bytes - pendingBytes;
-        _chargedBytes += GetChargedBytes(share) - before;
+        _chargedBytes += GetChargedBytes(share) - chargedBefore;
     }
 
-    // A client may always have one request, however large it or its answer is. Even so, a third of the budget is left
-    // to others.
+    /// <summary>
+    /// Returns the part of a share that counts against other clients. A client may always have one request, however
+    /// large it or its reply is. The charge is capped so that a third of the budget is left to others even then.
+    /// </summary>
     private long GetChargedBytes(ClientReceiveBudget share) =>
-        Math.Min(share.Bytes - share.PendingBytes, maxBytes / 3 * 2);
+        Math.Min(share.Bytes - share.PendingBytes, _maxBytes / 3 * 2);
 
     private sealed record Waiter(ClientReceiveBudget Share, int Bytes, int PendingBytes, long SinceMs)
     {
@@ -245,19 +282,19 @@ public sealed class ClientReceiveBudget
     /// How much a client's receive buffers may grow in total to improve throughput. This allows full-size buffers for
     /// 64 connections.
     /// </summary>
-    private const long MaxFastBuffers = 16 << 20;
+    private const long MaxFastBufferBytes = 16 << 20;
 
     /// <summary>
     /// The limit that applies when a header would not fit otherwise. The largest header needs a 32 MiB buffer.
     /// </summary>
-    private const long MaxBuffers = MaxFastBuffers + (40 << 20);
+    private const long MaxBufferBytes = MaxFastBufferBytes + (40 << 20);
 
     private readonly ReceiveBudget _budget;
-    private long _buffers;
+    private long _bufferBytes;
 
     internal ClientReceiveBudget(ReceiveBudget budget) => _budget = budget;
 
-    /// <summary>Guarded by the budget's lock, as is the count.</summary>
+    /// <summary>The bytes reserved for this client. The budget's lock guards this and the other counts.</summary>
     internal long Bytes { get; set; }
 
     /// <summary>The bytes that were announced but have not arrived yet.</summary>
@@ -275,12 +312,14 @@ public sealed class ClientReceiveBudget
     /// <returns>False if the buffer may not grow.</returns>
     internal bool TryResizeBuffer(int deltaBytes, bool isNeeded)
     {
-        if (Interlocked.Add(ref _buffers, deltaBytes) <= (isNeeded ? MaxBuffers : MaxFastBuffers) || deltaBytes <= 0)
+        long limit = isNeeded ? MaxBufferBytes : MaxFastBufferBytes;
+        long bufferBytes = Interlocked.Add(ref _bufferBytes, deltaBytes);
+        if (bufferBytes <= limit || deltaBytes <= 0)
         {
             return true;
         }
 
-        Interlocked.Add(ref _buffers, -deltaBytes);
+        Interlocked.Add(ref _bufferBytes, -deltaBytes);
         return false;
     }
 

@@ -9,7 +9,7 @@ public sealed class RejectionLog(TimeProvider time)
     private static readonly TimeSpan Retention = TimeSpan.FromSeconds(8);
 
     private readonly Lock _gate = new();
-    private readonly Dictionary<string, long> _lastAt = [];
+    private readonly Dictionary<string, long> _timestampByReason = [];
 
     /// <summary>The reasons recorded in the last few seconds, sorted.</summary>
     public IReadOnlyList<string> Reasons
@@ -18,7 +18,7 @@ public sealed class RejectionLog(TimeProvider time)
         {
             lock (_gate)
             {
-                IEnumerable<string> recent = _lastAt
+                IEnumerable<string> recent = _timestampByReason
                     .Where(r => time.GetElapsedTime(r.Value) < Retention)
                     .Select(static r => r.Key);
                 return [.. recent.Order(StringComparer.Ordinal)];
@@ -31,10 +31,11 @@ public sealed class RejectionLog(TimeProvider time)
     {
         lock (_gate)
         {
-            _lastAt[reason] = time.GetTimestamp();
-            if (_lastAt.Count > MaxReasons)
+            _timestampByReason[reason] = time.GetTimestamp();
+            if (_timestampByReason.Count > MaxReasons)
             {
-                _lastAt.Remove(_lastAt.MinBy(static r => r.Value).Key);
+                string oldestReason = _timestampByReason.MinBy(static r => r.Value).Key;
+                _timestampByReason.Remove(oldestReason);
             }
         }
     }

@@ -7,8 +7,12 @@ public readonly struct FirstSendTime
     private readonly long _timestamp;
     private readonly DateTimeOffset _time;
 
-    private FirstSendTime(TimeProvider clock) =>
-        (_clock, _timestamp, _time) = (clock, clock.GetTimestamp(), clock.GetUtcNow());
+    private FirstSendTime(TimeProvider clock)
+    {
+        _clock = clock;
+        _timestamp = clock.GetTimestamp();
+        _time = clock.GetUtcNow();
+    }
 
     public static FirstSendTime Now(TimeProvider time) => new(time);
 
@@ -16,14 +20,14 @@ public readonly struct FirstSendTime
     /// The request's age, at least 1. Two clocks are used because the monotonic clock stops while the host is suspended
     /// and the wall clock may be set back. If the reported age is too low, an OSD might execute the request twice.
     /// </summary>
-    public uint AgeMs =>
-        (uint)
-            Math.Clamp(
-                Math.Max(
-                    _clock.GetElapsedTime(_timestamp).TotalMilliseconds,
-                    (_clock.GetUtcNow() - _time).TotalMilliseconds
-                ) + 1,
-                1,
-                uint.MaxValue
-            );
+    public uint AgeMs
+    {
+        get
+        {
+            double monotonicAgeMs = _clock.GetElapsedTime(_timestamp).TotalMilliseconds;
+            double wallClockAgeMs = (_clock.GetUtcNow() - _time).TotalMilliseconds;
+            double ageMs = Math.Max(monotonicAgeMs, wallClockAgeMs) + 1;
+            return (uint)Math.Clamp(ageMs, 1, uint.MaxValue);
+        }
+    }
 }

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Wire;
+using Cairn.Messaging.Wire;
 
 namespace Cairn.Messaging.DataPlane.Frames;
 
@@ -13,7 +14,7 @@ public sealed class MapNoticeFrame(Epoch epoch) : Frame
     internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload)
     {
         int mark = header.BeginMessage(HeaderField.MapNotice);
-        header.WriteVarint(1, Epoch.Value);
+        header.WriteVarint(MapNotice.EpochFieldNumber, Epoch.Value);
         header.EndMessage(mark);
     }
 }

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Wire;
+using Cairn.Messaging.Wire;
 using Cairn.Objects;
 
 namespace Cairn.Messaging.DataPlane.Frames;
@@ -37,12 +38,12 @@ public sealed class OpRejectedFrame(
     internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload)
     {
         int mark = header.BeginMessage(HeaderField.OpRejected);
-        header.WriteFixed64(1, Id.Client);
-        header.WriteVarint(2, Id.Sequence);
-        header.WriteVarint(3, OpEpoch.Value);
-        header.WriteVarint(4, Epoch.Value);
-        header.WriteVarint(5, Backoff);
-        header.WriteBool(6, IsObjectBackoff);
+        header.WriteFixed64(OpRejected.ClientFieldNumber, Id.Client);
+        header.WriteVarint(OpRejected.SequenceFieldNumber, Id.Sequence);
+        header.WriteVarint(OpRejected.OpEpochFieldNumber, OpEpoch.Value);
+        header.WriteVarint(OpRejected.EpochFieldNumber, Epoch.Value);
+        header.WriteVarint(OpRejected.BackoffFieldNumber, Backoff);
+        header.WriteBool(OpRejected.ObjectOnlyFieldNumber, IsObjectBackoff);
         header.EndMessage(mark);
     }
 }

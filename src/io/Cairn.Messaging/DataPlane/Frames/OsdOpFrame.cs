@@ -35,18 +35,19 @@ public sealed class OsdOpFrame(OsdOp op) : Frame
                 total += Op.Steps[i].PayloadBytes;
             }
 
-            return (int)total; // Bounded by RequestLimits.
+            return (int)total; // RequestLimits keeps the total within the range of an int.
         }
     }
 
-    internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload) =>
-        OsdOpCodec.Write(
-            header,
-            Op,
-            FirstSent?.AgeMs ?? Op.AgeMs,
-            Connection is { } connection ? Math.Max(1, connection.ConnectedMs) : ConnectedMs,
-            payload
-        );
+    internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload)
+    {
+        uint ageMs = FirstSent?.AgeMs ?? Op.AgeMs;
+
+        // A connection's age is sent as at least 1, because 0 means that the sender omitted it.
+        DataConnection? connection = Connection;
+        long connectedMs = connection is null ? ConnectedMs : Math.Max(1, connection.ConnectedMs);
+        OsdOpCodec.Write(header, Op, ageMs, connectedMs, payload);
+    }
 
     internal OsdOpFrame WithTransitDelay(long delayMs)
     {

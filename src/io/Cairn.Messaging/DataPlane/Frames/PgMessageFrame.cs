@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Wire;
 using Cairn.Messaging.Tracing;
+using Cairn.Messaging.Wire;
 using Cairn.Objects.Operations;
 
 namespace Cairn.Messaging.DataPlane.Frames;
@@ -49,17 +50,19 @@ public sealed class PgMessageFrame(
     internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload)
     {
         int mark = header.BeginMessage(HeaderField.PgMessage);
-        header.WriteVarint(1, (ulong)Pg.Pool);
-        header.WriteVarint(2, Pg.ShardedSeed);
-        header.WriteVarint(3, (ulong)From.Value);
-        header.WriteVarint(4, Epoch.Value);
-        header.WriteVarint(5, (ulong)Body.Length);
-        if (Trace is { } trace)
+        header.WriteVarint(PgMessage.PoolFieldNumber, (ulong)Pg.Pool);
+        header.WriteVarint(PgMessage.SeedFieldNumber, Pg.ShardedSeed);
+        header.WriteVarint(PgMessage.FromFieldNumber, (ulong)From.Value);
+        header.WriteVarint(PgMessage.EpochFieldNumber, Epoch.Value);
+        header.WriteVarint(PgMessage.BodyLengthFieldNumber, (ulong)Body.Length);
+        if (Trace is not null)
         {
-            TracePropagation.Write(header, trace);
+            TracePropagation.Write(header, Trace);
         }
 
         header.EndMessage(mark);
+
+        // The data comes before the body, so that it starts at the beginning of the receiver's page-aligned buffer.
         for (int i = 0; i < Data.Count; i++)
         {
             payload.Add(Data[i]);

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Wire;
+using Cairn.Messaging.Wire;
 
 namespace Cairn.Messaging.DataPlane.Frames;
 
@@ -23,10 +24,10 @@ public sealed class PingFrame(OsdId from, Epoch epoch, ulong stamp, bool dialBac
     internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload)
     {
         int mark = header.BeginMessage(HeaderField.Ping);
-        header.WriteVarint(1, (ulong)From.Value);
-        header.WriteVarint(2, Epoch.Value);
-        header.WriteVarint(3, Stamp);
-        header.WriteBool(4, DialBack);
+        header.WriteVarint(Ping.FromFieldNumber, (ulong)From.Value);
+        header.WriteVarint(Ping.EpochFieldNumber, Epoch.Value);
+        header.WriteVarint(Ping.StampFieldNumber, Stamp);
+        header.WriteBool(Ping.DialBackFieldNumber, DialBack);
         header.EndMessage(mark);
     }
 }

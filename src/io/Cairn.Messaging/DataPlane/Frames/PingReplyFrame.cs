@@ -31,11 +31,11 @@ public sealed class PingReplyFrame(
     internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload)
     {
         int mark = header.BeginMessage(HeaderField.PingReply);
-        header.WriteVarint(1, (ulong)From.Value);
-        header.WriteVarint(2, Epoch.Value);
-        header.WriteVarint(3, Stamp);
-        header.WriteVarint(4, ReplyStamp);
-        header.WriteVarint(5, (ulong)Reach);
+        header.WriteVarint(PingReply.FromFieldNumber, (ulong)From.Value);
+        header.WriteVarint(PingReply.EpochFieldNumber, Epoch.Value);
+        header.WriteVarint(PingReply.StampFieldNumber, Stamp);
+        header.WriteVarint(PingReply.ReplyStampFieldNumber, ReplyStamp);
+        header.WriteVarint(PingReply.DialBackResultFieldNumber, (ulong)Reach);
         header.EndMessage(mark);
     }
 }

@@ -24,23 +24,28 @@ public static class RequestLimits
     /// <returns>The error, or null if the steps can be sent.</returns>
     public static (OpStatus Status, string Message)? Validate(IReadOnlyList<ObjectOp> steps)
     {
-        if (OpValidator.ValidateSteps(steps, Ceilings) is { } fault)
+        OpError? error = OpValidator.ValidateSteps(steps, Ceilings);
+        if (error is not null)
         {
-            return (fault.Status, fault.Message);
+            return (error.Status, error.Message);
         }
 
-        long header = RequestOverhead;
+        long headerBytes = RequestOverhead;
         for (int i = 0; i < steps.Count; i++)
         {
-            header += StepOverhead + GetEncodedNamesSize(steps[i].Names);
+            headerBytes += StepOverhead + GetEncodedNamesSize(steps[i].Names);
         }
 
-        return header > ObjectLimits.MaxMessageHeaderBytes
-            ? (
+        const int MaxBytes = ObjectLimits.MaxMessageHeaderBytes;
+        if (headerBytes > MaxBytes)
+        {
+            return (
                 OpStatus.TooLarge,
-                $"the operation has {header} bytes of names and keys; the limit is {ObjectLimits.MaxMessageHeaderBytes}"
-            )
-            : null;
+                $"the operation has {headerBytes} bytes of names and keys; the limit is {MaxBytes}"
+            );
+        }
+
+        return null;
     }
 
     private static long GetEncodedNamesSize(IReadOnlyList<string> texts)

@@ -1,12 +1,17 @@
 namespace Cairn.Messaging.DataPlane.Handshake;
 
 /// <summary>
-/// The first 8 bytes that each end sends. A peer that sends anything else does not speak the protocol.
+/// The first 8 bytes that each end sends. They are "CAIRN", the protocol version, the mode and a line feed. A peer
+/// that sends anything else does not speak the protocol.
 /// </summary>
 internal static class Banner
 {
     public const int Bytes = 8;
     public const byte ProtocolVersion = 1;
+
+    private const int VersionOffset = 5;
+    private const int ModeOffset = 6;
+    private const int LineFeedOffset = 7;
 
     public static byte[] Encode(DataPlaneMode mode) => [.. "CAIRN"u8, ProtocolVersion, (byte)mode, (byte)'\n'];
 
@@ -14,7 +19,11 @@ internal static class Banner
     /// <exception cref="HandshakeException">The peer uses a different protocol or version.</exception>
     public static DataPlaneMode Decode(ReadOnlySpan<byte> banner)
     {
-        if (!banner.StartsWith("CAIRN"u8) || !Enum.IsDefined((DataPlaneMode)banner[6]) || banner[7] != (byte)'\n')
+        bool isWellFormed =
+            banner.StartsWith("CAIRN"u8)
+            && Enum.IsDefined((DataPlaneMode)banner[ModeOffset])
+            && banner[LineFeedOffset] == (byte)'\n';
+        if (!isWellFormed)
         {
             throw new HandshakeException(
                 HandshakeFailure.NotCairn,
@@ -22,14 +31,16 @@ internal static class Banner
             );
         }
 
-        if (banner[5] != ProtocolVersion)
+        byte version = banner[VersionOffset];
+        if (version != ProtocolVersion)
         {
             throw new HandshakeException(
                 HandshakeFailure.WrongVersion,
-                $"protocol version mismatch: the peer uses version {banner[5]}, but this process uses version {ProtocolVersion}"
+                $"protocol version mismatch: the peer uses version {version}, "
+                    + $"but this process uses version {ProtocolVersion}"
             );
         }
 
-        return (DataPlaneMode)banner[6];
+        return (DataPlaneMode)banner[ModeOffset];
     }
 }

@@ -9,6 +9,7 @@ using Cairn.Messaging.DataPlane.Transport;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
 using Google.Protobuf;
+using MessageType = Cairn.Messaging.Wire.FrameHeader.MessageOneofCase;
 
 namespace Cairn.Messaging.DataPlane.Handshake;
 
@@ -28,6 +29,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     private const int MaxHandshakeFrameBytes = 15 << 10;
 
     private const int NonceBytes = 32;
+    private const int FsidBytes = 16;
 
     /// <summary>The limit for text from an unauthenticated peer in a log line.</summary>
     private const int MaxTextChars = 64;
@@ -36,40 +38,33 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     private IByteChannel _channel = plain;
     private DataPlaneMode _mode = options.RequiredMode;
     private FrameReader? _reader;
-    private X509Certificate2? _tlsPeer;
-    private DataPlaneMode? _offered;
 
-    /// <summary>Whether the initiator offered crc, and has not switched to TLS as required.</summary>
-    public bool IsPeerModeTooWeak => _offered < _mode && _tlsPeer is null;
+    /// <summary>The mode in the initiator's banner. Only the acceptor sets it.</summary>
+    private DataPlaneMode? _offeredMode;
+
+    /// <summary>The certificate that the peer presented in the TLS handshake, in secure mode.</summary>
+    private X509Certificate2? _tlsCertificate;
 
     /// <summary>The certificate from the peer's Hello, in crc mode.</summary>
     private X509Certificate2? _helloCertificate;
 
+    /// <summary>Whether the initiator offered crc, and has not switched to TLS as required.</summary>
+    public bool IsPeerModeTooWeak => _offeredMode < _mode && _tlsCertificate is null;
+
+    /// <summary>Performs the handshake as the end that opened the connection.</summary>
     /// <param name="target">The expected peer, or null to accept any peer.</param>
     public async Task<HandshakeResult> InitiateAsync(EntityName? target, CancellationToken cancellationToken)
     {
         _reader = new FrameReader(_channel);
-        await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
-        DataPlaneMode accepted = await ReadBannerAsync(cancellationToken).ConfigureAwait(false);
-        _mode =
-            accepted >= _mode
-                ? accepted
-                : throw new HandshakeException(
-                    HandshakeFailure.WrongMode,
-                    "the peer uses the crc mode, but ms_mode or the cluster requires secure"
-                );
-        if (_mode == DataPlaneMode.Secure)
-        {
-            await StartTlsAsync(stream => stream.AuthenticateAsClientAsync(CreateClientTlsOptions(), cancellationToken))
-                .ConfigureAwait(false);
-        }
-
+        await NegotiateModeAsInitiatorAsync(cancellationToken).ConfigureAwait(false);
         ApplyHandshakeLimits();
-        ByteString localHello = CreateHello(target?.ToString() ?? "", options.User ?? "");
+
+        string user = options.User ?? "";
+        ByteString localHello = CreateHello(target?.ToString() ?? "", user);
         await SendAsync(new FrameHeader { Hello = localHello }, cancellationToken).ConfigureAwait(false);
-        HelloReply reply = (
-            await ReceiveAsync(FrameHeader.MessageOneofCase.HelloReply, cancellationToken).ConfigureAwait(false)
-        ).HelloReply;
+
+        FrameHeader replyFrame = await ReceiveAsync(MessageType.HelloReply, cancellationToken).ConfigureAwait(false);
+        HelloReply reply = replyFrame.HelloReply;
         Hello peerHello = ParseHello(reply.Hello);
         Credential peer = AuthenticatePeer(
             peerHello,
@@ -78,15 +73,15 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
             reply.Hello.Span,
             reply.Signature.Span
         );
-        if (target is { } expected && peer.Name != expected)
+        if (target is not null && peer.Name != target.Value)
         {
             throw new HandshakeException(
                 HandshakeFailure.WrongPeer,
-                $"the peer at {remote} is {peer.Name}, not {expected}"
+                $"the peer at {remote} is {peer.Name}, not {target.Value}"
             );
         }
 
-        if (peerHello.User != (options.User ?? ""))
+        if (peerHello.User != user)
         {
             throw new HandshakeException(
                 HandshakeFailure.WrongVersion,
@@ -95,98 +90,32 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         }
 
         ByteString signature = Sign(HandshakeTranscript.Initiator, localHello.Span, reply.Hello.Span);
-        await SendAsync(new FrameHeader { AuthProof = new AuthProof { Signature = signature } }, cancellationToken)
-            .ConfigureAwait(false);
+        AuthProof proof = new() { Signature = signature };
+        await SendAsync(new FrameHeader { AuthProof = proof }, cancellationToken).ConfigureAwait(false);
+
         return CompleteHandshake(peer, options.Time.GetTimestamp());
     }
 
+    /// <summary>
+    /// Performs the handshake as the end that accepted the connection. If the handshake fails after a well-formed
+    /// Hello, the reason is sent to the initiator.
+    /// </summary>
     public async Task<HandshakeResult> AcceptAsync(CancellationToken cancellationToken)
     {
         _reader = new FrameReader(_channel);
-        try
-        {
-            _offered = await ReadBannerAsync(cancellationToken).ConfigureAwait(false);
-            _mode = _offered == DataPlaneMode.Secure ? DataPlaneMode.Secure : _mode;
-        }
-        catch (HandshakeException e) when (e.Reason == HandshakeFailure.WrongVersion)
-        {
-            // Send our banner so that the initiator can see that the version differs.
-            await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
-            throw;
-        }
-
-        await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
-        if (_mode == DataPlaneMode.Secure)
-        {
-            await StartTlsAsync(stream => stream.AuthenticateAsServerAsync(CreateServerTlsOptions(), cancellationToken))
-                .ConfigureAwait(false);
-        }
-
+        await NegotiateModeAsAcceptorAsync(cancellationToken).ConfigureAwait(false);
         ApplyHandshakeLimits();
-        // Keep the bytes exactly as sent. Another encoder may serialize the same message differently, and the signature
-        // covers its bytes.
-        ByteString sent = (
-            await ReceiveAsync(FrameHeader.MessageOneofCase.Hello, cancellationToken).ConfigureAwait(false)
-        ).Hello;
-        Hello peerHello = ParseHello(sent);
+
+        FrameHeader helloFrame = await ReceiveAsync(MessageType.Hello, cancellationToken).ConfigureAwait(false);
+        Hello peerHello = ParseHello(helloFrame.Hello);
         try
         {
-            if (peerHello.Target.Length > 0 && peerHello.Target != options.Identity.Name.ToString())
-            {
-                throw new HandshakeException(
-                    HandshakeFailure.WrongPeer,
-                    $"this daemon is {options.Identity.Name}, not {PrintableText.Truncate(peerHello.Target, MaxTextChars)}"
-                );
-            }
-
-            ValidateHello(peerHello);
-            EntityName? user =
-                peerHello.User.Length == 0 ? null
-                : EntityName.TryParse(peerHello.User, out EntityName name) ? name
-                : throw new HandshakeException(
-                    HandshakeFailure.NotAuthenticated,
-                    "invalid user name: expected client.NAME"
-                );
-
-            // Reject early: the initiator authenticates last and then considers itself connected.
-            if (Credential.TryRead(GetPeerCertificate(peerHello), out Credential claimed))
-            {
-                EnsureAuthorized(claimed with { User = user });
-            }
-
-            ByteString localHello = CreateHello("", peerHello.User);
-            ByteString signature = Sign(HandshakeTranscript.Acceptor, sent.Span, localHello.Span);
-            long startTimestamp = options.Time.GetTimestamp();
-            await SendAsync(
-                    new FrameHeader
-                    {
-                        HelloReply = new HelloReply { Hello = localHello, Signature = signature },
-                    },
-                    cancellationToken
-                )
-                .ConfigureAwait(false);
-            AuthProof proof = (
-                await ReceiveAsync(FrameHeader.MessageOneofCase.AuthProof, cancellationToken).ConfigureAwait(false)
-            ).AuthProof;
-            Credential peer = AuthenticatePeer(
-                peerHello,
-                HandshakeTranscript.Initiator,
-                sent.Span,
-                localHello.Span,
-                proof.Signature.Span
-            );
-            return CompleteHandshake(peer with { User = user }, startTimestamp);
+            return await AnswerHelloAsync(peerHello, helloFrame.Hello, cancellationToken).ConfigureAwait(false);
         }
         catch (HandshakeException e)
         {
-            await SendAsync(
-                    new FrameHeader
-                    {
-                        Refused = new Refused { Reason = (uint)e.Reason, Message = e.Message },
-                    },
-                    cancellationToken
-                )
-                .ConfigureAwait(false);
+            Refused refusal = new() { Reason = (uint)e.Reason, Message = e.Message };
+            await SendAsync(new FrameHeader { Refused = refusal }, cancellationToken).ConfigureAwait(false);
             throw;
         }
     }
@@ -196,6 +125,124 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     {
         _reader?.Dispose();
         _channel.Dispose();
+    }
+
+    /// <summary>Exchanges banners, and starts TLS if the acceptor has chosen the secure mode.</summary>
+    private async Task NegotiateModeAsInitiatorAsync(CancellationToken cancellationToken)
+    {
+        await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
+        DataPlaneMode acceptedMode = await ReadBannerAsync(cancellationToken).ConfigureAwait(false);
+        if (acceptedMode < _mode)
+        {
+            throw new HandshakeException(
+                HandshakeFailure.WrongMode,
+                "the peer uses the crc mode, but ms_mode or the cluster requires secure"
+            );
+        }
+
+        _mode = acceptedMode;
+        if (_mode == DataPlaneMode.Secure)
+        {
+            await StartTlsAsync(stream => stream.AuthenticateAsClientAsync(CreateClientTlsOptions(), cancellationToken))
+                .ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Exchanges banners, and starts TLS if either end requires the secure mode.</summary>
+    private async Task NegotiateModeAsAcceptorAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            _offeredMode = await ReadBannerAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (HandshakeException e) when (e.Reason == HandshakeFailure.WrongVersion)
+        {
+            // Send our banner so that the initiator can see that the version differs.
+            await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
+            throw;
+        }
+
+        if (_offeredMode == DataPlaneMode.Secure)
+        {
+            _mode = DataPlaneMode.Secure;
+        }
+
+        await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
+        if (_mode == DataPlaneMode.Secure)
+        {
+            await StartTlsAsync(stream => stream.AuthenticateAsServerAsync(CreateServerTlsOptions(), cancellationToken))
+                .ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Validates the initiator's Hello, replies to it, and verifies the initiator's proof.</summary>
+    /// <param name="peerHello">The initiator's Hello.</param>
+    /// <param name="peerHelloBytes">
+    /// The Hello exactly as it was sent. The signatures cover these bytes, and another encoder may serialize the same
+    /// message differently.
+    /// </param>
+    /// <param name="cancellationToken">Cancels the handshake.</param>
+    private async Task<HandshakeResult> AnswerHelloAsync(
+        Hello peerHello,
+        ByteString peerHelloBytes,
+        CancellationToken cancellationToken
+    )
+    {
+        ValidateTarget(peerHello.Target);
+        ValidateHello(peerHello);
+        EntityName? user = ParseUser(peerHello.User);
+
+        // The initiator considers itself connected as soon as it has sent its proof. An unauthorized initiator is
+        // therefore rejected now, although its certificate has not been verified yet.
+        X509Certificate2 certificate = GetPeerCertificate(peerHello);
+        if (Credential.TryRead(certificate, out Credential claimed))
+        {
+            EnsureAuthorized(claimed with { User = user });
+        }
+
+        ByteString localHello = CreateHello(target: "", peerHello.User);
+        ByteString signature = Sign(HandshakeTranscript.Acceptor, peerHelloBytes.Span, localHello.Span);
+        long startTimestamp = options.Time.GetTimestamp();
+        HelloReply reply = new() { Hello = localHello, Signature = signature };
+        await SendAsync(new FrameHeader { HelloReply = reply }, cancellationToken).ConfigureAwait(false);
+
+        FrameHeader proofFrame = await ReceiveAsync(MessageType.AuthProof, cancellationToken).ConfigureAwait(false);
+        Credential peer = AuthenticatePeer(
+            peerHello,
+            HandshakeTranscript.Initiator,
+            peerHelloBytes.Span,
+            localHello.Span,
+            proofFrame.AuthProof.Signature.Span
+        );
+        return CompleteHandshake(peer with { User = user }, startTimestamp);
+    }
+
+    /// <summary>Checks that the initiator expects this daemon. An empty target matches any daemon.</summary>
+    private void ValidateTarget(string target)
+    {
+        if (target.Length > 0 && target != options.Identity.Name.ToString())
+        {
+            throw new HandshakeException(
+                HandshakeFailure.WrongPeer,
+                $"this daemon is {options.Identity.Name}, not {PrintableText.Truncate(target, MaxTextChars)}"
+            );
+        }
+    }
+
+    /// <summary>Returns the client that the initiator acts for, or null if the initiator acts for itself.</summary>
+    private static EntityName? ParseUser(string user)
+    {
+        if (user.Length == 0)
+        {
+            return null;
+        }
+
+        if (!EntityName.TryParse(user, out EntityName name))
+        {
+            throw new HandshakeException(HandshakeFailure.NotAuthenticated, "invalid user name: expected client.NAME");
+        }
+
+        return name;
     }
 
     private HandshakeResult CompleteHandshake(Credential peer, long startTimestamp)
@@ -211,17 +258,23 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         _reader.MaxPayload = 0;
     }
 
-    private async Task<DataPlaneMode> ReadBannerAsync(CancellationToken cancellationToken) =>
-        Banner.Decode(
-            await _reader!.ReadRawAsync(Banner.Bytes, cancellationToken).ConfigureAwait(false)
-                ?? throw new HandshakeException(
-                    HandshakeFailure.NotCairn,
-                    "the peer closed the connection before sending its banner"
-                )
-        );
+    private async Task<DataPlaneMode> ReadBannerAsync(CancellationToken cancellationToken)
+    {
+        byte[]? banner = await _reader!.ReadRawAsync(Banner.Bytes, cancellationToken).ConfigureAwait(false);
+        if (banner is null)
+        {
+            throw new HandshakeException(
+                HandshakeFailure.NotCairn,
+                "the peer closed the connection before sending its banner"
+            );
+        }
 
-    private ByteString CreateHello(string target, string user) =>
-        new Hello
+        return Banner.Decode(banner);
+    }
+
+    private ByteString CreateHello(string target, string user)
+    {
+        Hello hello = new()
         {
             Fsid = ByteString.CopyFrom(options.Fsid.ToByteArray(bigEndian: true)),
             Entity = options.Identity.Name.ToString(),
@@ -230,11 +283,16 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
             Version = Banner.ProtocolVersion,
             Mode = (uint)_mode,
             Nonce = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(NonceBytes)),
-            Certificate =
-                _mode == DataPlaneMode.Crc
-                    ? ByteString.CopyFrom(options.Identity.Certificate.RawData)
-                    : ByteString.Empty,
-        }.ToByteString();
+        };
+
+        // In secure mode, the peer has already received the certificate in the TLS handshake.
+        if (_mode == DataPlaneMode.Crc)
+        {
+            hello.Certificate = ByteString.CopyFrom(options.Identity.Certificate.RawData);
+        }
+
+        return hello.ToByteString();
+    }
 
     private static Hello ParseHello(ByteString bytes)
     {
@@ -257,10 +315,10 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     /// </summary>
     private void ValidateHello(Hello hello)
     {
-        if (hello.Fsid.Length != 16 || new Guid(hello.Fsid.Span, bigEndian: true) != options.Fsid)
+        Guid? fsid = hello.Fsid.Length == FsidBytes ? new Guid(hello.Fsid.Span, bigEndian: true) : null;
+        if (fsid != options.Fsid)
         {
-            string peerFsid =
-                hello.Fsid.Length == 16 ? new Guid(hello.Fsid.Span, bigEndian: true).ToString() : "(malformed)";
+            string peerFsid = fsid?.ToString() ?? "(malformed)";
             throw new HandshakeException(
                 HandshakeFailure.WrongFsid,
                 $"fsid mismatch: the peer belongs to cluster {peerFsid}, but this process belongs to {options.Fsid}"
@@ -276,64 +334,97 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         }
     }
 
+    /// <summary>
+    /// Verifies that the peer has a valid certificate for the name that it claims, that it holds the certificate's key,
+    /// and that it is allowed to connect.
+    /// </summary>
     private Credential AuthenticatePeer(
-        Hello hello,
-        ReadOnlySpan<byte> role,
-        ReadOnlySpan<byte> initiator,
-        ReadOnlySpan<byte> acceptor,
+        Hello peerHello,
+        ReadOnlySpan<byte> peerRole,
+        ReadOnlySpan<byte> initiatorHello,
+        ReadOnlySpan<byte> acceptorHello,
         ReadOnlySpan<byte> signature
     )
     {
-        ValidateHello(hello);
-        X509Certificate2 certificate = GetPeerCertificate(hello);
-        if (
-            !options.Identity.TryVerify(certificate, out Credential peer, out string error)
-            || peer.Name.ToString() != hello.Entity
-        )
-        {
-            throw new HandshakeException(
-                HandshakeFailure.NotAuthenticated,
-                error.Length > 0
-                    ? error
-                    : $"the peer claims to be '{PrintableText.Truncate(hello.Entity, MaxTextChars)}', "
-                        + $"but its certificate was issued to {peer.Name}"
-            );
-        }
+        ValidateHello(peerHello);
+        X509Certificate2 certificate = GetPeerCertificate(peerHello);
+        Credential peer = VerifyCertificate(certificate, peerHello.Entity);
 
-        if (
-            _tlsPeer is null
-            && !EntityIdentity.VerifySignature(
-                certificate,
-                HandshakeTranscript.Build(role, initiator, acceptor),
-                signature
-            )
-        )
+        // In secure mode, TLS has already proved that the peer holds the key.
+        if (_tlsCertificate is null)
         {
-            throw new HandshakeException(
-                HandshakeFailure.NotAuthenticated,
-                $"invalid handshake signature from {peer.Name}"
-            );
+            byte[] transcript = HandshakeTranscript.Build(peerRole, initiatorHello, acceptorHello);
+            if (!EntityIdentity.VerifySignature(certificate, transcript, signature))
+            {
+                throw new HandshakeException(
+                    HandshakeFailure.NotAuthenticated,
+                    $"invalid handshake signature from {peer.Name}"
+                );
+            }
         }
 
         EnsureAuthorized(peer);
         return peer;
     }
 
-    private X509Certificate2 GetPeerCertificate(Hello peerHello) =>
-        _tlsPeer ?? (_helloCertificate ??= LoadCertificate(peerHello.Certificate.Span));
+    /// <summary>Returns the certificate's holder, and throws unless it is a valid certificate for that name.</summary>
+    private Credential VerifyCertificate(X509Certificate2 certificate, string claimedName)
+    {
+        bool isValid = options.Identity.TryVerify(certificate, out Credential holder, out string error);
+        if (isValid && holder.Name.ToString() == claimedName)
+        {
+            return holder;
+        }
+
+        if (error.Length > 0)
+        {
+            throw new HandshakeException(HandshakeFailure.NotAuthenticated, error);
+        }
+
+        throw new HandshakeException(
+            HandshakeFailure.NotAuthenticated,
+            $"the peer claims to be '{PrintableText.Truncate(claimedName, MaxTextChars)}', "
+                + $"but its certificate was issued to {holder.Name}"
+        );
+    }
+
+    private X509Certificate2 GetPeerCertificate(Hello peerHello)
+    {
+        if (_tlsCertificate is not null)
+        {
+            return _tlsCertificate;
+        }
+
+        _helloCertificate ??= LoadCertificate(peerHello.Certificate.Span);
+        return _helloCertificate;
+    }
 
     private void EnsureAuthorized(Credential peer)
     {
-        if ((options.RefusalReason(peer) ?? options.Identity.GetRefusalReason(peer)) is { } reason)
+        string? refusalReason = options.RefusalReason(peer) ?? options.Identity.GetRefusalReason(peer);
+        if (refusalReason is not null)
         {
-            throw new HandshakeException(HandshakeFailure.NotAuthenticated, reason);
+            throw new HandshakeException(HandshakeFailure.NotAuthenticated, refusalReason);
         }
     }
 
-    private ByteString Sign(ReadOnlySpan<byte> role, ReadOnlySpan<byte> initiator, ReadOnlySpan<byte> acceptor) =>
-        _mode == DataPlaneMode.Secure
-            ? ByteString.Empty
-            : ByteString.CopyFrom(options.Identity.Sign(HandshakeTranscript.Build(role, initiator, acceptor)));
+    /// <summary>
+    /// Signs the transcript. In secure mode the signature is empty, because TLS authenticates both ends.
+    /// </summary>
+    private ByteString Sign(
+        ReadOnlySpan<byte> role,
+        ReadOnlySpan<byte> initiatorHello,
+        ReadOnlySpan<byte> acceptorHello
+    )
+    {
+        if (_mode == DataPlaneMode.Secure)
+        {
+            return ByteString.Empty;
+        }
+
+        byte[] transcript = HandshakeTranscript.Build(role, initiatorHello, acceptorHello);
+        return ByteString.CopyFrom(options.Identity.Sign(transcript));
+    }
 
     private static X509Certificate2 LoadCertificate(ReadOnlySpan<byte> der)
     {
@@ -347,6 +438,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         }
     }
 
+    /// <summary>Performs the TLS handshake, and switches the channel and the reader to TLS.</summary>
     private async Task StartTlsAsync(Func<SslStream, Task> authenticate)
     {
         TlsChannel channel = new(_channel);
@@ -360,12 +452,12 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
             throw new HandshakeException(HandshakeFailure.NotAuthenticated, $"TLS handshake failed: {e.Message}", e);
         }
 
-        _tlsPeer =
-            channel.Tls.RemoteCertificate as X509Certificate2
-            ?? throw new HandshakeException(
-                HandshakeFailure.NotAuthenticated,
-                "the peer did not present a certificate"
-            );
+        if (channel.Tls.RemoteCertificate is not X509Certificate2 certificate)
+        {
+            throw new HandshakeException(HandshakeFailure.NotAuthenticated, "the peer did not present a certificate");
+        }
+
+        _tlsCertificate = certificate;
         _reader!.Dispose();
         _reader = new FrameReader(_channel);
     }
@@ -407,33 +499,46 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         }
     }
 
-    private async Task<FrameHeader> ReceiveAsync(
-        FrameHeader.MessageOneofCase expected,
-        CancellationToken cancellationToken
-    )
+    /// <summary>Receives the next frame, and throws unless it is a handshake frame of the expected type.</summary>
+    private async Task<FrameHeader> ReceiveAsync(MessageType expected, CancellationToken cancellationToken)
     {
         (Frame Frame, PooledBuffer Payload)? received = await _reader!
             .ReadAsync(cancellationToken)
             .ConfigureAwait(false);
-        FrameHeader? header = (received?.Frame as HandshakeFrame)?.Header;
-        if (header?.MessageCase == FrameHeader.MessageOneofCase.Refused)
+        if (received is null)
         {
-            HandshakeFailure reason = Enum.IsDefined((HandshakeFailure)header.Refused.Reason)
-                ? (HandshakeFailure)header.Refused.Reason
-                : HandshakeFailure.NotCairn;
             throw new HandshakeException(
-                reason,
-                $"{remote} refused the connection: {PrintableText.Truncate(header.Refused.Message, MaxRefusalChars)}"
+                HandshakeFailure.NotCairn,
+                $"the peer closed the connection instead of sending {expected}"
             );
         }
 
-        return header?.MessageCase == expected
-            ? header
-            : throw new HandshakeException(
+        FrameHeader? header = (received.Value.Frame as HandshakeFrame)?.Header;
+        if (header?.MessageCase == MessageType.Refused)
+        {
+            throw CreateRefusalException(header.Refused);
+        }
+
+        if (header is null || header.MessageCase != expected)
+        {
+            throw new HandshakeException(
                 HandshakeFailure.NotCairn,
-                received is null
-                    ? $"the peer closed the connection instead of sending {expected}"
-                    : $"unexpected frame during the handshake: expected {expected}"
+                $"unexpected frame during the handshake: expected {expected}"
             );
+        }
+
+        return header;
+    }
+
+    private HandshakeException CreateRefusalException(Refused refusal)
+    {
+        HandshakeFailure reason = (HandshakeFailure)refusal.Reason;
+        if (!Enum.IsDefined(reason))
+        {
+            reason = HandshakeFailure.NotCairn;
+        }
+
+        string message = PrintableText.Truncate(refusal.Message, MaxRefusalChars);
+        return new HandshakeException(reason, $"{remote} refused the connection: {message}");
     }
 }

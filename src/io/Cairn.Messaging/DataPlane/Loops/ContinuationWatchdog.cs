@@ -18,13 +18,15 @@ internal static class ContinuationWatchdog
     private static InlineContinuationRunner[] Watched = [];
     private static int IsSleeping;
 
+    /// <summary>Starts watching a loop's continuations. The first call starts the watchdog's thread.</summary>
     public static void Add(InlineContinuationRunner continuations)
     {
         lock (Lock)
         {
             if (Watched.Length == 0)
             {
-                new Thread(Run) { IsBackground = true, Name = "data-watch" }.Start();
+                Thread thread = new(Run) { IsBackground = true, Name = "data-watch" };
+                thread.Start();
             }
 
             Watched = [.. Watched, continuations];
@@ -34,7 +36,13 @@ internal static class ContinuationWatchdog
     /// <summary>Wakes the watchdog. Call it after incrementing <see cref="InlineContinuationRunner.Runs"/>.</summary>
     public static void Wake()
     {
-        if (Volatile.Read(ref IsSleeping) != 0 && Interlocked.Exchange(ref IsSleeping, 0) != 0)
+        if (Volatile.Read(ref IsSleeping) == 0)
+        {
+            return;
+        }
+
+        bool wasSleeping = Interlocked.Exchange(ref IsSleeping, 0) != 0;
+        if (wasSleeping)
         {
             WakeEvent.Set();
         }
@@ -42,7 +50,7 @@ internal static class ContinuationWatchdog
 
     private static void Run()
     {
-        long seen = 0;
+        long seenRuns = 0;
         for (int idleChecks = 0; ; idleChecks++)
         {
             Thread.Sleep(PeriodMs);
@@ -51,24 +59,30 @@ internal static class ContinuationWatchdog
                 continuations.CheckForStall();
             }
 
-            if (InlineContinuationRunner.Runs != seen)
+            if (InlineContinuationRunner.Runs != seenRuns)
             {
-                seen = InlineContinuationRunner.Runs;
+                seenRuns = InlineContinuationRunner.Runs;
                 idleChecks = 0;
             }
             else if (idleChecks > MaxIdleChecks)
             {
-                Interlocked.Exchange(ref IsSleeping, 1);
-                // A loop increments the run count before it checks whether this thread is sleeping, so at least one of
-                // the two sees the other.
-                if (InlineContinuationRunner.Runs == seen)
-                {
-                    WakeEvent.WaitOne();
-                }
-
-                Interlocked.Exchange(ref IsSleeping, 0);
+                SleepUntilNextRun(seenRuns);
                 idleChecks = 0;
             }
         }
+    }
+
+    private static void SleepUntilNextRun(long seenRuns)
+    {
+        Interlocked.Exchange(ref IsSleeping, 1);
+
+        // A loop increments the run count before it checks whether this thread is sleeping, so at least one of the two
+        // sees the other.
+        if (InlineContinuationRunner.Runs == seenRuns)
+        {
+            WakeEvent.WaitOne();
+        }
+
+        Interlocked.Exchange(ref IsSleeping, 0);
     }
 }

@@ -25,22 +25,18 @@ public sealed class EventLoop
     /// answered in the same send, but replies must not be delayed indefinitely.
     /// </summary>
     private const int MaxPolls = 4;
-    private const ulong WakerSlot = ulong.MaxValue;
 
+    /// <summary>The epoll data of the waker and of the device, neither of which has a slot.</summary>
+    private const ulong WakerHandle = ulong.MaxValue;
+
+    private const int InitialSlots = 16;
     private const int MaxClientLoops = 4;
 
-    private static readonly Lazy<EventLoop>[] ClientLoops =
-    [
-        .. Enumerable
-            .Range(0, Math.Clamp(Environment.ProcessorCount / 2, 1, MaxClientLoops))
-            .Select(static i => new Lazy<EventLoop>(() =>
-                new EventLoop(string.Create(CultureInfo.InvariantCulture, $"data-out-{i}"))
-            )),
-    ];
+    private static readonly Lazy<EventLoop>[] ClientLoops = CreateClientLoops();
 
     private static readonly Lazy<EventLoop> LazyAcceptLoop = new(static () => new EventLoop("data-in"));
 
-    private static uint Clients;
+    private static uint ClientCount;
 
     [ThreadStatic]
     private static EventLoop? CurrentLoop;
@@ -53,11 +49,17 @@ public sealed class EventLoop
     private readonly ConcurrentQueue<ILoopWorkItem> _work = new();
     private readonly Lock _lock = new();
     private readonly Stack<int> _freeSlots = new();
-    private LoopChannel?[] _channels = new LoopChannel?[16];
-    private uint[] _generations = new uint[16];
+
+    /// <summary>The registered channels by slot. Changes require the lock, but the loop reads without it.</summary>
+    private LoopChannel?[] _channels = new LoopChannel?[InitialSlots];
+
+    /// <summary>A counter for each slot, which is incremented whenever the slot is taken or freed.</summary>
+    private uint[] _generations = new uint[InitialSlots];
     private int _slotsUsed;
+
+    /// <summary>1 if <see cref="Queue"/> must wake the loop, otherwise 0.</summary>
     private int _mayBeSleeping;
-    private int _polls;
+    private int _pollsSinceFlush;
 
     /// <param name="name">The name of the loop's thread.</param>
     /// <param name="device">A device that the loop serves in addition to its sockets.</param>
@@ -69,10 +71,10 @@ public sealed class EventLoop
         _name = name;
         _device = device;
         _continuations = new InlineContinuationRunner(this, testClock);
-        Epoll.Register(_epoll, _waker, Epoll.Readable | Epoll.EdgeTriggered, WakerSlot);
+        Epoll.Register(_epoll, _waker, Epoll.Readable | Epoll.EdgeTriggered, WakerHandle);
         if (device is not null)
         {
-            Epoll.Register(_epoll, device.Descriptor, Epoll.Readable, WakerSlot);
+            Epoll.Register(_epoll, device.Descriptor, Epoll.Readable, WakerHandle);
         }
 
         StartThread();
@@ -82,8 +84,11 @@ public sealed class EventLoop
     /// Returns the loop for the connections of a new client in this process. Clients are distributed across a few
     /// loops.
     /// </summary>
-    public static EventLoop GetNextClientLoop() =>
-        ClientLoops[Interlocked.Increment(ref Clients) % (uint)ClientLoops.Length].Value;
+    public static EventLoop GetNextClientLoop()
+    {
+        uint client = Interlocked.Increment(ref ClientCount);
+        return ClientLoops[client % (uint)ClientLoops.Length].Value;
+    }
 
     /// <summary>The loop that serves each accepted connection until its owner moves it to another loop.</summary>
     public static EventLoop AcceptLoop => LazyAcceptLoop.Value;
@@ -95,7 +100,9 @@ public sealed class EventLoop
     public void Queue(ILoopWorkItem work)
     {
         _work.Enqueue(work);
-        if (Interlocked.Exchange(ref _mayBeSleeping, 0) != 0)
+
+        bool mustWake = Interlocked.Exchange(ref _mayBeSleeping, 0) != 0;
+        if (mustWake)
         {
             DataPlaneCounters.RecordWakeup();
             Epoll.SignalEventFd(_waker);
@@ -109,7 +116,14 @@ public sealed class EventLoop
     /// </summary>
     public static void RunInline(IThreadPoolWorkItem continuation)
     {
-        if (IsRunningContinuation || CurrentLoop?._continuations.TryAdd(continuation) != true)
+        EventLoop? loop = CurrentLoop;
+        if (loop is null || IsRunningContinuation)
+        {
+            continuation.QueueNoContext();
+            return;
+        }
+
+        if (!loop._continuations.TryAdd(continuation))
         {
             continuation.QueueNoContext();
         }
@@ -126,107 +140,176 @@ public sealed class EventLoop
     /// </returns>
     internal bool TryDeferSends(IDeferredSender sends) => _continuations.TryDeferSends(sends);
 
-    /// <summary>For tests that take the place of <see cref="ContinuationWatchdog"/>.</summary>
+    /// <summary>
+    /// Checks for a blocked continuation. Tests call this in place of <see cref="ContinuationWatchdog"/>.
+    /// </summary>
     internal void CheckForStalledContinuation() => _continuations.CheckForStall();
 
     /// <summary>
     /// Starts a thread for the loop, either initially or to replace one that is blocked in a continuation.
     /// </summary>
-    internal void StartThread() => new Thread(Run) { IsBackground = true, Name = _name }.Start();
+    internal void StartThread()
+    {
+        Thread thread = new(Run) { IsBackground = true, Name = _name };
+        thread.Start();
+    }
 
-    /// <returns>The slot handle, which is needed to remove the channel.</returns>
+    /// <summary>Assigns a slot to a channel, and adds the channel's socket to epoll.</summary>
+    /// <returns>
+    /// The slot handle, which is needed to remove the channel. epoll reports it with each of the socket's events.
+    /// </returns>
     internal ulong RegisterChannel(LoopChannel channel, int descriptor, uint events)
     {
-        ulong data;
+        ulong handle;
         lock (_lock)
         {
-            if (!_freeSlots.TryPop(out int slot))
-            {
-                slot = _slotsUsed++;
-                if (slot == _channels.Length)
-                {
-                    // Grow the generations first. A thread that finds a channel in the new array must also find its
-                    // generation.
-                    Array.Resize(ref _generations, slot * 2);
-                    LoopChannel?[] larger = new LoopChannel?[slot * 2];
-                    _channels.CopyTo(larger, 0);
-                    Volatile.Write(ref _channels, larger);
-                }
-            }
-
-            data = ((ulong)++_generations[slot] << 32) | (uint)slot;
+            int slot = AllocateSlot();
+            _generations[slot]++;
+            handle = CreateHandle(slot, _generations[slot]);
             Volatile.Write(ref _channels[slot], channel);
         }
 
-        Epoll.Register(_epoll, descriptor, events, data);
-        return data;
+        Epoll.Register(_epoll, descriptor, events, handle);
+        return handle;
     }
 
-    internal void ModifyChannelEvents(ulong data, int descriptor, uint events) =>
-        Epoll.Update(_epoll, descriptor, events, data);
+    internal void ModifyChannelEvents(ulong handle, int descriptor, uint events) =>
+        Epoll.Update(_epoll, descriptor, events, handle);
 
-    internal void UnregisterChannel(ulong data, int descriptor)
+    internal void UnregisterChannel(ulong handle, int descriptor)
     {
         Epoll.Unregister(_epoll, descriptor);
         lock (_lock)
         {
-            int slot = (int)(uint)data;
+            int slot = GetSlot(handle);
             Volatile.Write(ref _channels[slot], null);
             _generations[slot]++;
             _freeSlots.Push(slot);
         }
     }
 
+    private static Lazy<EventLoop>[] CreateClientLoops()
+    {
+        int count = Math.Clamp(Environment.ProcessorCount / 2, 1, MaxClientLoops);
+        Lazy<EventLoop>[] loops = new Lazy<EventLoop>[count];
+        for (int i = 0; i < count; i++)
+        {
+            string name = string.Create(CultureInfo.InvariantCulture, $"data-out-{i}");
+            loops[i] = new Lazy<EventLoop>(() => new EventLoop(name));
+        }
+
+        return loops;
+    }
+
+    private static ulong CreateHandle(int slot, uint generation) => ((ulong)generation << 32) | (uint)slot;
+
+    private static int GetSlot(ulong handle) => (int)(uint)handle;
+
+    private static uint GetGeneration(ulong handle) => (uint)(handle >> 32);
+
+    /// <summary>Takes a free slot, or adds one. The lock must be held.</summary>
+    private int AllocateSlot()
+    {
+        if (_freeSlots.TryPop(out int freeSlot))
+        {
+            return freeSlot;
+        }
+
+        int slot = _slotsUsed;
+        _slotsUsed++;
+        if (slot == _channels.Length)
+        {
+            // Grow the generations first. A thread that finds a channel in the new array must also find its generation.
+            Array.Resize(ref _generations, slot * 2);
+            LoopChannel?[] larger = new LoopChannel?[slot * 2];
+            _channels.CopyTo(larger, 0);
+            Volatile.Write(ref _channels, larger);
+        }
+
+        return slot;
+    }
+
+    /// <summary>Runs the loop until another thread takes it over because a continuation has blocked this one.</summary>
     private void Run()
     {
         CurrentLoop = this;
         _device?.AttachToCurrentThread();
-        byte[] events = new byte[EventsPerIteration * Epoll.EventBytes];
-        do
-        {
-            int count = WaitForEvents(events);
-            Volatile.Write(ref _mayBeSleeping, 0);
-            DataPlaneCounters.RecordLoopIteration();
-            LoopIteration.Begin();
-            ProcessEvents(events, count);
-            // A send wakes the receiver, which costs more than anything else here. So first handle the requests that
-            // arrived in the meantime, and reply to them in the same send.
-            for (
-                int polls = 0;
-                polls < MaxPolls && !_continuations.HasPending && (count = Epoll.Wait(_epoll, events, 0)) > 0;
-                polls++
-            )
-            {
-                _device?.Submit();
-                ProcessEvents(events, count);
-            }
 
-            LoopIteration.End();
-            _device?.Submit(); // After the sends: a write waits longer for its replicas than for this disk.
-        } while (_continuations.Run());
+        byte[] events = new byte[EventsPerIteration * Epoll.EventBytes];
+        bool ownsLoop = true;
+        while (ownsLoop)
+        {
+            RunIteration(events);
+            ownsLoop = _continuations.Run();
+        }
     }
 
+    private void RunIteration(Span<byte> events)
+    {
+        int count = WaitForEvents(events);
+        Volatile.Write(ref _mayBeSleeping, 0);
+        DataPlaneCounters.RecordLoopIteration();
+
+        LoopIteration.Begin();
+        ProcessEvents(events, count);
+
+        // A send wakes the receiver, which costs more than anything else here. So first handle the requests that
+        // arrived in the meantime, and reply to them in the same send.
+        for (int polls = 0; polls < MaxPolls && !_continuations.HasPending; polls++)
+        {
+            count = Epoll.Wait(_epoll, events, 0);
+            if (count <= 0)
+            {
+                break;
+            }
+
+            _device?.Submit();
+            ProcessEvents(events, count);
+        }
+
+        LoopIteration.End();
+
+        // Disk I/O is submitted after the sends, because a write waits longer for its replicas than for this disk.
+        _device?.Submit();
+    }
+
+    /// <summary>Offers to flush deferred sends, and waits until there is something to do.</summary>
+    /// <returns>The number of events, which may be 0.</returns>
     private int WaitForEvents(Span<byte> events)
     {
         if (_continuations.HasDeferredSends)
         {
-            // For the same reason: a reply that has arrived runs another continuation, which may have more to send.
-            int count = _polls++ < MaxPolls ? Epoll.Wait(_epoll, events, 0) : 0;
-            if (count > 0)
+            // Sends are expensive, so poll before flushing them. A reply that has already arrived runs another
+            // continuation, which may have more to send.
+            if (_pollsSinceFlush < MaxPolls)
             {
-                return count;
+                _pollsSinceFlush++;
+                int count = Epoll.Wait(_epoll, events, 0);
+                if (count > 0)
+                {
+                    return count;
+                }
             }
 
-            _polls = 0;
+            _pollsSinceFlush = 0;
             _continuations.FlushDeferredSends();
         }
 
+        // The flag is set before the queue is checked, and Queue does the reverse. Either the loop finds the new work,
+        // or Queue finds the flag and wakes the loop.
         Interlocked.Exchange(ref _mayBeSleeping, 1);
-        int timeoutMs =
-            !_work.IsEmpty ? 0
-            : _continuations.HasDeferredSends ? InlineContinuationRunner.MaxDeferMs
-            : Timeout.Infinite;
+        int timeoutMs = GetWaitTimeoutMs();
         return Epoll.Wait(_epoll, events, timeoutMs);
+    }
+
+    private int GetWaitTimeoutMs()
+    {
+        if (!_work.IsEmpty)
+        {
+            return 0;
+        }
+
+        return _continuations.HasDeferredSends ? InlineContinuationRunner.MaxDeferMs : Timeout.Infinite;
     }
 
     /// <summary>Handles events and queued work. The resulting sends go out at the end of the iteration.</summary>
@@ -234,35 +317,45 @@ public sealed class EventLoop
     {
         for (int i = 0; i < count; i++)
         {
-            (uint readyEvents, ulong data) = Epoll.GetEvent(events, i);
+            (uint readyEvents, ulong handle) = Epoll.GetEvent(events, i);
+
             // The waker's counter is never read. It is edge-triggered, so each increment raises a separate event.
-            if (data != WakerSlot)
+            if (handle != WakerHandle)
             {
-                FindChannel(data)?.OnReady(readyEvents);
+                FindChannel(handle)?.OnReady(readyEvents);
             }
         }
 
         _device?.ProcessCompletions();
-
-        // Work queued from now on waits for the next iteration, so that sockets are not starved.
-        for (
-            int left = Math.Min(_work.Count, WorkPerIteration);
-            left > 0 && _work.TryDequeue(out ILoopWorkItem? work);
-            left--
-        )
-        {
-            work.RunOnLoop();
-        }
-
+        RunQueuedWork();
         LoopIteration.RunDeferredWork();
     }
 
-    // The event may belong to a channel that has since been closed. If the slot has been reused, its generation
-    // differs.
-    private LoopChannel? FindChannel(ulong data)
+    private void RunQueuedWork()
     {
-        int slot = (int)(uint)data;
-        LoopChannel? channel = Volatile.Read(ref Volatile.Read(ref _channels)[slot]);
-        return Volatile.Read(ref _generations[slot]) == (uint)(data >> 32) ? channel : null;
+        // Work queued from now on waits for the next iteration, so that sockets are not starved.
+        int count = Math.Min(_work.Count, WorkPerIteration);
+        for (int i = 0; i < count; i++)
+        {
+            if (!_work.TryDequeue(out ILoopWorkItem? work))
+            {
+                return;
+            }
+
+            work.RunOnLoop();
+        }
+    }
+
+    /// <summary>
+    /// Returns the channel that an event belongs to, or null if that channel has since been removed. If its slot has
+    /// been reused, the generation differs.
+    /// </summary>
+    private LoopChannel? FindChannel(ulong handle)
+    {
+        int slot = GetSlot(handle);
+        LoopChannel?[] channels = Volatile.Read(ref _channels);
+        LoopChannel? channel = Volatile.Read(ref channels[slot]);
+        uint generation = Volatile.Read(ref _generations[slot]);
+        return generation == GetGeneration(handle) ? channel : null;
     }
 }

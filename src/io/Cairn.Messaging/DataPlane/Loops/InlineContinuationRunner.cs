@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 
 namespace Cairn.Messaging.DataPlane.Loops;
 
@@ -7,6 +8,11 @@ namespace Cairn.Messaging.DataPlane.Loops;
 /// another thread. They are application code, however, and may block or run for a long time. If one does, another
 /// thread takes over the loop, and continuations run on the thread pool for a while.
 /// </summary>
+/// <remarks>
+/// Each call of <see cref="Run"/> that has work to do is a run, with a number that is unique in the process. The
+/// watchdog takes the loop away from a blocked thread by clearing that number under the lock. When the continuation
+/// finally returns, the thread finds that its run is no longer the current one, and exits.
+/// </remarks>
 internal sealed class InlineContinuationRunner
 {
     /// <summary>The maximum time for which a continuation's sends are deferred for batching.</summary>
@@ -51,16 +57,22 @@ internal sealed class InlineContinuationRunner
     private readonly Queue<IThreadPoolWorkItem> _waiting = new();
     private readonly List<IDeferredSender> _deferred = [];
     private long _deferredSince;
-    private long _run; // The number of the current run, or 0 if the loop's thread is not running continuations.
+
+    /// <summary>The number of the current run, or 0 if the loop's thread is not running continuations.</summary>
+    private long _run;
     private bool _isWatched;
+
+    /// <summary>The run that was current at the previous <see cref="CheckForStall"/>.</summary>
     private long _seenRun;
-    private int _checks;
-    private int _weight;
-    private long _blockedMs = -BlockedWindowMs;
+    private int _stalledChecks;
+    private int _slownessWeight;
+    private long _lastStallMs = -BlockedWindowMs;
+
+    /// <summary>The time until which continuations run on the thread pool, or 0 if they run inline.</summary>
     private long _useThreadPoolUntilMs;
 
     /// <param name="testClock">
-    /// If set, it replaces the system clock, and the test calls <see cref="CheckForStall"/> instead of the watch.
+    /// If set, it replaces the system clock, and the test calls <see cref="CheckForStall"/> instead of the watchdog.
     /// </param>
     public InlineContinuationRunner(EventLoop loop, TimeProvider? testClock)
     {
@@ -127,17 +139,13 @@ internal sealed class InlineContinuationRunner
         long run = Interlocked.Increment(ref TotalRuns);
         lock (_lock)
         {
-            _run = CurrentRun = run;
+            CurrentRun = run;
+            _run = run;
         }
 
         ContinuationWatchdog.Wake();
         long start = Timestamp;
-        int count = 0;
-        while (DequeueContinuation(run) is { } continuation)
-        {
-            continuation.Execute();
-            count++;
-        }
+        int count = ExecuteContinuations(run);
 
         CurrentRun = 0;
         lock (_lock)
@@ -150,13 +158,7 @@ internal sealed class InlineContinuationRunner
             _run = 0;
         }
 
-        _weight = Timestamp - start > SlowThreshold * count ? _weight + SlowWeight : Math.Max(0, _weight - 1);
-        if (_weight > MaxWeight)
-        {
-            _weight = 0;
-            _useThreadPoolUntilMs = NowMs + PoolFallbackMs;
-        }
-
+        RecordRunTime(Timestamp - start, count);
         return true;
     }
 
@@ -207,32 +209,75 @@ internal sealed class InlineContinuationRunner
     {
         lock (_lock)
         {
-            _checks = _run != 0 && _run == _seenRun ? _checks + 1 : 0;
+            bool isSameRun = _run != 0 && _run == _seenRun;
+            _stalledChecks = isSameRun ? _stalledChecks + 1 : 0;
             _seenRun = _run;
-            if (_checks < MaxChecks)
+            if (_stalledChecks < MaxChecks)
             {
                 return;
             }
 
-            _run = 0;
-            _checks = 0;
-            long nowMs = NowMs;
-            _useThreadPoolUntilMs = nowMs - _blockedMs < BlockedWindowMs ? nowMs + PoolFallbackMs : 0;
-            _blockedMs = nowMs;
-            while (_waiting.TryDequeue(out IThreadPoolWorkItem? continuation))
-            {
-                ThreadPool.UnsafeQueueUserWorkItem(continuation, preferLocal: false);
-            }
+            AbandonRun();
         }
 
         _loop.StartThread();
     }
 
-    private IThreadPoolWorkItem? DequeueContinuation(long run)
+    /// <summary>
+    /// Ends the run of a blocked thread, and moves the waiting continuations to the thread pool. The lock must be held.
+    /// </summary>
+    private void AbandonRun()
+    {
+        _run = 0;
+        _stalledChecks = 0;
+
+        long nowMs = NowMs;
+        bool hasStalledRecently = nowMs - _lastStallMs < BlockedWindowMs;
+        _useThreadPoolUntilMs = hasStalledRecently ? nowMs + PoolFallbackMs : 0;
+        _lastStallMs = nowMs;
+
+        while (_waiting.TryDequeue(out IThreadPoolWorkItem? continuation))
+        {
+            ThreadPool.UnsafeQueueUserWorkItem(continuation, preferLocal: false);
+        }
+    }
+
+    /// <summary>Executes continuations until none is left or the run is abandoned, and returns their number.</summary>
+    private int ExecuteContinuations(long run)
+    {
+        int count = 0;
+        while (TryDequeueContinuation(run, out IThreadPoolWorkItem? continuation))
+        {
+            continuation.Execute();
+            count++;
+        }
+
+        return count;
+    }
+
+    private bool TryDequeueContinuation(long run, [NotNullWhen(true)] out IThreadPoolWorkItem? continuation)
     {
         lock (_lock)
         {
-            return _run == run && _waiting.TryDequeue(out IThreadPoolWorkItem? continuation) ? continuation : null;
+            if (_run != run)
+            {
+                continuation = null;
+                return false;
+            }
+
+            return _waiting.TryDequeue(out continuation);
+        }
+    }
+
+    /// <summary>Switches to the thread pool for a while if too many of the recent runs were slow.</summary>
+    private void RecordRunTime(long elapsedTicks, int continuationCount)
+    {
+        bool wasSlow = elapsedTicks > SlowThreshold * continuationCount;
+        _slownessWeight = wasSlow ? _slownessWeight + SlowWeight : Math.Max(0, _slownessWeight - 1);
+        if (_slownessWeight > MaxWeight)
+        {
+            _slownessWeight = 0;
+            _useThreadPoolUntilMs = NowMs + PoolFallbackMs;
         }
     }
 }

@@ -23,9 +23,11 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
     private const int MaxLowWater = 512 << 10;
 
     private readonly LoopSocket _socket;
-    private readonly SocketReceiver _receiving;
-    private readonly SocketSender _sending;
-    private EventLoop? _next;
+    private readonly SocketReceiver _receiver;
+    private readonly SocketSender _sender;
+
+    /// <summary>The loop that the channel moves to when the next receive starts, if any.</summary>
+    private EventLoop? _nextLoop;
 
     /// <param name="socket">The socket. The channel takes ownership of it.</param>
     public LoopChannel(Socket socket, EventLoop loop)
@@ -33,10 +35,10 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
 
     private LoopChannel(Socket socket, EventLoop loop, Readiness sendReadiness)
     {
-        socket.Blocking = false; // Needed for sendfile. All other calls pass MSG_DONTWAIT.
+        socket.Blocking = false; // Only sendfile needs this. All other calls pass MSG_DONTWAIT.
         _socket = new LoopSocket(socket, loop, this);
-        _receiving = new SocketReceiver(_socket);
-        _sending = new SocketSender(_socket, sendReadiness);
+        _receiver = new SocketReceiver(_socket);
+        _sender = new SocketSender(_socket, sendReadiness);
         _socket.Register(loop, watchWritable: false);
     }
 
@@ -45,7 +47,7 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
     /// </summary>
     public TimeSpan StallTimeout
     {
-        set => _sending.StallTimeout = value;
+        set => _sender.StallTimeout = value;
     }
 
     public bool HasHungUp => _socket.HasHungUp;
@@ -55,7 +57,7 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
     /// </summary>
     public bool SupportsSendFile => _socket.IsLocal;
 
-    private bool IsEstablished => !_receiving.Waiter.ContinuesOnThreadPool;
+    private bool IsEstablished => !_receiver.Waiter.ContinuesOnThreadPool;
 
     /// <param name="socket">The socket. This method takes ownership of it, even if it fails.</param>
     /// <exception cref="SocketException">The connection attempt failed.</exception>
@@ -68,24 +70,31 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
     {
         socket.Blocking = false;
         SocketAddress address = endPoint.Serialize();
-        int error = Epoll.Connect((int)socket.SafeHandle.DangerousGetHandle(), address.Buffer.Span[..address.Size]);
+        int descriptor = (int)socket.SafeHandle.DangerousGetHandle();
+        int error = Epoll.Connect(descriptor, address.Buffer.Span[..address.Size]);
         if (error is not (0 or Epoll.InProgress))
         {
             throw Epoll.ToSocketException(error);
         }
 
         // Register with epoll only now. Before connect is called, a socket is reported as ready for everything.
-        LoopChannel channel = new(socket, loop, error == 0 ? Readiness.Ready : Readiness.Unknown);
+        Readiness sendReadiness = error == 0 ? Readiness.Ready : Readiness.Unknown;
+        LoopChannel channel = new(socket, loop, sendReadiness);
         try
         {
             using (cancellationToken.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))
             {
-                await channel._sending.WaitUntilWritableAsync(0).ConfigureAwait(false);
+                await channel._sender.WaitUntilWritableAsync(remainder: 0).ConfigureAwait(false);
             }
 
             cancellationToken.ThrowIfCancellationRequested();
             error = Epoll.GetSocketError(channel._socket.Descriptor);
-            return error == 0 ? channel : throw Epoll.ToSocketException(error);
+            if (error != 0)
+            {
+                throw Epoll.ToSocketException(error);
+            }
+
+            return channel;
         }
         catch
         {
@@ -96,73 +105,91 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
 
     public void MarkEstablished()
     {
-        _receiving.Waiter.ContinuesOnThreadPool = false;
-        _sending.MarkEstablished();
+        _receiver.Waiter.ContinuesOnThreadPool = false;
+        _sender.MarkEstablished();
     }
 
-    public void MoveToEventLoop(EventLoop loop) => Volatile.Write(ref _next, loop);
+    public void MoveToEventLoop(EventLoop loop) => Volatile.Write(ref _nextLoop, loop);
 
-    public ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>
-        IsEstablished || !cancellationToken.CanBeCanceled
-            ? ReceiveAsync(buffer, wanted: 1)
-            : ReceiveCancellableAsync(buffer, cancellationToken);
+    public ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken)
+    {
+        // After the handshake, only Abort cancels a receive.
+        if (IsEstablished || !cancellationToken.CanBeCanceled)
+        {
+            return ReceiveAsync(buffer, wanted: 1);
+        }
 
-    public ValueTask<int> ReceiveBulkAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>
-        IsEstablished
-            ? ReceiveAsync(buffer, Math.Min(buffer.Length, MaxLowWater))
-            : ReceiveAsync(buffer, cancellationToken);
+        return ReceiveCancellableAsync(buffer, cancellationToken);
+    }
+
+    public ValueTask<int> ReceiveBulkAsync(Memory<byte> buffer, CancellationToken cancellationToken)
+    {
+        if (!IsEstablished)
+        {
+            return ReceiveAsync(buffer, cancellationToken);
+        }
+
+        return ReceiveAsync(buffer, wanted: Math.Min(buffer.Length, MaxLowWater));
+    }
 
     public ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken) =>
-        _sending.SendAsync(bytes);
+        _sender.SendAsync(bytes);
 
     public ValueTask SendAsync(List<ArraySegment<byte>> parts, CancellationToken cancellationToken) =>
-        _sending.SendAsync(parts);
+        _sender.SendAsync(parts);
 
-    public ValueTask SendAsync(FileRange range) => _sending.SendAsync(range);
+    public ValueTask SendAsync(FileRange range) => _sender.SendAsync(range);
 
     public void Abort() => _socket.Abort();
 
     public void Dispose()
     {
         _socket.Close();
-        _sending.Dispose();
+        _sender.Dispose();
     }
 
-    void ILoopWorkItem.RunOnLoop() =>
-        OnReady(_socket.IsOpen ? Epoll.Readable : Epoll.Readable | Epoll.Writable | Epoll.HungUp);
+    /// <summary>
+    /// Resumes a receive that yielded to the loop's other sockets. If the socket has been aborted, it wakes both
+    /// directions, so that their pending calls fail.
+    /// </summary>
+    void ILoopWorkItem.RunOnLoop()
+    {
+        uint events = _socket.IsOpen ? Epoll.Readable : Epoll.Readable | Epoll.Writable | Epoll.HungUp;
+        OnReady(events);
+    }
 
     void IThreadPoolWorkItem.Execute() => ((ILoopWorkItem)this).RunOnLoop();
 
     /// <summary>Handles the events reported by epoll. Called on the loop's thread.</summary>
     internal void OnReady(uint events)
     {
-        bool receives,
-            sends;
+        bool canResumeReceive;
+        bool canResumeSend;
         lock (_socket.Lock)
         {
-            receives = _receiving.OnEvents(events);
-            sends = _sending.OnEvents(events);
+            canResumeReceive = _receiver.OnEvents(events);
+            canResumeSend = _sender.OnEvents(events);
         }
 
-        if (sends)
+        if (canResumeSend)
         {
-            _sending.Waiter.Complete(0, null);
+            _sender.Waiter.Complete(0);
         }
 
-        if (receives)
+        if (canResumeReceive)
         {
-            _receiving.RetryPendingReceive();
+            _receiver.RetryPendingReceive();
         }
     }
 
     private ValueTask<int> ReceiveAsync(Memory<byte> buffer, int wanted)
     {
-        if (_next is not null)
+        if (_nextLoop is not null)
         {
             CompletePendingMove();
         }
 
-        return _receiving.ReceiveAsync(buffer, wanted);
+        return _receiver.ReceiveAsync(buffer, wanted);
     }
 
     private async ValueTask<int> ReceiveCancellableAsync(Memory<byte> buffer, CancellationToken cancellationToken)
@@ -182,21 +209,22 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
         }
     }
 
+    /// <summary>Moves the socket to the loop that <see cref="MoveToEventLoop"/> specified.</summary>
     private void CompletePendingMove()
     {
         lock (_socket.Lock)
         {
-            EventLoop next = _next!;
-            _next = null;
+            EventLoop next = _nextLoop!;
+            _nextLoop = null;
             if (_socket.IsClosed || next == _socket.Loop)
             {
                 return;
             }
 
             _socket.Unregister();
-            _socket.Register(next, watchWritable: _sending.Waiter.IsWaiting);
-            _receiving.MarkReady();
-            _sending.MarkReady();
+            _socket.Register(next, watchWritable: _sender.Waiter.IsWaiting);
+            _receiver.MarkReady();
+            _sender.MarkReady();
         }
     }
 }

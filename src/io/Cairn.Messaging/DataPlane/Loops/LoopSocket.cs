@@ -11,7 +11,7 @@ namespace Cairn.Messaging.DataPlane.Loops;
 internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel channel)
 {
     private volatile LifecycleState _lifecycleState;
-    private ulong _slot;
+    private ulong _slotHandle;
 
     private enum LifecycleState
     {
@@ -54,20 +54,21 @@ internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel chan
     public void Register(EventLoop next, bool watchWritable)
     {
         Loop = next;
-        _slot = next.RegisterChannel(channel, Descriptor, GetEventMask(watchWritable));
+        _slotHandle = next.RegisterChannel(channel, Descriptor, GetEventMask(watchWritable));
     }
 
-    public void Unregister() => Loop.UnregisterChannel(_slot, Descriptor);
+    public void Unregister() => Loop.UnregisterChannel(_slotHandle, Descriptor);
 
     /// <summary>
     /// Sets whether the loop is notified when the socket becomes writable. Used only for Unix sockets.
     /// </summary>
     public void SetWriteInterest(bool watchWritable) =>
-        Loop.ModifyChannelEvents(_slot, Descriptor, GetEventMask(watchWritable));
+        Loop.ModifyChannelEvents(_slotHandle, Descriptor, GetEventMask(watchWritable));
 
     /// <summary>Schedules the channel for the loop's next iteration.</summary>
     public void Reschedule() => Loop.Queue(channel);
 
+    /// <summary>Shuts down the socket, so that pending and later calls fail. The descriptor stays valid.</summary>
     public void Abort()
     {
         lock (Lock)
@@ -106,6 +107,14 @@ internal sealed class LoopSocket(Socket socket, EventLoop loop, LoopChannel chan
     /// Returns the events to monitor. A Unix socket becomes writable each time its peer reads some data, which would
     /// wake the sender needlessly, so writability is monitored only while a sender is waiting.
     /// </summary>
-    private uint GetEventMask(bool watchWritable) =>
-        Epoll.Readable | Epoll.PeerHungUp | Epoll.EdgeTriggered | (IsLocal && !watchWritable ? 0 : Epoll.Writable);
+    private uint GetEventMask(bool watchWritable)
+    {
+        uint events = Epoll.Readable | Epoll.PeerHungUp | Epoll.EdgeTriggered;
+        if (!IsLocal || watchWritable)
+        {
+            events |= Epoll.Writable;
+        }
+
+        return events;
+    }
 }

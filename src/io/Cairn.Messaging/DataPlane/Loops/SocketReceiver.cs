@@ -12,9 +12,13 @@ internal sealed class SocketReceiver(LoopSocket socket)
     private const int MaxConsecutiveReceives = 4;
 
     private Readiness _readiness = Readiness.Ready;
-    private Memory<byte> _buffer;
+
+    /// <summary>The buffer of the receive that is waiting.</summary>
+    private Memory<byte> _pendingBuffer;
     private int _wanted = 1;
-    private int _lowWater = 1;
+
+    /// <summary>The socket's current <c>SO_RCVLOWAT</c>.</summary>
+    private int _lowWatermark = 1;
     private int _consecutiveReceives;
 
     public SocketWaiter Waiter { get; } = new() { ContinuesOnThreadPool = true };
@@ -27,7 +31,12 @@ internal sealed class SocketReceiver(LoopSocket socket)
     {
         _wanted = wanted;
         Waiter.Reset();
-        return TryReceive(buffer, out int received) ? ValueTask.FromResult(received) : Waiter.Task;
+        if (TryReceive(buffer, out int received))
+        {
+            return ValueTask.FromResult(received);
+        }
+
+        return Waiter.Task;
     }
 
     /// <summary>Records the events reported by epoll. The socket's lock must be held.</summary>
@@ -46,17 +55,30 @@ internal sealed class SocketReceiver(LoopSocket socket)
             MarkReady();
         }
 
-        return _readiness != Readiness.Unknown && Waiter.TryClearWaiting();
+        if (_readiness == Readiness.Unknown)
+        {
+            return false;
+        }
+
+        return Waiter.TryClearWaiting();
     }
 
     /// <summary>Records that data may be available. The socket's lock must be held.</summary>
-    public void MarkReady() => _readiness = _readiness == Readiness.Ended ? Readiness.Ended : Readiness.Ready;
+    public void MarkReady()
+    {
+        if (_readiness != Readiness.Ended)
+        {
+            _readiness = Readiness.Ready;
+        }
+    }
 
+    /// <summary>Retries the waiting receive, and completes it unless it has to wait again.</summary>
     public void RetryPendingReceive()
     {
         _consecutiveReceives = 0;
-        Memory<byte> buffer = _buffer;
-        _buffer = default;
+        Memory<byte> buffer = _pendingBuffer;
+        _pendingBuffer = default;
+
         int received;
         try
         {
@@ -67,11 +89,11 @@ internal sealed class SocketReceiver(LoopSocket socket)
         }
         catch (IOException e)
         {
-            Waiter.Complete(0, e);
+            Waiter.Fail(e);
             return;
         }
 
-        Waiter.Complete(received, null);
+        Waiter.Complete(received);
     }
 
     /// <returns>
@@ -95,69 +117,96 @@ internal sealed class SocketReceiver(LoopSocket socket)
 
             DataPlaneCounters.RecordReceiveCall();
             received = Epoll.Receive(socket.Descriptor, buffer.Span, out int error);
-            if (received >= 0 && received < buffer.Length)
+            if (received < 0)
             {
-                return true;
+                PrepareRetry(error, before);
+                continue;
             }
 
-            if (received < 0 && error is not (Epoll.WouldBlock or Epoll.Interrupted))
+            if (received >= buffer.Length)
             {
-                throw Epoll.ToIOException(error);
-            }
-
-            lock (socket.Lock)
-            {
-                if (error != Epoll.WouldBlock)
+                // The buffer is full, so there may be more data.
+                lock (socket.Lock)
                 {
-                    MarkReady(); // The buffer is full or the call was interrupted, so there may be more data.
-                }
-                else if (before == Readiness.Ended)
-                {
-                    // The event did not mean the end of the stream. One more attempt covers any event raised during the
-                    // call.
-                    _readiness = Readiness.Ready;
+                    MarkReady();
                 }
             }
 
-            if (received >= 0)
+            return true;
+        }
+    }
+
+    /// <summary>Updates the readiness after a receive call has failed, or throws if the error is permanent.</summary>
+    private void PrepareRetry(int error, Readiness readinessBeforeCall)
+    {
+        if (error is not (Epoll.WouldBlock or Epoll.Interrupted))
+        {
+            throw Epoll.ToIOException(error);
+        }
+
+        lock (socket.Lock)
+        {
+            if (error == Epoll.Interrupted)
             {
-                return true;
+                // The call did not drain the socket, so there may be data.
+                MarkReady();
+            }
+            else if (readinessBeforeCall == Readiness.Ended)
+            {
+                // The call would block, so the hang-up event did not mean the end of the stream. One more attempt
+                // covers any event raised during the call.
+                _readiness = Readiness.Ready;
             }
         }
     }
 
+    /// <summary>Decides whether a receive call may be made now. If not, it marks the caller as waiting.</summary>
     /// <returns>
     /// The previous readiness. <see cref="Readiness.Unknown"/> means that the caller must wait, either for data or
     /// until the loop has served its other sockets.
     /// </returns>
     private Readiness BeginReceive(Memory<byte> buffer)
     {
-        Readiness before;
         lock (socket.Lock)
         {
-            before = _readiness;
-            if (before != Readiness.Unknown && ++_consecutiveReceives <= MaxConsecutiveReceives)
+            Readiness before = _readiness;
+            if (before == Readiness.Unknown)
+            {
+                UpdateLowWatermark();
+                MarkWaiting(buffer);
+                return Readiness.Unknown;
+            }
+
+            _consecutiveReceives++;
+            if (_consecutiveReceives <= MaxConsecutiveReceives)
             {
                 _readiness = before == Readiness.Ended ? Readiness.Ended : Readiness.Unknown;
                 return before;
             }
 
-            if (before == Readiness.Unknown && _lowWater != _wanted && !socket.IsClosed)
-            {
-                // If that much has already arrived, the kernel reports it immediately, so nothing is missed.
-                _lowWater = _wanted;
-                Epoll.SetReceiveLowWatermark(socket.Descriptor, _wanted);
-            }
-
-            _buffer = buffer;
-            Waiter.MarkWaiting();
+            MarkWaiting(buffer);
         }
 
-        if (before != Readiness.Unknown)
-        {
-            socket.Reschedule();
-        }
-
+        // The socket may still have data, which epoll will not report again, so the loop must resume the receive.
+        socket.Reschedule();
         return Readiness.Unknown;
+    }
+
+    /// <summary>Sets how much data must arrive before the kernel wakes the loop. The lock must be held.</summary>
+    private void UpdateLowWatermark()
+    {
+        if (_lowWatermark != _wanted && !socket.IsClosed)
+        {
+            // If that much has already arrived, the kernel reports it immediately, so nothing is missed.
+            _lowWatermark = _wanted;
+            Epoll.SetReceiveLowWatermark(socket.Descriptor, _wanted);
+        }
+    }
+
+    /// <summary>Records that the caller is waiting to receive into this buffer. The lock must be held.</summary>
+    private void MarkWaiting(Memory<byte> buffer)
+    {
+        _pendingBuffer = buffer;
+        Waiter.MarkWaiting();
     }
 }

@@ -13,13 +13,17 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
     /// </summary>
     private const int MaxInlineRemainder = 128 << 10;
 
+    /// <summary>The maximum number of parts that one system call sends.</summary>
+    private const int MaxPartsPerCall = 64;
+
     private volatile Readiness _readiness = initialReadiness;
     private Timer? _stallTimer;
 
     public SocketWaiter Waiter { get; } = new() { ContinuesOnThreadPool = true };
 
     /// <summary>
-    /// With a larger remainder, and until the handshake is complete, the sender continues on the thread pool.
+    /// The largest remainder that is sent on the loop's thread. It is -1 until the handshake is complete, so that the
+    /// sender always continues on the thread pool.
     /// </summary>
     private long InlineRemainder { get; set; } = -1;
 
@@ -42,13 +46,14 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             total += part.Count;
         }
 
-        long sent = SendNonBlocking(CollectionsMarshal.AsSpan(parts), 0);
+        long sent = SendNonBlocking(CollectionsMarshal.AsSpan(parts), skip: 0);
         return sent == total ? ValueTask.CompletedTask : SendRemainderAsync(parts, sent, total);
     }
 
     public async ValueTask SendAsync(FileRange range)
     {
-        (long offset, int left) = (range.Offset, range.Length);
+        long offset = range.Offset;
+        int left = range.Length;
         while (true)
         {
             int sent = SendNonBlocking(range.File, offset, left);
@@ -74,7 +79,12 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             MarkReady();
         }
 
-        if (_readiness == Readiness.Unknown || !Waiter.TryClearWaiting())
+        if (_readiness == Readiness.Unknown)
+        {
+            return false;
+        }
+
+        if (!Waiter.TryClearWaiting())
         {
             return false;
         }
@@ -106,13 +116,7 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             if (socket.IsLocal)
             {
                 socket.SetWriteInterest(watchWritable: true);
-                _stallTimer ??= new Timer(
-                    static s => ((LoopSocket)s!).Abort(),
-                    socket,
-                    Timeout.InfiniteTimeSpan,
-                    Timeout.InfiniteTimeSpan
-                );
-                _stallTimer.Change(StallTimeout, Timeout.InfiniteTimeSpan);
+                StartStallTimer();
             }
 
             return Waiter.Task;
@@ -121,6 +125,19 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
 
     public void Dispose() => _stallTimer?.Dispose();
 
+    /// <summary>Aborts the socket unless it becomes writable within <see cref="StallTimeout"/>.</summary>
+    private void StartStallTimer()
+    {
+        _stallTimer ??= new Timer(
+            static state => ((LoopSocket)state!).Abort(),
+            socket,
+            dueTime: Timeout.InfiniteTimeSpan,
+            period: Timeout.InfiniteTimeSpan
+        );
+        _stallTimer.Change(StallTimeout, Timeout.InfiniteTimeSpan);
+    }
+
+    /// <summary>Sends as much as the socket accepts now, and returns the number of bytes, which may be 0.</summary>
     private int SendNonBlocking(ReadOnlySpan<byte> bytes)
     {
         while (true)
@@ -140,6 +157,7 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
         }
     }
 
+    /// <summary>Sends as much of a file range as the socket accepts now, and returns the number of bytes.</summary>
     private int SendNonBlocking(SafeHandle file, long offset, int length)
     {
         while (true)
@@ -172,56 +190,35 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
         }
     }
 
+    /// <summary>Sends as much of the parts as one system call accepts now, and returns the number of bytes.</summary>
+    /// <param name="parts">All parts of the send.</param>
     /// <param name="skip">The number of bytes that have already been sent.</param>
     private unsafe long SendNonBlocking(Span<ArraySegment<byte>> parts, long skip)
     {
-        const int MaxParts = 64;
-        IoVector* vectors = stackalloc IoVector[MaxParts];
-        GCHandle* pins = stackalloc GCHandle[MaxParts];
+        IoVector* vectors = stackalloc IoVector[MaxPartsPerCall];
+        GCHandle* pins = stackalloc GCHandle[MaxPartsPerCall];
         int count = 0;
-        long offered = 0;
+        long offeredBytes = 0;
         try
         {
-            for (int i = 0; i < parts.Length && count < MaxParts; i++)
+            for (int i = 0; i < parts.Length && count < MaxPartsPerCall; i++)
             {
-                if (skip >= parts[i].Count)
+                ArraySegment<byte> part = parts[i];
+                if (skip >= part.Count)
                 {
-                    skip -= parts[i].Count;
+                    skip -= part.Count;
                     continue;
                 }
 
-                pins[count] = GCHandle.Alloc(parts[i].Array, GCHandleType.Pinned);
-                vectors[count] = new IoVector
-                {
-                    Start = (byte*)pins[count].AddrOfPinnedObject() + parts[i].Offset + skip,
-                    Length = parts[i].Count - (nint)skip,
-                };
-                offered += vectors[count].Length;
+                pins[count] = GCHandle.Alloc(part.Array, GCHandleType.Pinned);
+                byte* partStart = (byte*)pins[count].AddrOfPinnedObject() + part.Offset;
+                vectors[count] = new IoVector { Start = partStart + skip, Length = part.Count - (nint)skip };
+                offeredBytes += vectors[count].Length;
                 count++;
                 skip = 0;
             }
 
-            while (true)
-            {
-                _readiness = Readiness.Unknown;
-                DataPlaneCounters.RecordSendCall();
-                long sent = Epoll.Send(socket.Descriptor, new ReadOnlySpan<IoVector>(vectors, count), out int error);
-                if (sent == offered)
-                {
-                    // The socket may still be writable, and no event would report that.
-                    _readiness = Readiness.Ready;
-                }
-
-                if (sent >= 0 || error == Epoll.WouldBlock)
-                {
-                    return Math.Max(0, sent);
-                }
-
-                if (error != Epoll.Interrupted)
-                {
-                    throw Epoll.ToIOException(error);
-                }
-            }
+            return SendVectors(new ReadOnlySpan<IoVector>(vectors, count), offeredBytes);
         }
         finally
         {
@@ -232,12 +229,38 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
         }
     }
 
+    private long SendVectors(ReadOnlySpan<IoVector> vectors, long offeredBytes)
+    {
+        while (true)
+        {
+            _readiness = Readiness.Unknown;
+            DataPlaneCounters.RecordSendCall();
+            long sent = Epoll.Send(socket.Descriptor, vectors, out int error);
+            if (sent == offeredBytes)
+            {
+                // The socket may still be writable, and no event would report that.
+                _readiness = Readiness.Ready;
+            }
+
+            if (sent >= 0 || error == Epoll.WouldBlock)
+            {
+                return Math.Max(0, sent);
+            }
+
+            if (error != Epoll.Interrupted)
+            {
+                throw Epoll.ToIOException(error);
+            }
+        }
+    }
+
     private async ValueTask SendRemainderAsync(ReadOnlyMemory<byte> remainder)
     {
         while (remainder.Length > 0)
         {
             await WaitUntilWritableAsync(remainder.Length).ConfigureAwait(false);
-            remainder = remainder[SendNonBlocking(remainder.Span)..];
+            int sent = SendNonBlocking(remainder.Span);
+            remainder = remainder[sent..];
         }
     }
 
@@ -246,7 +269,7 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
         while (sent < total)
         {
             await WaitUntilWritableAsync(total - sent).ConfigureAwait(false);
-            sent += SendNonBlocking(CollectionsMarshal.AsSpan(parts), sent);
+            sent += SendNonBlocking(CollectionsMarshal.AsSpan(parts), skip: sent);
         }
     }
 }

@@ -35,22 +35,14 @@ internal sealed class SocketWaiter : IValueTaskSource<int>
     /// <returns>Whether a caller was waiting, in which case it must be completed.</returns>
     public bool TryClearWaiting()
     {
-        bool waited = _isWaiting;
+        bool wasWaiting = _isWaiting;
         _isWaiting = false;
-        return waited;
+        return wasWaiting;
     }
 
-    public void Complete(int result, Exception? error)
-    {
-        if (error is null)
-        {
-            _source.SetResult(result);
-        }
-        else
-        {
-            _source.SetException(error);
-        }
-    }
+    public void Complete(int result) => _source.SetResult(result);
+
+    public void Fail(Exception error) => _source.SetException(error);
 
     int IValueTaskSource<int>.GetResult(short token) => _source.GetResult(token);
 

@@ -8,7 +8,7 @@ namespace Cairn.Messaging.DataPlane.Transport;
 /// </summary>
 internal struct BlockChecksummer(int length)
 {
-    private int _done;
+    private int _nextBlock;
 
     /// <summary>The checksums of the complete blocks.</summary>
     public uint[] Checksums { get; } = new uint[length / Crc32CCombiner.BlockBytes];
@@ -16,11 +16,15 @@ internal struct BlockChecksummer(int length)
     /// <param name="received">The part of the payload that has been received so far, from its beginning.</param>
     public void Update(ReadOnlySpan<byte> received)
     {
-        for (; (_done + 1) * Crc32CCombiner.BlockBytes <= received.Length; _done++)
+        int completeBlocks = received.Length / Crc32CCombiner.BlockBytes;
+        while (_nextBlock < completeBlocks)
         {
-            Checksums[_done] = Crc32C.Compute(
-                received.Slice(_done * Crc32CCombiner.BlockBytes, Crc32CCombiner.BlockBytes)
+            ReadOnlySpan<byte> block = received.Slice(
+                _nextBlock * Crc32CCombiner.BlockBytes,
+                Crc32CCombiner.BlockBytes
             );
+            Checksums[_nextBlock] = Crc32C.Compute(block);
+            _nextBlock++;
         }
     }
 }

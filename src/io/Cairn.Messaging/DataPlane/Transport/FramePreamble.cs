@@ -4,7 +4,10 @@ using Cairn.Objects;
 
 namespace Cairn.Messaging.DataPlane.Transport;
 
-/// <summary>The 16 bytes before a frame's header.</summary>
+/// <summary>
+/// The 16 bytes before a frame's header. They are four little-endian 32-bit integers: the length of the rest of the
+/// frame, the header's length, the payload's checksum, and the checksum of the first three integers and the header.
+/// </summary>
 internal readonly record struct FramePreamble(int HeaderLength, int PayloadLength, uint PayloadCrc, uint HeaderCrc)
 {
     public const int Bytes = 16;
@@ -19,41 +22,43 @@ internal readonly record struct FramePreamble(int HeaderLength, int PayloadLengt
     /// </summary>
     public const int MaxPayloadBytes = ObjectLimits.MaxMessageBytes;
 
-    private const int BytesAfterLength = Bytes - 4;
-    private const int CrcCoveredBytes = 12;
+    private const int HeaderLengthOffset = 4;
+    private const int PayloadCrcOffset = 8;
+    private const int HeaderCrcOffset = 12;
 
+    /// <summary>The part of the preamble that the frame's length includes.</summary>
+    private const int BytesAfterLength = Bytes - sizeof(uint);
+
+    /// <summary>Parses a preamble and checks its lengths against the limits. It does not verify any checksum.</summary>
     public static FramePreamble Read(ReadOnlySpan<byte> bytes, int maxHeader, int maxPayload)
     {
-        uint length = BinaryPrimitives.ReadUInt32LittleEndian(bytes);
-        uint header = BinaryPrimitives.ReadUInt32LittleEndian(bytes[4..]);
-        if (
-            header > maxHeader
-            || length < BytesAfterLength + (ulong)header
-            || length - BytesAfterLength - header > (uint)maxPayload
-        )
+        uint frameLength = BinaryPrimitives.ReadUInt32LittleEndian(bytes);
+        uint headerLength = BinaryPrimitives.ReadUInt32LittleEndian(bytes[HeaderLengthOffset..]);
+        long payloadLength = (long)frameLength - BytesAfterLength - headerLength;
+        if (headerLength > maxHeader || payloadLength < 0 || payloadLength > (uint)maxPayload)
         {
             throw new FrameFormatException(
-                $"invalid frame length {length} with header length {header}: the limits are {maxHeader} header bytes and {maxPayload} "
-                    + "payload bytes"
+                $"invalid frame length {frameLength} with header length {headerLength}: "
+                    + $"the limits are {maxHeader} header bytes and {maxPayload} payload bytes"
             );
         }
 
-        return new FramePreamble(
-            (int)header,
-            (int)(length - BytesAfterLength - header),
-            BinaryPrimitives.ReadUInt32LittleEndian(bytes[8..]),
-            BinaryPrimitives.ReadUInt32LittleEndian(bytes[12..])
-        );
+        uint payloadCrc = BinaryPrimitives.ReadUInt32LittleEndian(bytes[PayloadCrcOffset..]);
+        uint headerCrc = BinaryPrimitives.ReadUInt32LittleEndian(bytes[HeaderCrcOffset..]);
+        return new FramePreamble((int)headerLength, (int)payloadLength, payloadCrc, headerCrc);
     }
 
     /// <summary>Writes the preamble and the header.</summary>
     public static void Write(Span<byte> destination, ReadOnlySpan<byte> header, int payloadLength, uint payloadCrc)
     {
-        BinaryPrimitives.WriteUInt32LittleEndian(destination, (uint)(BytesAfterLength + header.Length + payloadLength));
-        BinaryPrimitives.WriteUInt32LittleEndian(destination[4..], (uint)header.Length);
-        BinaryPrimitives.WriteUInt32LittleEndian(destination[8..], payloadCrc);
+        uint frameLength = (uint)(BytesAfterLength + header.Length + payloadLength);
+        BinaryPrimitives.WriteUInt32LittleEndian(destination, frameLength);
+        BinaryPrimitives.WriteUInt32LittleEndian(destination[HeaderLengthOffset..], (uint)header.Length);
+        BinaryPrimitives.WriteUInt32LittleEndian(destination[PayloadCrcOffset..], payloadCrc);
         header.CopyTo(destination[Bytes..]);
-        BinaryPrimitives.WriteUInt32LittleEndian(destination[12..], ComputeHeaderCrc(destination, header));
+
+        uint headerCrc = ComputeHeaderCrc(destination, header);
+        BinaryPrimitives.WriteUInt32LittleEndian(destination[HeaderCrcOffset..], headerCrc);
     }
 
     public void VerifyHeader(ReadOnlySpan<byte> preamble, ReadOnlySpan<byte> header)
@@ -73,5 +78,5 @@ internal readonly record struct FramePreamble(int HeaderLength, int PayloadLengt
     }
 
     private static uint ComputeHeaderCrc(ReadOnlySpan<byte> preamble, ReadOnlySpan<byte> header) =>
-        Crc32C.Append(Crc32C.Compute(preamble[..CrcCoveredBytes]), header);
+        Crc32C.Append(Crc32C.Compute(preamble[..HeaderCrcOffset]), header);
 }

@@ -14,6 +14,10 @@ namespace Cairn.Messaging.DataPlane.Transport;
 /// Reads frames from a channel. Many small frames are parsed from one receive buffer, so a single system call serves
 /// all of them. The payload of a large frame is received directly into the pooled buffer that is passed to the store.
 /// </summary>
+/// <remarks>
+/// The unread bytes of the receive buffer are those from <see cref="_start"/> to <see cref="_end"/>. A frame's preamble
+/// and header stay at <see cref="_start"/> until its payload has arrived and the frame has been decoded.
+/// </remarks>
 internal sealed class FrameReader(IByteChannel channel) : IDisposable
 {
     private const int InitialBufferBytes = 16 << 10;
@@ -28,6 +32,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     /// </summary>
     private const int ChunkBytes = 512 << 10;
 
+    /// <summary>The names and keys in a request's header count against the budget only above this size.</summary>
     private const int MinCountedHeaderBytes = 4 << 10;
 
     private byte[] _buffer = ArrayPool<byte>.Shared.Rent(InitialBufferBytes);
@@ -37,10 +42,12 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     /// <summary>The buffer growth that has been charged to <see cref="Budget"/>.</summary>
     private int _grownBytes;
     private long _chunkCount;
+
+    /// <summary>The sequence number of the payload chunk that is being received, or 0 if there is none.</summary>
     private long _currentChunk;
 
-    /// <summary>The frames, payload bytes and copied bytes that have not yet been added to the counters.</summary>
-    private (int Frames, long Payload, long Copied) _uncounted;
+    /// <summary>The traffic that has not yet been added to <see cref="DataPlaneCounters"/>.</summary>
+    private TrafficCounts _uncounted;
 
     public int MaxHeader { get; set; } = FramePreamble.MaxHeaderBytes;
 
@@ -62,39 +69,39 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     /// </summary>
     public long PendingChunk => Budget is { HasWaiters: true } ? Volatile.Read(ref _currentChunk) : 0;
 
+    private int BufferedBytes => _end - _start;
+
     /// <summary>Reads the next frame. Returns null if the peer closed the stream cleanly.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<(Frame Frame, PooledBuffer Payload)?> ReadAsync(CancellationToken cancellationToken)
     {
-        if (!await FillBufferAsync(FramePreamble.Bytes, cancellationToken).ConfigureAwait(false))
+        bool hasPreamble = await FillBufferAsync(FramePreamble.Bytes, cancellationToken).ConfigureAwait(false);
+        if (!hasPreamble)
         {
-            return _end == _start
-                ? null
-                : throw new FrameFormatException("unexpected end of stream in the middle of a frame");
+            if (BufferedBytes > 0)
+            {
+                throw CreateTruncatedFrameException();
+            }
+
+            return null;
         }
 
         FramePreamble preamble = FramePreamble.Read(_buffer.AsSpan(_start), MaxHeader, MaxPayload);
-        int inBuffer =
-            FramePreamble.Bytes
-            + preamble.HeaderLength
-            + (preamble.PayloadLength < MinDirectReceiveBytes ? preamble.PayloadLength : 0);
-        if (!await FillBufferAsync(inBuffer, cancellationToken).ConfigureAwait(false))
+        bool hasFrame = await FillBufferAsync(GetBytesInBuffer(preamble), cancellationToken).ConfigureAwait(false);
+        if (!hasFrame)
         {
-            throw new FrameFormatException("unexpected end of stream in the middle of a frame");
+            throw CreateTruncatedFrameException();
         }
 
         VerifyHeader(preamble);
-        if (
-            Budget is not null
-            && preamble.PayloadLength >= MinDirectReceiveBytes
-            && (preamble.PayloadLength > ObjectLimits.MaxOperationBytes || !HasCapabilities())
-        )
+        if (Budget is not null && MustDiscardPayload(preamble))
         {
+            Frame request = await DiscardPayloadAsync(preamble, cancellationToken).ConfigureAwait(false);
+
             // The rejection holds a request slot until it is sent. Otherwise a client that reads no replies could queue
             // them without limit.
-            Frame request = await DiscardPayloadAsync(preamble, cancellationToken).ConfigureAwait(false);
-            await Budget.AcquireAsync(0, 0, cancellationToken).ConfigureAwait(false);
-            return (request, BufferPool.Shared.Rent(0, Budget));
+            await Budget.AcquireAsync(bytes: 0, pendingBytes: 0, cancellationToken).ConfigureAwait(false);
+            return (request, BufferPool.Shared.Rent(length: 0, Budget));
         }
 
         PooledBuffer payload = await ReceivePayloadAsync(preamble, cancellationToken).ConfigureAwait(false);
@@ -114,22 +121,19 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     {
         frame = null;
         payload = null;
-        if (_end - _start < FramePreamble.Bytes)
+        if (BufferedBytes < FramePreamble.Bytes)
         {
             return false;
         }
 
         FramePreamble preamble = FramePreamble.Read(_buffer.AsSpan(_start), MaxHeader, MaxPayload);
-        if (
-            preamble.PayloadLength >= MinDirectReceiveBytes
-            || _end - _start < FramePreamble.Bytes + preamble.HeaderLength + preamble.PayloadLength
-        )
+        if (HasLargePayload(preamble) || BufferedBytes < GetBytesInBuffer(preamble))
         {
             return false;
         }
 
         VerifyHeader(preamble);
-        if (Budget is { } budget && !budget.TryAcquire(preamble.PayloadLength))
+        if (Budget is not null && !Budget.TryAcquire(preamble.PayloadLength))
         {
             return false;
         }
@@ -158,10 +162,11 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
     }
 
-    /// <summary>Reads exactly this many bytes, before the first frame.</summary>
+    /// <summary>Reads exactly this many bytes, before the first frame. Returns null if the stream ends.</summary>
     public async ValueTask<byte[]?> ReadRawAsync(int count, CancellationToken cancellationToken)
     {
-        if (!await FillBufferAsync(count, cancellationToken).ConfigureAwait(false))
+        bool hasBytes = await FillBufferAsync(count, cancellationToken).ConfigureAwait(false);
+        if (!hasBytes)
         {
             return null;
         }
@@ -171,29 +176,49 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         return bytes;
     }
 
-    private void VerifyHeader(FramePreamble preamble) =>
-        preamble.VerifyHeader(
-            _buffer.AsSpan(_start),
-            _buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength)
-        );
+    private static FrameFormatException CreateTruncatedFrameException() =>
+        new("unexpected end of stream in the middle of a frame");
 
+    /// <summary>Whether the frame's payload bypasses the receive buffer.</summary>
+    private static bool HasLargePayload(FramePreamble preamble) => preamble.PayloadLength >= MinDirectReceiveBytes;
+
+    /// <summary>Returns how much of the receive buffer a frame takes. A large payload does not count.</summary>
+    private static int GetBytesInBuffer(FramePreamble preamble)
+    {
+        int payloadBytes = HasLargePayload(preamble) ? 0 : preamble.PayloadLength;
+        return FramePreamble.Bytes + preamble.HeaderLength + payloadBytes;
+    }
+
+    private ReadOnlySpan<byte> GetHeader(FramePreamble preamble) =>
+        _buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength);
+
+    private void VerifyHeader(FramePreamble preamble) =>
+        preamble.VerifyHeader(_buffer.AsSpan(_start), GetHeader(preamble));
+
+    /// <summary>Whether a client's request is rejected without reserving memory for its payload.</summary>
+    private bool MustDiscardPayload(FramePreamble preamble)
+    {
+        if (!HasLargePayload(preamble))
+        {
+            return false;
+        }
+
+        return preamble.PayloadLength > ObjectLimits.MaxOperationBytes || !HasCapabilities();
+    }
+
+    /// <summary>Verifies the payload, decodes the frame, and removes it from the receive buffer.</summary>
     private Frame Decode(FramePreamble preamble, PooledBuffer payload)
     {
         preamble.VerifyPayload(payload.Memory);
-        Frame frame = FrameDecoder.Decode(
-            _buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength),
-            payload.Memory
-        );
-        _start +=
-            FramePreamble.Bytes
-            + preamble.HeaderLength
-            + (preamble.PayloadLength < MinDirectReceiveBytes ? preamble.PayloadLength : 0);
+        Frame frame = FrameDecoder.Decode(GetHeader(preamble), payload.Memory);
+        _start += GetBytesInBuffer(preamble);
+
         if (frame is OsdOpFrame request)
         {
-            // Reserve before the next request is admitted. Names and keys take twice as much memory as strings, which
-            // is not worth counting for most requests.
-            int text = preamble.HeaderLength > MinCountedHeaderBytes ? 2 * preamble.HeaderLength : 0;
-            payload.ReserveForReply(text + ReplySizeEstimator.Estimate(request.Op.Steps));
+            // Memory for the reply is reserved before the next request is admitted. Names and keys take twice as much
+            // memory once they are strings, which is not worth counting for most requests.
+            int textBytes = preamble.HeaderLength > MinCountedHeaderBytes ? 2 * preamble.HeaderLength : 0;
+            payload.ReserveForReply(textBytes + ReplySizeEstimator.Estimate(request.Op.Steps));
         }
 
         return frame;
@@ -202,31 +227,33 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     /// <summary>Reads a request that will not be executed and discards its payload.</summary>
     private async ValueTask<Frame> DiscardPayloadAsync(FramePreamble preamble, CancellationToken cancellationToken)
     {
-        (RequestId id, Epoch mapEpoch) = FrameDecoder.ReadRequestId(
-            _buffer.AsSpan(_start + FramePreamble.Bytes, preamble.HeaderLength)
-        );
+        (RequestId id, Epoch mapEpoch) = FrameDecoder.ReadRequestId(GetHeader(preamble));
         DiscardedOpFrame request = new(id, mapEpoch, preamble.PayloadLength);
         _start += FramePreamble.Bytes + preamble.HeaderLength;
-        for (int left = preamble.PayloadLength; left > 0; )
+
+        int left = preamble.PayloadLength;
+        while (left > 0)
         {
-            if (!await FillBufferAsync(1, cancellationToken).ConfigureAwait(false))
+            bool hasBytes = await FillBufferAsync(1, cancellationToken).ConfigureAwait(false);
+            if (!hasBytes)
             {
-                throw new FrameFormatException("unexpected end of stream in the middle of a frame");
+                throw CreateTruncatedFrameException();
             }
 
-            int available = Math.Min(_end - _start, left);
-            _start += available;
-            left -= available;
+            int discarded = Math.Min(BufferedBytes, left);
+            _start += discarded;
+            left -= discarded;
         }
 
         return request;
     }
 
+    /// <summary>Reserves any budget that the payload needs, and returns the payload in a buffer of its own.</summary>
     private ValueTask<PooledBuffer> ReceivePayloadAsync(FramePreamble preamble, CancellationToken cancellationToken)
     {
-        if (Budget is null && preamble.PayloadLength < MinDirectReceiveBytes)
+        if (Budget is null && !HasLargePayload(preamble))
         {
-            PooledBuffer payload = BufferPool.Shared.Rent(preamble.PayloadLength, null);
+            PooledBuffer payload = BufferPool.Shared.Rent(preamble.PayloadLength, share: null);
             CopyFromBuffer(preamble, payload);
             return ValueTask.FromResult(payload);
         }
@@ -239,8 +266,9 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         CancellationToken cancellationToken
     )
     {
-        int pendingBytes = preamble.PayloadLength < MinDirectReceiveBytes ? 0 : preamble.PayloadLength;
-        if (Budget is { } budget && !budget.TryAcquire(preamble.PayloadLength, pendingBytes))
+        int pendingBytes = HasLargePayload(preamble) ? preamble.PayloadLength : 0;
+        ClientReceiveBudget? budget = Budget;
+        if (budget is not null && !budget.TryAcquire(preamble.PayloadLength, pendingBytes))
         {
             await budget.AcquireAsync(preamble.PayloadLength, pendingBytes, cancellationToken).ConfigureAwait(false);
             if (channel.HasHungUp)
@@ -256,7 +284,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         try
         {
             int filled = CopyFromBuffer(preamble, payload);
-            if (payload.Length >= MinDirectReceiveBytes)
+            if (HasLargePayload(preamble))
             {
                 await ReceiveRemainderAsync(payload, filled, cancellationToken).ConfigureAwait(false);
             }
@@ -270,28 +298,36 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
     }
 
+    /// <summary>
+    /// Receives the rest of a large payload directly into its buffer, and computes its block checksums.
+    /// </summary>
     private async ValueTask ReceiveRemainderAsync(PooledBuffer payload, int filled, CancellationToken cancellationToken)
     {
         BlockChecksummer checksummer = new(payload.Length);
         checksummer.Update(payload.Writable.Span[..filled]);
         payload.RecordReceived(filled);
-        for (int chunk = -1; filled < payload.Length; )
+
+        int previousChunk = -1;
+        while (filled < payload.Length)
         {
-            int wanted = Math.Min(payload.Length - filled, ChunkBytes);
-            if (chunk != filled / ChunkBytes)
+            // Only reaching a new chunk counts as progress, because over TLS a receive may return a single byte.
+            int chunk = filled / ChunkBytes;
+            if (chunk != previousChunk)
             {
-                // Over TLS, a receive may return a single byte. That does not count as progress.
-                chunk = filled / ChunkBytes;
-                Volatile.Write(ref _currentChunk, ++_chunkCount);
+                previousChunk = chunk;
+                _chunkCount++;
+                Volatile.Write(ref _currentChunk, _chunkCount);
             }
 
-            int received = await channel
-                .ReceiveBulkAsync(payload.Writable.Slice(filled, wanted), cancellationToken)
-                .ConfigureAwait(false);
-            filled +=
-                received > 0
-                    ? received
-                    : throw new FrameFormatException("unexpected end of stream in the middle of a frame");
+            int wanted = Math.Min(payload.Length - filled, ChunkBytes);
+            Memory<byte> destination = payload.Writable.Slice(filled, wanted);
+            int received = await channel.ReceiveBulkAsync(destination, cancellationToken).ConfigureAwait(false);
+            if (received <= 0)
+            {
+                throw CreateTruncatedFrameException();
+            }
+
+            filled += received;
             payload.RecordReceived(received);
             checksummer.Update(payload.Writable.Span[..filled]);
         }
@@ -301,34 +337,42 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     }
 
     /// <summary>Moves the part of the payload that is in the receive buffer to its own buffer.</summary>
+    /// <returns>The number of bytes moved.</returns>
     private int CopyFromBuffer(FramePreamble preamble, PooledBuffer payload)
     {
-        int at = _start + FramePreamble.Bytes + preamble.HeaderLength;
-        int available = Math.Min(_end - at, payload.Length);
-        _buffer.AsSpan(at, available).CopyTo(payload.Writable.Span);
-        _uncounted = (_uncounted.Frames + 1, _uncounted.Payload + payload.Length, _uncounted.Copied + available);
-        if (payload.Length >= MinDirectReceiveBytes)
+        int payloadStart = _start + FramePreamble.Bytes + preamble.HeaderLength;
+        int copiedBytes = Math.Min(_end - payloadStart, payload.Length);
+        _buffer.AsSpan(payloadStart, copiedBytes).CopyTo(payload.Writable.Span);
+
+        _uncounted.Frames++;
+        _uncounted.PayloadBytes += payload.Length;
+        _uncounted.CopiedBytes += copiedBytes;
+
+        if (HasLargePayload(preamble))
         {
             // Close the gap in the receive buffer, so that the next frame follows the header.
-            _buffer.AsSpan(at + available, _end - at - available).CopyTo(_buffer.AsSpan(at));
-            _end -= available;
+            int nextFrameStart = payloadStart + copiedBytes;
+            Span<byte> nextFrames = _buffer.AsSpan(nextFrameStart, _end - nextFrameStart);
+            nextFrames.CopyTo(_buffer.AsSpan(payloadStart));
+            _end -= copiedBytes;
         }
 
-        return available;
+        return copiedBytes;
     }
 
     /// <summary>
     /// Receives until <paramref name="count"/> bytes are buffered. Returns false if the stream ends first.
     /// </summary>
     private ValueTask<bool> FillBufferAsync(int count, CancellationToken cancellationToken) =>
-        _end - _start >= count ? ValueTask.FromResult(true) : FillBufferSlowAsync(count, cancellationToken);
+        BufferedBytes >= count ? ValueTask.FromResult(true) : FillBufferSlowAsync(count, cancellationToken);
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<bool> FillBufferSlowAsync(int count, CancellationToken cancellationToken)
     {
-        DataPlaneCounters.RecordFramesReceived(_uncounted.Frames, _uncounted.Payload, _uncounted.Copied);
+        DataPlaneCounters.RecordFramesReceived(_uncounted.Frames, _uncounted.PayloadBytes, _uncounted.CopiedBytes);
         _uncounted = default;
-        while (_end - _start < count)
+
+        while (BufferedBytes < count)
         {
             CompactOrResize(count);
             int received = await channel.ReceiveAsync(_buffer.AsMemory(_end), cancellationToken).ConfigureAwait(false);
@@ -343,52 +387,84 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         return true;
     }
 
+    /// <summary>
+    /// Moves the unread bytes to the start of the buffer, or to a new buffer if its size should change.
+    /// </summary>
     private void CompactOrResize(int count)
     {
-        // A buffer that was filled completely is too small for the traffic or for this frame. It grows with the bytes
-        // that actually arrive, not with the length that a sender announces, so idle connections keep a small buffer.
-        int available = _end - _start;
-        bool isFull =
-            _end == _buffer.Length && available > 0 && (_buffer.Length < MaxBufferBytes || available == _buffer.Length);
-        int size =
-            isFull ? _buffer.Length * 2
-            : count <= MaxBufferBytes ? Math.Min(_buffer.Length, MaxBufferBytes)
-            : _buffer.Length;
-        if (size != _buffer.Length && TryChargeBufferResize(size, isNeeded: available == _buffer.Length))
+        int unreadBytes = BufferedBytes;
+        int size = ChooseBufferSize(count);
+        bool mustGrow = unreadBytes == _buffer.Length;
+        if (size != _buffer.Length && TryChargeBufferResize(size, isNeeded: mustGrow))
         {
-            byte[] other = ArrayPool<byte>.Shared.Rent(size);
-            _buffer.AsSpan(_start, available).CopyTo(other);
+            byte[] resized = ArrayPool<byte>.Shared.Rent(size);
+            _buffer.AsSpan(_start, unreadBytes).CopyTo(resized);
             BufferRelease.ReturnToSharedPool(_buffer);
-            _buffer = other;
+            _buffer = resized;
         }
         else
         {
-            _buffer.AsSpan(_start, available).CopyTo(_buffer);
+            _buffer.AsSpan(_start, unreadBytes).CopyTo(_buffer);
         }
 
-        _end = available;
+        _end = unreadBytes;
         _start = 0;
+    }
+
+    /// <summary>Returns the size that the buffer should have while <paramref name="count"/> bytes are needed.</summary>
+    private int ChooseBufferSize(int count)
+    {
+        // A buffer that was filled completely is too small for the traffic or for this frame. It grows with the bytes
+        // that actually arrive, not with the length that a sender announces, so idle connections keep a small buffer.
+        bool wasFilled = _end == _buffer.Length && BufferedBytes > 0;
+        bool mayGrow = _buffer.Length < MaxBufferBytes || BufferedBytes == _buffer.Length;
+        if (wasFilled && mayGrow)
+        {
+            return _buffer.Length * 2;
+        }
+
+        // A buffer stays above the usual maximum only as long as a frame needs that much.
+        if (count <= MaxBufferBytes)
+        {
+            return Math.Min(_buffer.Length, MaxBufferBytes);
+        }
+
+        return _buffer.Length;
     }
 
     /// <summary>
     /// Charges a buffer resize to the client's budget. Otherwise a client could exhaust memory by sending most of a
     /// large header on each of many connections.
     /// </summary>
+    /// <returns>False if the buffer must keep its size. If the frame would then not fit, this throws instead.</returns>
     private bool TryChargeBufferResize(int size, bool isNeeded)
     {
-        if (Budget is not { } share)
+        if (Budget is null)
         {
             return true;
         }
 
-        if (share.TryResizeBuffer(size - InitialBufferBytes - _grownBytes, isNeeded))
+        int grownBytes = size - InitialBufferBytes;
+        if (Budget.TryResizeBuffer(grownBytes - _grownBytes, isNeeded))
         {
-            _grownBytes = size - InitialBufferBytes;
+            _grownBytes = grownBytes;
             return true;
         }
 
-        return isNeeded
-            ? throw new FrameFormatException("the client has too many large frame headers in flight")
-            : false;
+        if (isNeeded)
+        {
+            throw new FrameFormatException("the client has too many large frame headers in flight");
+        }
+
+        return false;
+    }
+
+    private struct TrafficCounts
+    {
+        public int Frames { get; set; }
+
+        public long PayloadBytes { get; set; }
+
+        public long CopiedBytes { get; set; }
     }
 }

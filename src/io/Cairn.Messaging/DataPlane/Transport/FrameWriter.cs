@@ -11,19 +11,33 @@ namespace Cairn.Messaging.DataPlane.Transport;
 /// Sends batches of frames. Small payloads are copied after their headers into one staging buffer. Large payloads are
 /// sent in place.
 /// </summary>
+/// <remarks>
+/// A batch with large payloads is sent with vectored I/O, as a list of parts in which segments of the staging buffer
+/// alternate with those payloads.
+/// </remarks>
 internal sealed class FrameWriter(IByteChannel channel)
 {
     private const int StageBytes = 256 << 10;
+
+    /// <summary>Payloads of this size or larger are sent in place.</summary>
     private const int MinGatherBytes = 16 << 10;
     private const int MaxParts = 64;
 
     private readonly ProtoWriter _header = new();
+
+    /// <summary>The payload of the last encoded frame.</summary>
     private readonly List<ReadOnlyMemory<byte>> _payload = [];
+
+    /// <summary>The parts of the next vectored send.</summary>
     private readonly List<ArraySegment<byte>> _parts = [];
     private byte[] _stage = [];
-    private int _staged;
+    private int _stagedBytes;
+
+    /// <summary>The most that this batch has used of the staging buffer.</summary>
     private int _maxFlushedBytes;
-    private int _from;
+
+    /// <summary>The offset of the first staged byte that is not in <see cref="_parts"/> yet.</summary>
+    private int _segmentStart;
     private uint _payloadCrc;
     private long _payloadBytes;
     private long _stagedPayloadBytes;
@@ -60,6 +74,7 @@ internal sealed class FrameWriter(IByteChannel channel)
         _header.Clear();
         _payload.Clear();
         frame.Encode(_header, _payload);
+
         int payloadLength = 0;
         _payloadCrc = 0;
         foreach (ReadOnlyMemory<byte> part in _payload)
@@ -76,8 +91,8 @@ internal sealed class FrameWriter(IByteChannel channel)
             return true;
         }
 
-        int total = FramePreamble.Bytes + _header.Length + payloadLength;
-        if (payloadLength >= MinGatherBytes || total > _stage.Length - _staged)
+        int frameBytes = FramePreamble.Bytes + _header.Length + payloadLength;
+        if (payloadLength >= MinGatherBytes || frameBytes > _stage.Length - _stagedBytes)
         {
             return false;
         }
@@ -95,23 +110,25 @@ internal sealed class FrameWriter(IByteChannel channel)
     public async ValueTask AddLargeFrameAsync(CancellationToken cancellationToken)
     {
         int payloadLength = _payload.Sum(static p => p.Length);
-        int head = FramePreamble.Bytes + _header.Length;
-        if (head > _stage.Length - _staged)
+        int headerBytes = FramePreamble.Bytes + _header.Length;
+        if (headerBytes > _stage.Length - _stagedBytes)
         {
             await FlushAsync(cancellationToken).ConfigureAwait(false);
-            if (head > _stage.Length)
+            if (headerBytes > _stage.Length)
             {
                 BufferRelease.ReturnToSharedPool(_stage);
-                _stage = ArrayPool<byte>.Shared.Rent(head);
+                _stage = ArrayPool<byte>.Shared.Rent(headerBytes);
             }
         }
 
         WriteHeader(payloadLength);
         foreach (ReadOnlyMemory<byte> part in _payload)
         {
-            if (ChecksummedMemory.GetDeferredData(part, out bool isComplete) is { } unread)
+            // Data that is still on disk is either sent directly from its file or read into memory now.
+            IDeferredData? unread = ChecksummedMemory.GetDeferredData(part, out bool isEntireBuffer);
+            if (unread is not null)
             {
-                if (isComplete && channel.SupportsSendFile)
+                if (isEntireBuffer && channel.SupportsSendFile)
                 {
                     await SendFileAsync(unread, cancellationToken).ConfigureAwait(false);
                     continue;
@@ -135,22 +152,27 @@ internal sealed class FrameWriter(IByteChannel channel)
         }
     }
 
+    /// <summary>Sends everything that has been added since the previous flush.</summary>
     public ValueTask FlushAsync(CancellationToken cancellationToken)
     {
-        _maxFlushedBytes = Math.Max(_maxFlushedBytes, _staged);
-        if (_parts.Count == 0)
+        _maxFlushedBytes = Math.Max(_maxFlushedBytes, _stagedBytes);
+        if (_parts.Count > 0)
         {
-            int length = _staged;
-            _staged = _from = 0;
-            return length == 0
-                ? ValueTask.CompletedTask
-                : channel.SendAsync(_stage.AsMemory(0, length), cancellationToken);
+            return FlushPartsAsync(cancellationToken);
         }
 
-        return FlushPartsAsync(cancellationToken);
+        int length = _stagedBytes;
+        ResetStagingBuffer();
+        if (length == 0)
+        {
+            return ValueTask.CompletedTask;
+        }
+
+        return channel.SendAsync(_stage.AsMemory(0, length), cancellationToken);
     }
 
-    private static bool IsWithdrawn(Frame frame) => frame is OsdOpFrame { PayloadOwner.HasWithdrawnPayload: true };
+    private static bool IsWithdrawn(Frame frame) =>
+        frame is OsdOpFrame request && request.PayloadOwner is { HasWithdrawnPayload: true };
 
     private async ValueTask SendFileAsync(IDeferredData bytes, CancellationToken cancellationToken)
     {
@@ -165,12 +187,12 @@ internal sealed class FrameWriter(IByteChannel channel)
     {
         while (part.Length > 0)
         {
-            if (_staged == _stage.Length)
+            if (_stagedBytes == _stage.Length)
             {
                 await FlushAsync(cancellationToken).ConfigureAwait(false);
             }
 
-            int length = Math.Min(part.Length, _stage.Length - _staged);
+            int length = Math.Min(part.Length, _stage.Length - _stagedBytes);
             CopyToStagingBuffer(part.Span[..length]);
             part = part[length..];
         }
@@ -179,14 +201,14 @@ internal sealed class FrameWriter(IByteChannel channel)
     private void WriteHeader(int payloadLength)
     {
         _payloadBytes += payloadLength;
-        FramePreamble.Write(_stage.AsSpan(_staged), _header.Written, payloadLength, _payloadCrc);
-        _staged += FramePreamble.Bytes + _header.Length;
+        FramePreamble.Write(_stage.AsSpan(_stagedBytes), _header.Written, payloadLength, _payloadCrc);
+        _stagedBytes += FramePreamble.Bytes + _header.Length;
     }
 
     private void CopyToStagingBuffer(ReadOnlySpan<byte> bytes)
     {
-        bytes.CopyTo(_stage.AsSpan(_staged));
-        _staged += bytes.Length;
+        bytes.CopyTo(_stage.AsSpan(_stagedBytes));
+        _stagedBytes += bytes.Length;
         _stagedPayloadBytes += bytes.Length;
     }
 
@@ -197,12 +219,13 @@ internal sealed class FrameWriter(IByteChannel channel)
         return previous;
     }
 
+    /// <summary>Adds the bytes that were staged since the previous part to the parts.</summary>
     private void CompleteStagedSegment()
     {
-        if (_staged > _from)
+        if (_stagedBytes > _segmentStart)
         {
-            _parts.Add(new ArraySegment<byte>(_stage, _from, _staged - _from));
-            _from = _staged;
+            _parts.Add(new ArraySegment<byte>(_stage, _segmentStart, _stagedBytes - _segmentStart));
+            _segmentStart = _stagedBytes;
         }
     }
 
@@ -211,6 +234,12 @@ internal sealed class FrameWriter(IByteChannel channel)
         CompleteStagedSegment();
         await channel.SendAsync(_parts, cancellationToken).ConfigureAwait(false);
         _parts.Clear();
-        _staged = _from = 0;
+        ResetStagingBuffer();
+    }
+
+    private void ResetStagingBuffer()
+    {
+        _segmentStart = 0;
+        _stagedBytes = 0;
     }
 }

@@ -15,6 +15,13 @@ internal static class LocalCongestionControl
     // Linux: IPPROTO_TCP / TCP_CONGESTION. Reno is always available, even to unprivileged processes.
     private const int TcpLevel = 6;
     private const int TcpCongestion = 13;
+
+    // In a socket address, the family and the port take the first four bytes. IPv6 then has a flow label.
+    private const int IPv4AddressOffset = 4;
+    private const int IPv4AddressBytes = 4;
+    private const int IPv6AddressOffset = 8;
+    private const int IPv6AddressBytes = 16;
+
     private static readonly byte[] UnpacedAlgorithm = "reno"u8.ToArray();
 
     /// <param name="socket">A connected socket.</param>
@@ -35,25 +42,37 @@ internal static class LocalCongestionControl
         int ownLength = AddressBytes;
         int otherLength = AddressBytes;
         int descriptor = (int)socket.SafeHandle.DangerousGetHandle();
-        if (
-            Libc.getsockname(descriptor, own, ref ownLength) != 0
-            || Libc.getpeername(descriptor, other, ref otherLength) != 0
-        )
+        if (Libc.getsockname(descriptor, own, ref ownLength) != 0)
         {
             return false;
         }
 
-        // Family and port are the first four bytes; sockaddr_in6 has a flow label before the address.
-        (int at, int bytes) = socket.AddressFamily == AddressFamily.InterNetworkV6 ? (8, 16) : (4, 4);
-        return AreOnSameHost(
-            new(new ReadOnlySpan<byte>(own + at, bytes)),
-            new(new ReadOnlySpan<byte>(other + at, bytes))
-        );
+        if (Libc.getpeername(descriptor, other, ref otherLength) != 0)
+        {
+            return false;
+        }
+
+        IPAddress ownAddress = ReadAddress(new ReadOnlySpan<byte>(own, AddressBytes), socket.AddressFamily);
+        IPAddress otherAddress = ReadAddress(new ReadOnlySpan<byte>(other, AddressBytes), socket.AddressFamily);
+        return AreOnSameHost(ownAddress, otherAddress);
     }
 
-    /// <summary>A connection to any address in 127.0.0.0/8 has the source address 127.0.0.1.</summary>
+    /// <summary>
+    /// Whether both addresses are the same, or both are loopback addresses. Those may differ, because a connection to
+    /// any address in 127.0.0.0/8 has the source address 127.0.0.1.
+    /// </summary>
     internal static bool AreOnSameHost(IPAddress own, IPAddress other) =>
         own.Equals(other) || (IsLoopback(own) && IsLoopback(other));
+
+    private static IPAddress ReadAddress(ReadOnlySpan<byte> socketAddress, AddressFamily family)
+    {
+        if (family == AddressFamily.InterNetworkV6)
+        {
+            return new IPAddress(socketAddress.Slice(IPv6AddressOffset, IPv6AddressBytes));
+        }
+
+        return new IPAddress(socketAddress.Slice(IPv4AddressOffset, IPv4AddressBytes));
+    }
 
     private static bool IsLoopback(IPAddress address) =>
         IPAddress.IsLoopback(address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address);

@@ -6,7 +6,7 @@ namespace Cairn.Messaging.DataPlane.Transport;
 /// <summary>Applies the options common to all data-plane sockets.</summary>
 internal static class SocketConfigurator
 {
-    // Linux: IPPROTO_TCP / TCP_USER_TIMEOUT.
+    // Linux: IPPROTO_TCP, TCP_USER_TIMEOUT and TCP_INFO.
     private const int TcpLevel = 6;
     private const int TcpUserTimeout = 18;
     private const int TcpInfo = 11;
@@ -14,23 +14,23 @@ internal static class SocketConfigurator
     /// <summary>TCP_ESTABLISHED. In all later states, at least one direction is closed.</summary>
     private const byte Established = 1;
 
+    private const int KeepAliveIntervalSeconds = 2;
+    private const int KeepAliveProbes = 3;
+
     public static void Apply(Socket socket, DataPlaneOptions options)
     {
         socket.NoDelay = true;
-        // These detect a peer that has disappeared and acknowledges neither data (user timeout) nor probes (keepalive).
+
+        // Keepalive probes detect a peer that has disappeared while the connection is idle.
+        int idleSeconds = Math.Max(1, (int)options.KeepAliveIdle.TotalSeconds);
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        socket.SetSocketOption(
-            SocketOptionLevel.Tcp,
-            SocketOptionName.TcpKeepAliveTime,
-            Math.Max(1, (int)options.KeepAliveIdle.TotalSeconds)
-        );
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 2);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, 3);
-        socket.SetRawSocketOption(
-            TcpLevel,
-            TcpUserTimeout,
-            BitConverter.GetBytes((int)options.SendTimeout.TotalMilliseconds)
-        );
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, idleSeconds);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, KeepAliveIntervalSeconds);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, KeepAliveProbes);
+
+        // The user timeout detects a peer that has disappeared and does not acknowledge data.
+        int userTimeoutMs = (int)options.SendTimeout.TotalMilliseconds;
+        socket.SetRawSocketOption(TcpLevel, TcpUserTimeout, BitConverter.GetBytes(userTimeoutMs));
     }
 
     /// <summary>

@@ -83,7 +83,8 @@ internal sealed class TlsChannel : IByteChannel
     }
 
     /// <summary>
-    /// The ciphertext. Synchronous writes are collected. Asynchronous ones, which the handshake makes, are sent.
+    /// The stream of ciphertext beneath the <see cref="SslStream"/>. Synchronous writes are buffered until
+    /// <see cref="SendPendingAsync"/>. Asynchronous ones, which the TLS handshake makes, are sent immediately.
     /// </summary>
     private sealed class RecordStream(IByteChannel plain) : Stream
     {
@@ -92,6 +93,14 @@ internal sealed class TlsChannel : IByteChannel
 
         /// <summary>A chunk with the overhead of its records.</summary>
         private const int SendBytes = 256 << 10;
+
+        /// <summary>The receive buffer is sized at this multiple of the previous receive.</summary>
+        private const int ReceiveHeadroomFactor = 4;
+
+        /// <summary>
+        /// The receive buffer is replaced if it is at least this many times larger than it should be.
+        /// </summary>
+        private const int ShrinkFactor = 8;
 
         private byte[] _input = [];
         private int _start;
@@ -117,7 +126,11 @@ internal sealed class TlsChannel : IByteChannel
         [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
         public async ValueTask SendPendingAsync()
         {
-            (byte[]? output, int length, _output, PendingBytes) = (_output, PendingBytes, null, 0);
+            byte[]? output = _output;
+            int length = PendingBytes;
+            _output = null;
+            PendingBytes = 0;
+
             if (output is not null)
             {
                 await plain.SendAsync(output.AsMemory(0, length), CancellationToken.None).ConfigureAwait(false);
@@ -127,8 +140,10 @@ internal sealed class TlsChannel : IByteChannel
 
         public override void Write(ReadOnlySpan<byte> buffer)
         {
+            _output ??= ArrayPool<byte>.Shared.Rent(SendBytes);
+
             // OpenSSL prepends its replies to key updates, of which a hostile peer can request any number.
-            if (!buffer.TryCopyTo((_output ??= ArrayPool<byte>.Shared.Rent(SendBytes)).AsSpan(PendingBytes)))
+            if (!buffer.TryCopyTo(_output.AsSpan(PendingBytes)))
             {
                 throw new IOException("the peer has requested too many TLS key updates");
             }
@@ -143,8 +158,16 @@ internal sealed class TlsChannel : IByteChannel
             CancellationToken cancellationToken = default
         ) => plain.SendAsync(buffer, cancellationToken);
 
-        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
-            _start < _end ? ValueTask.FromResult(Take(buffer.Span)) : ReceiveAsync(buffer, cancellationToken);
+        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+        {
+            if (_start >= _end)
+            {
+                return ReceiveAsync(buffer, cancellationToken);
+            }
+
+            int length = Take(buffer.Span);
+            return ValueTask.FromResult(length);
+        }
 
         public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
@@ -164,17 +187,20 @@ internal sealed class TlsChannel : IByteChannel
         {
             // The buffer follows the size of the previous receive, so that a connection that only carries pings holds
             // little memory.
-            int size = Math.Clamp(_end * 4, MinReceiveBytes, MaxReceiveBytes);
-            if (size > _input.Length || size <= _input.Length / 8)
+            int size = Math.Clamp(_end * ReceiveHeadroomFactor, MinReceiveBytes, MaxReceiveBytes);
+            if (size > _input.Length || size <= _input.Length / ShrinkFactor)
             {
                 BufferRelease.ReturnToSharedPool(_input);
                 _input = ArrayPool<byte>.Shared.Rent(size);
             }
 
-            (_start, _end) = (0, await plain.ReceiveAsync(_input, cancellationToken).ConfigureAwait(false));
+            int received = await plain.ReceiveAsync(_input, cancellationToken).ConfigureAwait(false);
+            _start = 0;
+            _end = received;
             return Take(buffer.Span);
         }
 
+        /// <summary>Moves received bytes into the buffer, and returns their number.</summary>
         private int Take(Span<byte> buffer)
         {
             int length = Math.Min(buffer.Length, _end - _start);

@@ -1,9 +1,11 @@
+using System.Runtime.CompilerServices;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.Tracing;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;
 using Google.Protobuf;
+using OsdOp = Cairn.Objects.Operations.OsdOp;
 using TraceParent = Cairn.Objects.Operations.TraceParent;
 
 namespace Cairn.Messaging.DataPlane.Wire;
@@ -11,6 +13,9 @@ namespace Cairn.Messaging.DataPlane.Wire;
 /// <summary>Decodes a frame's header and payload into a message.</summary>
 internal static class FrameDecoder
 {
+    /// <summary>In the messages other than requests and replies, all fields up to this number are integers.</summary>
+    private const int LastNumericField = 6;
+
     /// <exception cref="FrameFormatException">
     /// The header is malformed, or refers to data that is not in the payload.
     /// </exception>
@@ -24,19 +29,13 @@ internal static class FrameDecoder
 
         return reader.Field switch
         {
-            HeaderField.OsdOp => new OsdOpFrame(OsdOpCodec.Read(reader.ReadBytes(), payload, out long connectedMs))
-            {
-                ConnectedMs = connectedMs,
-            },
+            HeaderField.OsdOp => ReadOsdOp(reader.ReadBytes(), payload),
             HeaderField.OsdOpReply => new OsdOpReplyFrame(OsdOpReplyCodec.Read(reader.ReadBytes(), payload)),
             HeaderField.PgMessage => ReadPgMessage(reader.ReadBytes(), payload),
             HeaderField.OpRejected => RequireNoPayload(ReadOpRejected(reader.ReadBytes()), payload),
             HeaderField.Ping => RequireNoPayload(ReadPing(reader.ReadBytes()), payload),
             HeaderField.PingReply => RequireNoPayload(ReadPingReply(reader.ReadBytes()), payload),
-            HeaderField.MapNotice => RequireNoPayload(
-                new MapNoticeFrame(ReadNumericFields(reader.ReadBytes()).Epoch1),
-                payload
-            ),
+            HeaderField.MapNotice => RequireNoPayload(ReadMapNotice(reader.ReadBytes()), payload),
             _ => RequireNoPayload(ReadHandshake(header), payload),
         };
     }
@@ -56,71 +55,105 @@ internal static class FrameDecoder
         return OsdOpCodec.ReadRequestId(reader.ReadBytes());
     }
 
-    private static Frame RequireNoPayload(Frame frame, ReadOnlyMemory<byte> payload) =>
-        payload.IsEmpty
-            ? frame
-            : throw new FrameFormatException(
+    private static Frame RequireNoPayload(Frame frame, ReadOnlyMemory<byte> payload)
+    {
+        if (!payload.IsEmpty)
+        {
+            throw new FrameFormatException(
                 $"unexpected payload of {payload.Length} bytes in a frame type that has none"
             );
+        }
+
+        return frame;
+    }
 
     private static HandshakeFrame ReadHandshake(ReadOnlySpan<byte> header)
     {
+        FrameHeader message;
         try
         {
-            FrameHeader message = FrameHeader.Parser.ParseFrom(header);
-            return message.MessageCase != FrameHeader.MessageOneofCase.None
-                ? new HandshakeFrame(message)
-                : throw new FrameFormatException("unknown message type");
+            message = FrameHeader.Parser.ParseFrom(header);
         }
         catch (InvalidProtocolBufferException e)
         {
             throw new FrameFormatException($"malformed frame header: {e.Message}", e);
         }
+
+        if (message.MessageCase == FrameHeader.MessageOneofCase.None)
+        {
+            throw new FrameFormatException("unknown message type");
+        }
+
+        return new HandshakeFrame(message);
+    }
+
+    private static OsdOpFrame ReadOsdOp(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload)
+    {
+        OsdOp op = OsdOpCodec.Read(bytes, payload, out long connectedMs);
+        return new OsdOpFrame(op) { ConnectedMs = connectedMs };
+    }
+
+    private static MapNoticeFrame ReadMapNotice(ReadOnlySpan<byte> bytes)
+    {
+        NumericFields fields = ReadNumericFields(bytes);
+        Epoch epoch = new((uint)fields[MapNotice.EpochFieldNumber]);
+        return new MapNoticeFrame(epoch);
     }
 
     private static OpRejectedFrame ReadOpRejected(ReadOnlySpan<byte> bytes)
     {
-        NumericFields n = ReadNumericFields(bytes);
-        return new OpRejectedFrame(
-            new RequestId(n.First, n.Second),
-            new Epoch((uint)n.Third),
-            new Epoch((uint)n.Fourth),
-            (uint)n.Fifth,
-            n.Sixth != 0
-        );
+        NumericFields fields = ReadNumericFields(bytes);
+        RequestId id = new(fields[OpRejected.ClientFieldNumber], fields[OpRejected.SequenceFieldNumber]);
+        Epoch opEpoch = new((uint)fields[OpRejected.OpEpochFieldNumber]);
+        Epoch epoch = new((uint)fields[OpRejected.EpochFieldNumber]);
+        uint backoff = (uint)fields[OpRejected.BackoffFieldNumber];
+        bool isObjectBackoff = fields[OpRejected.ObjectOnlyFieldNumber] != 0;
+        return new OpRejectedFrame(id, opEpoch, epoch, backoff, isObjectBackoff);
     }
 
     private static PingFrame ReadPing(ReadOnlySpan<byte> bytes)
     {
-        NumericFields n = ReadNumericFields(bytes);
-        return new PingFrame(n.From, new Epoch((uint)n.Second), n.Third, dialBack: n.Fourth != 0);
+        NumericFields fields = ReadNumericFields(bytes);
+        OsdId from = new((int)fields[Ping.FromFieldNumber]);
+        Epoch epoch = new((uint)fields[Ping.EpochFieldNumber]);
+        ulong stamp = fields[Ping.StampFieldNumber];
+        bool dialBack = fields[Ping.DialBackFieldNumber] != 0;
+        return new PingFrame(from, epoch, stamp, dialBack);
     }
 
     private static PingReplyFrame ReadPingReply(ReadOnlySpan<byte> bytes)
     {
-        NumericFields n = ReadNumericFields(bytes);
-        return new PingReplyFrame(n.From, new Epoch((uint)n.Second), n.Third, n.Fourth, (DialBackResult)n.Fifth);
+        NumericFields fields = ReadNumericFields(bytes);
+        OsdId from = new((int)fields[PingReply.FromFieldNumber]);
+        Epoch epoch = new((uint)fields[PingReply.EpochFieldNumber]);
+        ulong stamp = fields[PingReply.StampFieldNumber];
+        ulong replyStamp = fields[PingReply.ReplyStampFieldNumber];
+        DialBackResult reach = (DialBackResult)fields[PingReply.DialBackResultFieldNumber];
+        return new PingReplyFrame(from, epoch, stamp, replyStamp, reach);
     }
 
     private static PgMessageFrame ReadPgMessage(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload)
     {
-        NumericFields n = ReadNumericFields(bytes);
-        if (n.Fifth > (ulong)payload.Length)
+        NumericFields fields = ReadNumericFields(bytes);
+        ulong bodyLength = fields[PgMessage.BodyLengthFieldNumber];
+        if (bodyLength > (ulong)payload.Length)
         {
-            throw new FrameFormatException($"PG message length {n.Fifth} exceeds the payload length {payload.Length}");
+            throw new FrameFormatException(
+                $"PG message length {bodyLength} exceeds the payload length {payload.Length}"
+            );
         }
 
-        int dataLength = payload.Length - (int)n.Fifth;
-        return new PgMessageFrame(
-            PgId.FromShardedSeed((long)n.First, (uint)n.Second),
-            new OsdId((int)n.Third),
-            new Epoch((uint)n.Fourth),
-            payload[dataLength..],
-            dataLength == 0 ? [] : [payload[..dataLength]]
-        )
-        {
-            Trace = ReadTraceParent(bytes),
-        };
+        long pool = (long)fields[PgMessage.PoolFieldNumber];
+        uint shardedSeed = (uint)fields[PgMessage.SeedFieldNumber];
+        PgId pg = PgId.FromShardedSeed(pool, shardedSeed);
+        OsdId from = new((int)fields[PgMessage.FromFieldNumber]);
+        Epoch epoch = new((uint)fields[PgMessage.EpochFieldNumber]);
+
+        // The payload is the bulk data followed by the body.
+        int dataLength = payload.Length - (int)bodyLength;
+        ReadOnlyMemory<byte> body = payload[dataLength..];
+        IReadOnlyList<ReadOnlyMemory<byte>> data = dataLength == 0 ? [] : [payload[..dataLength]];
+        return new PgMessageFrame(pg, from, epoch, body, data) { Trace = ReadTraceParent(bytes) };
     }
 
     private static TraceParent? ReadTraceParent(ReadOnlySpan<byte> bytes)
@@ -142,50 +175,27 @@ internal static class FrameDecoder
     /// <summary>Reads the leading numeric fields of a message.</summary>
     private static NumericFields ReadNumericFields(ReadOnlySpan<byte> bytes)
     {
-        NumericFields numericFields = default;
+        NumericFields fields = default;
         ProtoReader reader = new(bytes);
         while (reader.MoveNext())
         {
-            switch (reader.Field)
+            if (reader.Field <= LastNumericField)
             {
-                case 1:
-                    numericFields.First = reader.ReadNumber();
-                    break;
-                case 2:
-                    numericFields.Second = reader.ReadNumber();
-                    break;
-                case 3:
-                    numericFields.Third = reader.ReadNumber();
-                    break;
-                case 4:
-                    numericFields.Fourth = reader.ReadNumber();
-                    break;
-                case 5:
-                    numericFields.Fifth = reader.ReadNumber();
-                    break;
-                case 6:
-                    numericFields.Sixth = reader.ReadNumber();
-                    break;
-                default:
-                    reader.Skip();
-                    break;
+                fields[reader.Field] = reader.ReadNumber();
+            }
+            else
+            {
+                reader.Skip();
             }
         }
 
-        return numericFields;
+        return fields;
     }
 
+    /// <summary>The values of a message's integer fields, indexed by field number. An absent field is 0.</summary>
+    [InlineArray(LastNumericField + 1)]
     private struct NumericFields
     {
-        public ulong First;
-        public ulong Second;
-        public ulong Third;
-        public ulong Fourth;
-        public ulong Fifth;
-        public ulong Sixth;
-
-        public readonly Epoch Epoch1 => new((uint)First);
-
-        public readonly OsdId From => new((int)First);
+        private ulong _first;
     }
 }

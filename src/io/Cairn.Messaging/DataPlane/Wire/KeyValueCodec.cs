@@ -1,3 +1,5 @@
+using Entry = System.Collections.Generic.KeyValuePair<string, System.ReadOnlyMemory<byte>>;
+
 namespace Cairn.Messaging.DataPlane.Wire;
 
 /// <summary>
@@ -7,10 +9,8 @@ internal static class KeyValueCodec
 {
     public static void Write(
         ProtoWriter writer,
-        int dataLengthField,
-        (int Text, int Binary) keysField,
-        int lengthsField,
-        IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> entries,
+        FieldNumbers fields,
+        IReadOnlyList<Entry> entries,
         List<ReadOnlyMemory<byte>> payload
     )
     {
@@ -19,15 +19,16 @@ internal static class KeyValueCodec
             return;
         }
 
-        long total = 0;
+        long dataLength = 0;
         for (int i = 0; i < entries.Count; i++)
         {
-            total += entries[i].Value.Length;
+            dataLength += entries[i].Value.Length;
         }
 
-        writer.WriteVarint(dataLengthField, (ulong)total);
-        writer.WriteKeys(keysField.Text, keysField.Binary, entries.Select(static e => e.Key));
-        int mark = writer.BeginMessage(lengthsField);
+        writer.WriteVarint(fields.DataLength, (ulong)dataLength);
+        writer.WriteKeys(fields.Keys, fields.BinaryKeys, entries.Select(static e => e.Key));
+
+        int mark = writer.BeginMessage(fields.ValueLengths);
         for (int i = 0; i < entries.Count; i++)
         {
             writer.WritePackedElement((ulong)entries[i].Value.Length);
@@ -38,7 +39,7 @@ internal static class KeyValueCodec
     }
 
     /// <summary>Reassembles entries from their keys, lengths and values.</summary>
-    public static IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> Read(
+    public static IReadOnlyList<Entry> Read(
         List<string> keys,
         List<int> lengths,
         int dataLength,
@@ -51,15 +52,17 @@ internal static class KeyValueCodec
         }
 
         PayloadCursor values = new(payload.Take(dataLength));
-        KeyValuePair<string, ReadOnlyMemory<byte>>[] entries = new KeyValuePair<string, ReadOnlyMemory<byte>>[
-            keys.Count
-        ];
+        Entry[] entries = new Entry[keys.Count];
         for (int i = 0; i < entries.Length; i++)
         {
-            entries[i] = new(keys[i], values.Take(lengths[i]));
+            ReadOnlyMemory<byte> value = values.Take(lengths[i]);
+            entries[i] = new Entry(keys[i], value);
         }
 
         values.RequireEnd();
         return entries;
     }
+
+    /// <summary>The fields in which a message describes its entries.</summary>
+    public readonly record struct FieldNumbers(int DataLength, int Keys, int BinaryKeys, int ValueLengths);
 }

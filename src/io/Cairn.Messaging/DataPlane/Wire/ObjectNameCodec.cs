@@ -1,3 +1,4 @@
+using Cairn.Messaging.Wire;
 using Cairn.Objects;
 
 namespace Cairn.Messaging.DataPlane.Wire;
@@ -5,24 +6,25 @@ namespace Cairn.Messaging.DataPlane.Wire;
 /// <summary>Converts between <see cref="ObjectId"/> and <c>ObjectName</c>.</summary>
 internal static class ObjectNameCodec
 {
+    /// <summary>Writes an object's name. Its pool is omitted if it equals <paramref name="pool"/>.</summary>
     public static void Write(ProtoWriter writer, int field, ObjectId id, long pool)
     {
         int mark = writer.BeginMessage(field);
-        writer.WriteString(1, id.Namespace);
-        writer.WriteString(2, id.Name);
+        writer.WriteString(ObjectName.NamespaceFieldNumber, id.Namespace);
+        writer.WriteString(ObjectName.NameFieldNumber, id.Name);
         if (id.Snapshot != ObjectId.Head)
         {
-            writer.WriteFixed64WithPresence(3, id.Snapshot);
+            writer.WriteFixed64WithPresence(ObjectName.SnapshotFieldNumber, id.Snapshot);
         }
 
         if (id.Pool != pool)
         {
-            writer.WriteVarint(4, (ulong)id.Pool);
+            writer.WriteVarint(ObjectName.PoolFieldNumber, (ulong)id.Pool);
         }
 
         if (id.Name.Length == 0)
         {
-            writer.WriteVarint(5, id.Hash);
+            writer.WriteVarint(ObjectName.HashFieldNumber, id.Hash);
         }
 
         writer.EndMessage(mark);
@@ -31,28 +33,29 @@ internal static class ObjectNameCodec
     /// <param name="pool">The pool to use if the name does not specify one.</param>
     public static ObjectId Read(ReadOnlySpan<byte> bytes, long pool)
     {
-        string nspace = "",
-            name = "";
+        string namespaceName = "";
+        string name = "";
         ulong snapshot = ObjectId.Head;
         uint hash = 0;
+
         ProtoReader reader = new(bytes);
         while (reader.MoveNext())
         {
             switch (reader.Field)
             {
-                case 1:
-                    nspace = reader.ReadString();
+                case ObjectName.NamespaceFieldNumber:
+                    namespaceName = reader.ReadString();
                     break;
-                case 2:
+                case ObjectName.NameFieldNumber:
                     name = reader.ReadString();
                     break;
-                case 3:
+                case ObjectName.SnapshotFieldNumber:
                     snapshot = reader.ReadFixed64();
                     break;
-                case 4:
+                case ObjectName.PoolFieldNumber:
                     pool = (long)reader.ReadVarint();
                     break;
-                case 5:
+                case ObjectName.HashFieldNumber:
                     hash = reader.ReadUInt32();
                     break;
                 default:
@@ -61,8 +64,12 @@ internal static class ObjectNameCodec
             }
         }
 
-        return name.Length == 0 && hash != 0
-            ? ObjectId.CreateCursorBefore(pool, hash)
-            : new ObjectId(pool, nspace, name, snapshot);
+        // A hash without a name is a listing cursor: the position before all objects with that hash.
+        if (name.Length == 0 && hash != 0)
+        {
+            return ObjectId.CreateCursorBefore(pool, hash);
+        }
+
+        return new ObjectId(pool, namespaceName, name, snapshot);
     }
 }

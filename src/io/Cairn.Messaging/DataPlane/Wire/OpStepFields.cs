@@ -10,6 +10,13 @@ namespace Cairn.Messaging.DataPlane.Wire;
 /// </summary>
 internal record struct OpStepFields(OpStep.Types.Code Code)
 {
+    private static readonly KeyValueCodec.FieldNumbers EntryFields = new(
+        DataLength: StepField.DataLength,
+        Keys: StepField.Keys,
+        BinaryKeys: StepField.BinaryKeys,
+        ValueLengths: StepField.ValueLengths
+    );
+
     public ulong Offset { get; set; }
 
     public ulong Length { get; set; }
@@ -54,6 +61,7 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
 
     public ulong Seed { get; set; }
 
+    /// <summary>Writes the step as a nested message, and adds its data to the payload's parts.</summary>
     public readonly void Write(ProtoWriter writer, int field, long pool, List<ReadOnlyMemory<byte>> payload)
     {
         int mark = writer.BeginMessage(field);
@@ -73,14 +81,7 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
 
         if (Entries is not null)
         {
-            KeyValueCodec.Write(
-                writer,
-                StepField.DataLength,
-                (StepField.Keys, StepField.BinaryKeys),
-                StepField.ValueLengths,
-                Entries,
-                payload
-            );
+            KeyValueCodec.Write(writer, EntryFields, Entries, payload);
         }
 
         if (Keys is not null)
@@ -88,6 +89,12 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
             writer.WriteKeys(StepField.Keys, StepField.BinaryKeys, Keys);
         }
 
+        WriteOptions(writer, pool);
+        writer.EndMessage(mark);
+    }
+
+    private readonly void WriteOptions(ProtoWriter writer, long pool)
+    {
         writer.WriteBool(StepField.Exclusive, Exclusive);
         writer.WriteVarint(StepField.Comparison, (ulong)Comparison);
         writer.WriteVarint(StepField.Max, (ulong)Max);
@@ -98,14 +105,14 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
             ObjectNameCodec.Write(writer, StepField.After, After, pool);
         }
 
-        if (Since is { } since)
+        if (Since.HasValue)
         {
-            writer.WriteFixed64WithPresence(StepField.Since, since);
+            writer.WriteFixed64WithPresence(StepField.Since, Since.Value);
         }
 
-        if (Snapshot is { } snapshot)
+        if (Snapshot.HasValue)
         {
-            writer.WriteFixed64WithPresence(StepField.Snapshot, snapshot);
+            writer.WriteFixed64WithPresence(StepField.Snapshot, Snapshot.Value);
         }
 
         writer.WriteBool(StepField.FreesSpace, FreesSpace);
@@ -115,15 +122,16 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
         writer.WriteVarint(StepField.Delta, (ulong)Delta);
         writer.WriteVarint(StepField.Algorithm, (ulong)Algorithm);
         writer.WriteVarint(StepField.Seed, Seed);
-        writer.EndMessage(mark);
     }
 
+    /// <summary>Reads a step, and takes its data from the payload.</summary>
     public static OpStepFields Read(ReadOnlySpan<byte> bytes, long pool, ref PayloadCursor payload)
     {
         OpStepFields fields = default;
         int dataLength = 0;
         List<string>? keys = null;
         List<int>? valueLengths = null;
+
         ProtoReader reader = new(bytes);
         while (reader.MoveNext())
         {
@@ -145,13 +153,16 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
                     fields.Name = reader.ReadString();
                     break;
                 case StepField.Keys:
-                    (keys ??= []).Add(reader.ReadString());
+                    keys ??= [];
+                    keys.Add(reader.ReadString());
                     break;
                 case StepField.BinaryKeys:
-                    (keys ??= []).Add(OmapKeyEncoding.GetString(reader.ReadBytes()));
+                    keys ??= [];
+                    keys.Add(OmapKeyEncoding.GetString(reader.ReadBytes()));
                     break;
                 case StepField.ValueLengths:
-                    reader.ReadRepeated(valueLengths ??= []);
+                    valueLengths ??= [];
+                    reader.ReadRepeated(valueLengths);
                     break;
                 default:
                     fields.ReadOption(ref reader, pool);

@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Messaging.Tracing;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using OsdOpRequest = Cairn.Messaging.Wire.OsdOpRequest;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
@@ -17,30 +18,35 @@ internal static class OsdOpCodec
     )
     {
         int mark = writer.BeginMessage(HeaderField.OsdOp);
-        writer.WriteFixed64(1, op.Id.Client);
-        writer.WriteVarint(2, op.Id.Sequence);
-        writer.WriteVarint(3, (ulong)op.Pg.Pool);
-        writer.WriteVarint(4, op.Pg.Seed);
-        writer.WriteVarint(5, op.MapEpoch.Value);
-        if (op.Object is { } id)
+        writer.WriteFixed64(OsdOpRequest.ClientFieldNumber, op.Id.Client);
+        writer.WriteVarint(OsdOpRequest.SequenceFieldNumber, op.Id.Sequence);
+        writer.WriteVarint(OsdOpRequest.PoolFieldNumber, (ulong)op.Pg.Pool);
+        writer.WriteVarint(OsdOpRequest.PgSeedFieldNumber, op.Pg.Seed);
+        writer.WriteVarint(OsdOpRequest.MapEpochFieldNumber, op.MapEpoch.Value);
+        if (op.Object is not null)
         {
-            ObjectNameCodec.Write(writer, 6, id, op.Pg.Pool);
+            ObjectNameCodec.Write(writer, OsdOpRequest.ObjectFieldNumber, op.Object, op.Pg.Pool);
         }
 
         for (int i = 0; i < op.Steps.Count; i++)
         {
-            StepCodec.ToFields(op.Steps[i]).Write(writer, 7, op.Pg.Pool, payload);
+            OpStepFields step = StepCodec.ToFields(op.Steps[i]);
+            step.Write(writer, OsdOpRequest.StepsFieldNumber, op.Pg.Pool, payload);
         }
 
-        writer.WriteVarint(8, op.Backoff);
-        writer.WriteVarint(9, ageMs);
-        writer.WriteVarint(10, (ulong)connectedMs);
-        writer.WriteVarint(11, op.SnapshotEpoch.Value);
-        writer.WriteVarint(12, op.StartEpoch == op.MapEpoch ? 0 : op.StartEpoch.Value);
-        writer.WriteFixed64(13, op.PoolIdentity);
-        if (op.Trace is { } trace)
+        writer.WriteVarint(OsdOpRequest.BackoffFieldNumber, op.Backoff);
+        writer.WriteVarint(OsdOpRequest.AgeMsFieldNumber, ageMs);
+        writer.WriteVarint(OsdOpRequest.ConnectedMsFieldNumber, (ulong)connectedMs);
+        writer.WriteVarint(OsdOpRequest.SnapshotEpochFieldNumber, op.SnapshotEpoch.Value);
+
+        // An absent start epoch stands for the map epoch.
+        uint startEpoch = op.StartEpoch == op.MapEpoch ? 0 : op.StartEpoch.Value;
+        writer.WriteVarint(OsdOpRequest.StartEpochFieldNumber, startEpoch);
+
+        writer.WriteFixed64(OsdOpRequest.PoolIdentityFieldNumber, op.PoolIdentity);
+        if (op.Trace is not null)
         {
-            TracePropagation.Write(writer, trace);
+            TracePropagation.Write(writer, op.Trace);
         }
 
         writer.EndMessage(mark);
@@ -49,62 +55,66 @@ internal static class OsdOpCodec
     /// <param name="connectedMs">See <see cref="Frames.OsdOpFrame.ConnectedMs"/>.</param>
     public static OsdOp Read(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload, out long connectedMs)
     {
-        (connectedMs, long pool, bool hasName, int stepCount) = (0, 0, false, 0);
-        ulong client = 0,
-            sequence = 0,
-            poolIdentity = 0;
-        uint seed = 0,
-            epoch = 0,
-            backoff = 0,
-            ageMs = 0,
-            snapshotEpoch = 0,
-            startEpoch = 0;
+        connectedMs = 0;
+        long pool = 0;
+        int stepCount = 0;
+        ulong client = 0;
+        ulong sequence = 0;
+        ulong poolIdentity = 0;
+        uint seed = 0;
+        uint epoch = 0;
+        uint backoff = 0;
+        uint ageMs = 0;
+        uint snapshotEpoch = 0;
+        uint startEpoch = 0;
+        bool hasName = false;
         ReadOnlySpan<byte> name = default;
         TraceParent? trace = null;
+
         ProtoReader reader = new(bytes);
         while (reader.MoveNext())
         {
             switch (reader.Field)
             {
-                case 1:
+                case OsdOpRequest.ClientFieldNumber:
                     client = reader.ReadFixed64();
                     break;
-                case 2:
+                case OsdOpRequest.SequenceFieldNumber:
                     sequence = reader.ReadVarint();
                     break;
-                case 3:
+                case OsdOpRequest.PoolFieldNumber:
                     pool = (long)reader.ReadVarint();
                     break;
-                case 4:
+                case OsdOpRequest.PgSeedFieldNumber:
                     seed = reader.ReadUInt32();
                     break;
-                case 5:
+                case OsdOpRequest.MapEpochFieldNumber:
                     epoch = reader.ReadUInt32();
                     break;
-                case 6:
+                case OsdOpRequest.ObjectFieldNumber:
                     name = reader.ReadBytes();
                     hasName = true;
                     break;
-                case 7:
-                    reader.ReadBytes();
+                case OsdOpRequest.StepsFieldNumber:
+                    reader.ReadBytes(); // ReadSteps decodes the step.
                     stepCount++;
                     break;
-                case 8:
+                case OsdOpRequest.BackoffFieldNumber:
                     backoff = reader.ReadUInt32();
                     break;
-                case 9:
+                case OsdOpRequest.AgeMsFieldNumber:
                     ageMs = reader.ReadUInt32();
                     break;
-                case 10:
+                case OsdOpRequest.ConnectedMsFieldNumber:
                     connectedMs = (long)Math.Min(reader.ReadVarint(), long.MaxValue);
                     break;
-                case 11:
+                case OsdOpRequest.SnapshotEpochFieldNumber:
                     snapshotEpoch = reader.ReadUInt32();
                     break;
-                case 12:
+                case OsdOpRequest.StartEpochFieldNumber:
                     startEpoch = reader.ReadUInt32();
                     break;
-                case 13:
+                case OsdOpRequest.PoolIdentityFieldNumber:
                     poolIdentity = reader.ReadFixed64();
                     break;
                 case TracePropagation.Field:
@@ -116,14 +126,12 @@ internal static class OsdOpCodec
             }
         }
 
-        ObjectId? id = hasName ? ObjectNameCodec.Read(name, pool) : null;
-        return new OsdOp(
-            new RequestId(client, sequence),
-            new PgId(pool, seed),
-            id,
-            new Epoch(epoch),
-            ReadSteps(bytes, stepCount, pool, payload)
-        )
+        // The name and the steps are decoded last, because they depend on the pool, which may come after them.
+        ObjectId? objectId = hasName ? ObjectNameCodec.Read(name, pool) : null;
+        RequestId requestId = new(client, sequence);
+        PgId pg = new(pool, seed);
+        ObjectOp[] steps = ReadSteps(bytes, stepCount, pool, payload);
+        return new OsdOp(requestId, pg, objectId, new Epoch(epoch), steps)
         {
             Backoff = backoff,
             AgeMs = ageMs,
@@ -137,21 +145,22 @@ internal static class OsdOpCodec
     /// <summary>Reads only the request's ID and map epoch.</summary>
     public static (RequestId Id, Epoch MapEpoch) ReadRequestId(ReadOnlySpan<byte> bytes)
     {
-        ulong client = 0,
-            sequence = 0;
+        ulong client = 0;
+        ulong sequence = 0;
         uint epoch = 0;
+
         ProtoReader reader = new(bytes);
         while (reader.MoveNext())
         {
             switch (reader.Field)
             {
-                case 1:
+                case OsdOpRequest.ClientFieldNumber:
                     client = reader.ReadFixed64();
                     break;
-                case 2:
+                case OsdOpRequest.SequenceFieldNumber:
                     sequence = reader.ReadVarint();
                     break;
-                case 5:
+                case OsdOpRequest.MapEpochFieldNumber:
                     epoch = reader.ReadUInt32();
                     break;
                 default:
@@ -163,7 +172,10 @@ internal static class OsdOpCodec
         return (new RequestId(client, sequence), new Epoch(epoch));
     }
 
-    // A second pass, because the other fields may appear in any order and the step count determines the array size.
+    /// <summary>
+    /// Decodes the steps in a second pass over the request, because the other fields may appear in any order and the
+    /// step count determines the array size.
+    /// </summary>
     private static ObjectOp[] ReadSteps(ReadOnlySpan<byte> bytes, int count, long pool, ReadOnlyMemory<byte> payload)
     {
         if (count > ObjectLimits.MaxSteps)
@@ -177,9 +189,11 @@ internal static class OsdOpCodec
         int next = 0;
         while (reader.MoveNext())
         {
-            if (reader.Field == 7)
+            if (reader.Field == OsdOpRequest.StepsFieldNumber)
             {
-                steps[next++] = StepCodec.ToStep(OpStepFields.Read(reader.ReadBytes(), pool, ref cursor));
+                OpStepFields fields = OpStepFields.Read(reader.ReadBytes(), pool, ref cursor);
+                steps[next] = StepCodec.ToStep(fields);
+                next++;
             }
             else
             {

@@ -1,12 +1,22 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using ReplyMessage = Cairn.Messaging.Wire.OsdOpReply;
+using ResultMessage = Cairn.Messaging.Wire.StepResult;
+using StatMessage = Cairn.Messaging.Wire.Stat;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
 /// <summary>Converts between <see cref="OsdOpReply"/> and its message in <c>osd.proto</c>.</summary>
 internal static class OsdOpReplyCodec
 {
+    private static readonly KeyValueCodec.FieldNumbers ValueFields = new(
+        DataLength: ResultMessage.DataLengthFieldNumber,
+        Keys: ResultMessage.KeysFieldNumber,
+        BinaryKeys: ResultMessage.BinaryKeysFieldNumber,
+        ValueLengths: ResultMessage.ValueLengthsFieldNumber
+    );
+
     public static int GetPayloadLength(OsdOpReply reply)
     {
         int total = 0;
@@ -26,59 +36,60 @@ internal static class OsdOpReplyCodec
     public static void Write(ProtoWriter writer, OsdOpReply reply, List<ReadOnlyMemory<byte>> payload)
     {
         int mark = writer.BeginMessage(HeaderField.OsdOpReply);
-        writer.WriteFixed64(1, reply.Id.Client);
-        writer.WriteVarint(2, reply.Id.Sequence);
-        writer.WriteVarint(3, (ulong)reply.Status);
-        writer.WriteVarint(4, reply.Version.Epoch.Value);
-        writer.WriteVarint(5, reply.Version.Version);
-        writer.WriteString(6, reply.Message);
+        writer.WriteFixed64(ReplyMessage.ClientFieldNumber, reply.Id.Client);
+        writer.WriteVarint(ReplyMessage.SequenceFieldNumber, reply.Id.Sequence);
+        writer.WriteVarint(ReplyMessage.StatusFieldNumber, (ulong)reply.Status);
+        writer.WriteVarint(ReplyMessage.VersionEpochFieldNumber, reply.Version.Epoch.Value);
+        writer.WriteVarint(ReplyMessage.VersionFieldNumber, reply.Version.Version);
+        writer.WriteString(ReplyMessage.MessageFieldNumber, reply.Message);
         for (int i = 0; i < reply.Results.Count; i++)
         {
             WriteResult(writer, reply.Results[i], payload);
         }
 
-        writer.WriteVarint(8, reply.SnapshotEpoch.Value);
+        writer.WriteVarint(ReplyMessage.SnapshotEpochFieldNumber, reply.SnapshotEpoch.Value);
         writer.EndMessage(mark);
     }
 
     public static OsdOpReply Read(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload)
     {
-        ulong client = 0,
-            sequence = 0,
-            version = 0;
-        uint epoch = 0,
-            snapshotEpoch = 0;
+        ulong client = 0;
+        ulong sequence = 0;
+        ulong version = 0;
+        uint epoch = 0;
+        uint snapshotEpoch = 0;
         OpStatus status = OpStatus.Ok;
         string message = "";
         List<StepResult> results = new(1);
         PayloadCursor cursor = new(payload);
+
         ProtoReader reader = new(bytes);
         while (reader.MoveNext())
         {
             switch (reader.Field)
             {
-                case 1:
+                case ReplyMessage.ClientFieldNumber:
                     client = reader.ReadFixed64();
                     break;
-                case 2:
+                case ReplyMessage.SequenceFieldNumber:
                     sequence = reader.ReadVarint();
                     break;
-                case 3:
+                case ReplyMessage.StatusFieldNumber:
                     status = (OpStatus)reader.ReadBoundedInt32();
                     break;
-                case 4:
+                case ReplyMessage.VersionEpochFieldNumber:
                     epoch = reader.ReadUInt32();
                     break;
-                case 5:
+                case ReplyMessage.VersionFieldNumber:
                     version = reader.ReadVarint();
                     break;
-                case 6:
+                case ReplyMessage.MessageFieldNumber:
                     message = reader.ReadString();
                     break;
-                case 7:
+                case ReplyMessage.ResultsFieldNumber:
                     results.Add(ReadResult(reader.ReadBytes(), ref cursor));
                     break;
-                case 8:
+                case ReplyMessage.SnapshotEpochFieldNumber:
                     snapshotEpoch = reader.ReadUInt32();
                     break;
                 default:
@@ -88,53 +99,52 @@ internal static class OsdOpReplyCodec
         }
 
         cursor.RequireEnd();
-        return new OsdOpReply(
-            new RequestId(client, sequence),
-            status,
-            new Eversion(new Epoch(epoch), version),
-            results,
-            message
-        )
-        {
-            SnapshotEpoch = new Epoch(snapshotEpoch),
-        };
+
+        RequestId id = new(client, sequence);
+        Eversion objectVersion = new(new Epoch(epoch), version);
+        return new OsdOpReply(id, status, objectVersion, results, message) { SnapshotEpoch = new Epoch(snapshotEpoch) };
     }
 
     private static void WriteResult(ProtoWriter writer, StepResult result, List<ReadOnlyMemory<byte>> payload)
     {
-        int mark = writer.BeginMessage(7);
-        writer.WriteVarint(1, (ulong)result.Status);
+        int mark = writer.BeginMessage(ReplyMessage.ResultsFieldNumber);
+        writer.WriteVarint(ResultMessage.StatusFieldNumber, (ulong)result.Status);
         if (result.Values.Count > 0)
         {
-            KeyValueCodec.Write(writer, 2, (3, 9), 4, result.Values, payload);
+            KeyValueCodec.Write(writer, ValueFields, result.Values, payload);
         }
         else if (result.Data.Length > 0)
         {
-            writer.WriteVarint(2, (ulong)result.Data.Length);
+            writer.WriteVarint(ResultMessage.DataLengthFieldNumber, (ulong)result.Data.Length);
             payload.Add(result.Data);
         }
 
-        if (result.Stat is { } stat)
+        if (result.Stat.HasValue)
         {
-            int statMark = writer.BeginMessage(5);
-            writer.WriteVarint(1, stat.Size);
-            writer.WriteVarint(2, stat.Version.Epoch.Value);
-            writer.WriteVarint(3, stat.Version.Version);
-            writer.WriteVarint(4, (ulong)stat.ModifiedUnixMs);
-            writer.EndMessage(statMark);
+            WriteStat(writer, result.Stat.Value);
         }
 
         for (int i = 0; i < result.Objects.Count; i++)
         {
-            ObjectNameCodec.Write(writer, 6, result.Objects[i], 0);
+            ObjectNameCodec.Write(writer, ResultMessage.ObjectsFieldNumber, result.Objects[i], pool: 0);
         }
 
-        writer.WriteBool(7, result.More);
-        if (result.ListedTo is { } listedTo)
+        writer.WriteBool(ResultMessage.MoreFieldNumber, result.More);
+        if (result.ListedTo is not null)
         {
-            ObjectNameCodec.Write(writer, 8, listedTo, 0);
+            ObjectNameCodec.Write(writer, ResultMessage.NextCursorFieldNumber, result.ListedTo, pool: 0);
         }
 
+        writer.EndMessage(mark);
+    }
+
+    private static void WriteStat(ProtoWriter writer, ObjectStat stat)
+    {
+        int mark = writer.BeginMessage(ResultMessage.StatFieldNumber);
+        writer.WriteVarint(StatMessage.SizeFieldNumber, stat.Size);
+        writer.WriteVarint(StatMessage.VersionEpochFieldNumber, stat.Version.Epoch.Value);
+        writer.WriteVarint(StatMessage.VersionFieldNumber, stat.Version.Version);
+        writer.WriteVarint(StatMessage.ModifiedUnixMsFieldNumber, (ulong)stat.ModifiedUnixMs);
         writer.EndMessage(mark);
     }
 
@@ -148,34 +158,39 @@ internal static class OsdOpReplyCodec
         List<ObjectId>? objects = null;
         ObjectId? listedTo = null;
         bool more = false;
+
         ProtoReader reader = new(bytes);
         while (reader.MoveNext())
         {
             switch (reader.Field)
             {
-                case 1:
+                case ResultMessage.StatusFieldNumber:
                     status = (OpStatus)reader.ReadBoundedInt32();
                     break;
-                case 2:
+                case ResultMessage.DataLengthFieldNumber:
                     dataLength = reader.ReadBoundedInt32();
                     break;
-                case 3 or 9:
-                    (keys ??= []).Add(OmapKeyEncoding.GetString(reader.ReadBytes()));
+                case ResultMessage.KeysFieldNumber:
+                case ResultMessage.BinaryKeysFieldNumber:
+                    keys ??= [];
+                    keys.Add(OmapKeyEncoding.GetString(reader.ReadBytes()));
                     break;
-                case 4:
-                    reader.ReadRepeated(lengths ??= []);
+                case ResultMessage.ValueLengthsFieldNumber:
+                    lengths ??= [];
+                    reader.ReadRepeated(lengths);
                     break;
-                case 5:
+                case ResultMessage.StatFieldNumber:
                     stat = ReadStat(reader.ReadBytes());
                     break;
-                case 6:
-                    (objects ??= []).Add(ObjectNameCodec.Read(reader.ReadBytes(), 0));
+                case ResultMessage.ObjectsFieldNumber:
+                    objects ??= [];
+                    objects.Add(ObjectNameCodec.Read(reader.ReadBytes(), pool: 0));
                     break;
-                case 7:
+                case ResultMessage.MoreFieldNumber:
                     more = reader.ReadVarint() != 0;
                     break;
-                case 8:
-                    listedTo = ObjectNameCodec.Read(reader.ReadBytes(), 0);
+                case ResultMessage.NextCursorFieldNumber:
+                    listedTo = ObjectNameCodec.Read(reader.ReadBytes(), pool: 0);
                     break;
                 default:
                     reader.Skip();
@@ -193,7 +208,8 @@ internal static class OsdOpReplyCodec
             };
         }
 
-        if (dataLength == 0 && status == OpStatus.Ok && stat is null && objects is null && !more)
+        bool isEmpty = dataLength == 0 && stat is null && objects is null && !more;
+        if (isEmpty && status == OpStatus.Ok)
         {
             return StepResult.Done;
         }
@@ -210,26 +226,27 @@ internal static class OsdOpReplyCodec
 
     private static ObjectStat ReadStat(ReadOnlySpan<byte> bytes)
     {
-        ulong size = 0,
-            version = 0;
+        ulong size = 0;
+        ulong version = 0;
         uint epoch = 0;
-        long modified = 0;
+        long modifiedUnixMs = 0;
+
         ProtoReader reader = new(bytes);
         while (reader.MoveNext())
         {
             switch (reader.Field)
             {
-                case 1:
+                case StatMessage.SizeFieldNumber:
                     size = reader.ReadVarint();
                     break;
-                case 2:
+                case StatMessage.VersionEpochFieldNumber:
                     epoch = reader.ReadUInt32();
                     break;
-                case 3:
+                case StatMessage.VersionFieldNumber:
                     version = reader.ReadVarint();
                     break;
-                case 4:
-                    modified = (long)reader.ReadVarint();
+                case StatMessage.ModifiedUnixMsFieldNumber:
+                    modifiedUnixMs = (long)reader.ReadVarint();
                     break;
                 default:
                     reader.Skip();
@@ -237,6 +254,6 @@ internal static class OsdOpReplyCodec
             }
         }
 
-        return new ObjectStat(size, new Eversion(new Epoch(epoch), version), modified);
+        return new ObjectStat(size, new Eversion(new Epoch(epoch), version), modifiedUnixMs);
     }
 }

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
+using static Cairn.Messaging.DataPlane.Wire.ProtoEncoding;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
@@ -8,11 +9,15 @@ namespace Cairn.Messaging.DataPlane.Wire;
 /// </summary>
 internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
 {
-    private static readonly UTF8Encoding StrictUtf8 = new(false, throwOnInvalidBytes: true);
+    private static readonly UTF8Encoding StrictUtf8 = new(
+        encoderShouldEmitUTF8Identifier: false,
+        throwOnInvalidBytes: true
+    );
 
     private ReadOnlySpan<byte> _rest = bytes;
     private int _wireType;
 
+    /// <summary>The number of the current field.</summary>
     public int Field { get; private set; }
 
     public bool IsAtEnd => _rest.IsEmpty;
@@ -26,24 +31,25 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
         }
 
         ulong tag = ReadRawVarint();
-        _wireType = (int)(tag & 7);
-        if (tag >> 3 is 0 or > 0x1fffffff)
+        _wireType = (int)(tag & WireTypeMask);
+        ulong fieldNumber = tag >> WireTypeBits;
+        if (fieldNumber is 0 or > MaxFieldNumber)
         {
             throw new FrameFormatException("a field number in the header is out of range");
         }
 
-        Field = (int)(tag >> 3);
+        Field = (int)fieldNumber;
         return true;
     }
 
     public ulong ReadVarint()
     {
-        ExpectWireType(0);
+        ExpectWireType(VarintType);
         return ReadRawVarint();
     }
 
     /// <summary>Reads an integer encoded as either a varint or a fixed64.</summary>
-    public ulong ReadNumber() => _wireType == 1 ? ReadFixed64() : ReadVarint();
+    public ulong ReadNumber() => _wireType == Fixed64Type ? ReadFixed64() : ReadVarint();
 
     public uint ReadUInt32() => (uint)ReadVarint();
 
@@ -51,24 +57,30 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
     public int ReadBoundedInt32(int max = int.MaxValue)
     {
         ulong value = ReadVarint();
-        return value <= (ulong)max
-            ? (int)value
-            : throw new FrameFormatException($"value {value} in the frame header exceeds the maximum of {max}");
+        if (value > (ulong)max)
+        {
+            throw new FrameFormatException($"value {value} in the frame header exceeds the maximum of {max}");
+        }
+
+        return (int)value;
     }
 
     public ulong ReadFixed64()
     {
-        ExpectWireType(1);
-        return BinaryPrimitives.ReadUInt64LittleEndian(Take(8));
+        ExpectWireType(Fixed64Type);
+        return BinaryPrimitives.ReadUInt64LittleEndian(Take(sizeof(ulong)));
     }
 
     public ReadOnlySpan<byte> ReadBytes()
     {
-        ExpectWireType(2);
+        ExpectWireType(BytesType);
         ulong length = ReadRawVarint();
-        return length <= (ulong)_rest.Length
-            ? Take((int)length)
-            : throw new FrameFormatException("truncated field in the header");
+        if (length > (ulong)_rest.Length)
+        {
+            throw new FrameFormatException("truncated field in the header");
+        }
+
+        return Take((int)length);
     }
 
     public string ReadString()
@@ -87,7 +99,7 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
     /// <summary>Reads a repeated integer field, packed or not, into <paramref name="values"/>.</summary>
     public void ReadRepeated(List<int> values)
     {
-        if (_wireType == 0)
+        if (_wireType == VarintType)
         {
             values.Add(ReadBoundedInt32());
             return;
@@ -97,11 +109,12 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
         while (!packed.IsAtEnd)
         {
             ulong value = packed.ReadRawVarint();
-            values.Add(
-                value <= int.MaxValue
-                    ? (int)value
-                    : throw new FrameFormatException("a length in the header is out of range")
-            );
+            if (value > int.MaxValue)
+            {
+                throw new FrameFormatException("a length in the header is out of range");
+            }
+
+            values.Add((int)value);
         }
     }
 
@@ -110,17 +123,17 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
     {
         switch (_wireType)
         {
-            case 0:
+            case VarintType:
                 ReadRawVarint();
                 break;
-            case 1:
-                Take(8);
+            case Fixed64Type:
+                Take(sizeof(ulong));
                 break;
-            case 2:
+            case BytesType:
                 ReadBytes();
                 break;
-            case 5:
-                Take(4);
+            case Fixed32Type:
+                Take(sizeof(uint));
                 break;
             default:
                 throw new FrameFormatException($"a header field has unknown wire type {_wireType}");
@@ -140,10 +153,11 @@ internal ref struct ProtoReader(ReadOnlySpan<byte> bytes)
     private ulong ReadRawVarint()
     {
         ulong value = 0;
-        for (int i = 0; i < 10 && i < _rest.Length; i++)
+        for (int i = 0; i < MaxVarintBytes && i < _rest.Length; i++)
         {
-            value |= (ulong)(_rest[i] & 0x7f) << (7 * i);
-            if (_rest[i] < 0x80)
+            byte next = _rest[i];
+            value |= (ulong)(next & VarintValueMask) << (VarintBitsPerByte * i);
+            if (next < VarintContinuationBit)
             {
                 _rest = _rest[(i + 1)..];
                 return value;

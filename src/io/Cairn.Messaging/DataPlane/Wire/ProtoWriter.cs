@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Numerics;
 using System.Text;
 using Cairn.Objects;
+using static Cairn.Messaging.DataPlane.Wire.ProtoEncoding;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
@@ -12,9 +13,7 @@ namespace Cairn.Messaging.DataPlane.Wire;
 /// </summary>
 internal sealed class ProtoWriter
 {
-    private const int VarintType = 0;
-    private const int Fixed64Type = 1;
-    private const int BytesType = 2;
+    private const int MaxUtf8BytesPerChar = 3;
 
     /// <summary>Large enough for most messages with names of typical length.</summary>
     private const int InitialBytes = 512;
@@ -64,8 +63,9 @@ internal sealed class ProtoWriter
     public void WriteFixed64WithPresence(int field, ulong value)
     {
         WriteTag(field, Fixed64Type);
-        BinaryPrimitives.WriteUInt64LittleEndian(Reserve(8), value);
-        Length += 8;
+        Span<byte> destination = Reserve(sizeof(ulong));
+        BinaryPrimitives.WriteUInt64LittleEndian(destination, value);
+        Length += sizeof(ulong);
     }
 
     public void WriteString(int field, string value)
@@ -84,27 +84,34 @@ internal sealed class ProtoWriter
         WriteTag(field, BytesType);
         int byteCount = Encoding.UTF8.GetByteCount(value);
         WriteRawVarint((ulong)byteCount);
-        Length += Encoding.UTF8.GetBytes(value, Reserve(byteCount));
+        Span<byte> destination = Reserve(byteCount);
+        Length += Encoding.UTF8.GetBytes(value, destination);
     }
 
-    /// <summary>Writes omap keys or other names. If any is not UTF-8, all go into the other field.</summary>
+    /// <summary>
+    /// Writes omap keys or other names. If any of them is not UTF-8, all are written to <paramref name="binaryField"/>.
+    /// </summary>
     public void WriteKeys(int field, int binaryField, IEnumerable<string> keys)
     {
         bool isBinary = keys.Any(OmapKeyEncoding.IsBinary);
         foreach (string key in keys)
         {
             int mark = BeginMessage(isBinary ? binaryField : field);
-            Length += OmapKeyEncoding.GetBytes(key, Reserve(3 * key.Length));
+            Span<byte> destination = Reserve(MaxUtf8BytesPerChar * key.Length);
+            Length += OmapKeyEncoding.GetBytes(key, destination);
             EndMessage(mark);
         }
     }
 
     /// <summary>Opens a nested message; <see cref="EndMessage"/> closes it.</summary>
+    /// <returns>The mark to pass to <see cref="EndMessage"/>, which is the offset of the message's length.</returns>
     public int BeginMessage(int field)
     {
         WriteTag(field, BytesType);
         Reserve(1);
-        return Length++;
+        int mark = Length;
+        Length++;
+        return mark;
     }
 
     /// <summary>
@@ -113,12 +120,14 @@ internal sealed class ProtoWriter
     /// </summary>
     public void EndMessage(int mark)
     {
-        int byteCount = Length - mark - 1;
-        int extra = GetVarintSize((ulong)byteCount) - 1;
-        if (extra > 0)
+        int contentStart = mark + 1;
+        int byteCount = Length - contentStart;
+        int extraLengthBytes = GetVarintSize((ulong)byteCount) - 1;
+        if (extraLengthBytes > 0)
         {
-            Reserve(extra);
-            _buffer.AsSpan(mark + 1, byteCount).CopyTo(_buffer.AsSpan(mark + 1 + extra));
+            Reserve(extraLengthBytes);
+            Span<byte> content = _buffer.AsSpan(contentStart, byteCount);
+            content.CopyTo(_buffer.AsSpan(contentStart + extraLengthBytes));
         }
 
         Length = mark;
@@ -135,7 +144,7 @@ internal sealed class ProtoWriter
     {
         if (!value.IsEmpty)
         {
-            WriteTag(field, 2);
+            WriteTag(field, BytesType);
             WriteRawVarint((ulong)value.Length);
             WriteRawBytes(value);
         }
@@ -144,28 +153,33 @@ internal sealed class ProtoWriter
     /// <summary>Appends fields that are already encoded.</summary>
     public void WriteRawBytes(ReadOnlySpan<byte> encoded)
     {
-        encoded.CopyTo(Reserve(encoded.Length));
+        Span<byte> destination = Reserve(encoded.Length);
+        encoded.CopyTo(destination);
         Length += encoded.Length;
     }
 
-    private void WriteTag(int field, int type) => WriteRawVarint(((ulong)field << 3) | (uint)type);
+    private void WriteTag(int field, int type) => WriteRawVarint(((ulong)field << WireTypeBits) | (uint)type);
 
     private void WriteRawVarint(ulong value)
     {
-        Span<byte> span = Reserve(10);
+        Span<byte> destination = Reserve(MaxVarintBytes);
         int i = 0;
-        while (value >= 0x80)
+        while (value >= VarintContinuationBit)
         {
-            span[i++] = (byte)(value | 0x80);
-            value >>= 7;
+            destination[i] = (byte)(value | VarintContinuationBit);
+            value >>= VarintBitsPerByte;
+            i++;
         }
 
-        span[i++] = (byte)value;
-        Length += i;
+        destination[i] = (byte)value;
+        Length += i + 1;
     }
 
-    private static int GetVarintSize(ulong value) => ((BitOperations.Log2(value | 1) * 9) + 73) >> 6;
+    private static int GetVarintSize(ulong value) => (BitOperations.Log2(value | 1) / VarintBitsPerByte) + 1;
 
+    /// <summary>
+    /// Returns free space of at least this size. The caller adds what it writes to <see cref="Length"/>.
+    /// </summary>
     private Span<byte> Reserve(int byteCount)
     {
         if (_buffer.Length - Length < byteCount)

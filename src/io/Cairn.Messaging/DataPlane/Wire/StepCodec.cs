@@ -13,128 +13,115 @@ internal static class StepCodec
     public static OpStepFields ToFields(ObjectOp step) =>
         step switch
         {
-            WriteOp s => new(Code.Write) { Offset = s.Offset, Data = s.Data },
-            ReadOp s => new(Code.Read) { Offset = s.Offset, Length = s.Length },
-            WriteFullOp s => new(Code.WriteFull) { Data = s.Data },
-            AppendOp s => new(Code.Append) { Data = s.Data },
-            CreateOp s => new(Code.Create) { Exclusive = s.Exclusive },
-            TruncateOp s => new(Code.Truncate) { Length = s.Size },
-            ZeroOp s => new(Code.Zero) { Offset = s.Offset, Length = s.Length },
+            WriteOp op => new(Code.Write) { Offset = op.Offset, Data = op.Data },
+            ReadOp op => new(Code.Read) { Offset = op.Offset, Length = op.Length },
+            WriteFullOp op => new(Code.WriteFull) { Data = op.Data },
+            AppendOp op => new(Code.Append) { Data = op.Data },
+            CreateOp op => new(Code.Create) { Exclusive = op.Exclusive },
+            TruncateOp op => new(Code.Truncate) { Length = op.Size },
+            ZeroOp op => new(Code.Zero) { Offset = op.Offset, Length = op.Length },
             RemoveOp => new(Code.Remove),
-            SetXattrOp s => new(Code.SetXattr) { Name = s.Name, Data = s.Value },
-            RemoveXattrOp s => new(Code.RemoveXattr) { Name = s.Name },
-            OmapSetOp s => new(Code.OmapSet) { Entries = s.Values, FreesSpace = s.IsForReclaim },
-            OmapRemoveKeysOp s => new(Code.OmapRemoveKeys) { Keys = s.Keys },
+            SetXattrOp op => new(Code.SetXattr) { Name = op.Name, Data = op.Value },
+            RemoveXattrOp op => new(Code.RemoveXattr) { Name = op.Name },
+            OmapSetOp op => new(Code.OmapSet) { Entries = op.Values, FreesSpace = op.IsForReclaim },
+            OmapRemoveKeysOp op => new(Code.OmapRemoveKeys) { Keys = op.Keys },
             OmapClearOp => new(Code.OmapClear),
             StatOp => new(Code.Stat),
-            GetXattrOp s => new(Code.GetXattr) { Name = s.Name },
+            GetXattrOp op => new(Code.GetXattr) { Name = op.Name },
             GetXattrsOp => new(Code.GetXattrs),
-            OmapGetKeysOp s => new(Code.OmapGetKeys) { Keys = s.Keys },
-            OmapGetRangeOp { Prefix: "", IsReverse: false, KeysOnly: false } s
-                when !s.OmapKeys.Any(OmapKeyEncoding.IsBinary) => new(Code.OmapGetRange)
-            {
-                Name = s.After,
-                Max = s.Max,
-            },
+            OmapGetKeysOp op => new(Code.OmapGetKeys) { Keys = op.Keys },
+            OmapGetRangeOp op => OmapRangeToFields(op),
             AssertExistsOp => new(Code.AssertExists),
-            AssertVersionOp s => new(Code.AssertVersion)
+            AssertVersionOp op => new(Code.AssertVersion)
             {
-                VersionEpoch = s.Version.Epoch.Value,
-                Version = s.Version.Version,
+                VersionEpoch = op.Version.Epoch.Value,
+                Version = op.Version.Version,
             },
-            CompareXattrOp s => new(Code.CompareXattr)
+            CompareXattrOp op => new(Code.CompareXattr)
             {
-                Name = s.Name,
-                Comparison = s.Comparison,
-                Data = s.Value,
+                Name = op.Name,
+                Comparison = op.Comparison,
+                Data = op.Value,
             },
-            CompareExtentOp s => new(Code.CompareExtent) { Offset = s.Offset, Data = s.Data },
-            OmapCompareOp s => new(Code.OmapCompare)
+            CompareExtentOp op => new(Code.CompareExtent) { Offset = op.Offset, Data = op.Data },
+            OmapCompareOp op => new(Code.OmapCompare)
             {
-                Name = s.Key,
-                Comparison = s.Comparison,
-                Data = s.Value,
+                Name = op.Key,
+                Comparison = op.Comparison,
+                Data = op.Value,
             },
-            ListExtentsOp s => new(Code.MapData) { Offset = s.Offset, Length = s.Length },
-            FindObjectsOp s => new(Code.FindObjects)
+            ListExtentsOp op => new(Code.MapData) { Offset = op.Offset, Length = op.Length },
+            FindObjectsOp op => new(Code.FindObjects)
             {
-                Name = s.Namespace,
-                Keys = s.ObjectNames,
-                Snapshot = NullIfHead(s.Snapshot),
+                Name = op.Namespace,
+                Keys = op.ObjectNames,
+                Snapshot = NullIfHead(op.Snapshot),
             },
-            ListObjectsOp s => new(Code.ListObjects)
+            ListObjectsOp op => new(Code.ListObjects)
             {
-                After = s.After,
-                Max = s.Max,
-                Name = s.Namespace,
-                Snapshot = NullIfHead(s.Snapshot),
+                After = op.After,
+                Max = op.Max,
+                Name = op.Namespace,
+                Snapshot = NullIfHead(op.Snapshot),
             },
-            ListChangedObjectsOp s => new(Code.ListChanged)
+            ListChangedObjectsOp op => new(Code.ListChanged)
             {
-                After = s.After,
-                Max = s.Max,
-                Name = s.Namespace,
-                Since = s.Since,
-                Snapshot = NullIfHead(s.Snapshot),
+                After = op.After,
+                Max = op.Max,
+                Name = op.Namespace,
+                Since = op.Since,
+                Snapshot = NullIfHead(op.Snapshot),
             },
-            ListChangedExtentsOp s => new(Code.MapChanges)
+            ListChangedExtentsOp op => new(Code.MapChanges)
             {
-                Since = s.Since,
-                Offset = s.Offset,
-                Length = s.Length,
+                Since = op.Since,
+                Offset = op.Offset,
+                Length = op.Length,
             },
-            RollbackOp s => new(Code.Restore) { Snapshot = s.Snapshot },
-            PauseOp s => new(Code.Pause) { Keys = s.PausedNamespaces },
-            ResumeOp s => new(Code.Resume)
+            RollbackOp op => new(Code.Restore) { Snapshot = op.Snapshot },
+            PauseOp op => new(Code.Pause) { Keys = op.PausedNamespaces },
+            ResumeOp op => new(Code.Resume)
             {
-                Keys = s.PausedNamespaces,
-                VersionEpoch = s.Pause.Epoch.Value,
-                Version = s.Pause.Version,
+                Keys = op.PausedNamespaces,
+                VersionEpoch = op.Pause.Epoch.Value,
+                Version = op.Pause.Version,
             },
-            WriteSameOp s => new(Code.WriteSame)
+            WriteSameOp op => new(Code.WriteSame)
             {
-                Offset = s.Offset,
-                Length = s.Length,
-                Data = s.Pattern,
+                Offset = op.Offset,
+                Length = op.Length,
+                Data = op.Pattern,
             },
-            ChecksumOp s => new(Code.Checksum)
+            ChecksumOp op => new(Code.Checksum)
             {
-                Offset = s.Offset,
-                Length = s.Length,
-                Max = s.ChunkBytes,
-                Algorithm = (int)s.Algorithm,
-                Seed = s.Seed,
+                Offset = op.Offset,
+                Length = op.Length,
+                Max = op.ChunkBytes,
+                Algorithm = (int)op.Algorithm,
+                Seed = op.Seed,
             },
-            OmapGetRangeOp s => new(Code.OmapList)
-            {
-                Name = s.After,
-                Max = s.Max,
-                Keys = [s.Prefix],
-                Reverse = s.IsReverse,
-                KeysOnly = s.KeysOnly,
-            },
-            OmapRemoveRangeOp s => new(Code.OmapRemoveRange) { Keys = s.OmapKeys },
-            OmapAddOp s => new(Code.OmapAdd) { Name = s.Key, Delta = s.Delta },
-            AssertLockOp s => new(Code.AssertLock) { Lease = s.Id },
+            OmapRemoveRangeOp op => new(Code.OmapRemoveRange) { Keys = op.OmapKeys },
+            OmapAddOp op => new(Code.OmapAdd) { Name = op.Key, Delta = op.Delta },
+            AssertLockOp op => new(Code.AssertLock) { Lease = op.Id },
             ReadClockOp => new(Code.ReadClock),
-            AssertBeforeOp s => new(Code.AssertBefore)
+            AssertBeforeOp op => new(Code.AssertBefore)
             {
-                VersionEpoch = s.Deadline.Epoch.Value,
-                Version = s.Deadline.Version,
+                VersionEpoch = op.Deadline.Epoch.Value,
+                Version = op.Deadline.Version,
             },
-            ListIntentsOp s => new(Code.ListIntents) { After = s.After },
-            AcquireLeaseOp s => new(Code.AcquireLease) { Data = s.Lease.ToByteArray() },
-            ReleaseLeaseOp s => new(Code.ReleaseLease) { Lease = s.Id, Exclusive = s.IsBreak },
-            RenewLockOp s => new(Code.RenewLock) { Lease = s.Id },
+            ListIntentsOp op => new(Code.ListIntents) { After = op.After },
+            AcquireLeaseOp op => new(Code.AcquireLease) { Data = op.Lease.ToByteArray() },
+            ReleaseLeaseOp op => new(Code.ReleaseLease) { Lease = op.Id, Exclusive = op.IsBreak },
+            RenewLockOp op => new(Code.RenewLock) { Lease = op.Id },
             ListLeasesOp => new(Code.ListLeases),
-            NotifyOp s => new(Code.Notify) { Data = s.Payload, Length = s.TimeoutMs },
-            PollWatchOp s => new(Code.PollWatch)
+            NotifyOp op => new(Code.Notify) { Data = op.Payload, Length = op.TimeoutMs },
+            PollWatchOp op => new(Code.PollWatch)
             {
-                Lease = s.Id,
-                Max = s.Max,
-                VersionEpoch = s.Received.Epoch.Value,
-                Version = s.Received.Version,
-                Entries = s.Acknowledgements,
+                Lease = op.Id,
+                Max = op.Max,
+                VersionEpoch = op.Received.Epoch.Value,
+                Version = op.Received.Version,
+                Entries = op.Acknowledgements,
             },
             _ => throw new NotSupportedException($"{step.GetType().Name} has no wire encoding"),
         };
@@ -182,9 +169,7 @@ internal static class StepCodec
                 fields.Snapshot ?? ObjectId.Head
             ),
             Code.MapChanges => new ListChangedExtentsOp(RequireStartSnapshot(fields), fields.Offset, fields.Length),
-            Code.Restore => new RollbackOp(
-                fields.Snapshot ?? throw new FrameFormatException($"{fields.Code} step has no snapshot")
-            ),
+            Code.Restore => new RollbackOp(RequireSnapshot(fields)),
             Code.Pause => new PauseOp(fields.Keys ?? []),
             Code.Resume => new ResumeOp(fields.Keys ?? [], GetVersion(fields)),
             Code.WriteSame => new WriteSameOp(fields.Offset, fields.Length, fields.Data),
@@ -195,19 +180,8 @@ internal static class StepCodec
                 fields.Max,
                 fields.Seed
             ),
-            Code.OmapList when fields.Keys is null or [_] => new OmapGetRangeOp(fields.Name, fields.Max)
-            {
-                Prefix = fields.Keys?[0] ?? "",
-                IsReverse = fields.Reverse,
-                KeysOnly = fields.KeysOnly,
-            },
-            Code.OmapRemoveRange when fields.Keys is [_] or [_, _] => new OmapRemoveRangeOp(
-                fields.Keys[0],
-                fields.Keys.ElementAtOrDefault(1)
-            ),
-            Code.OmapList or Code.OmapRemoveRange => throw new FrameFormatException(
-                $"{fields.Code} step has the wrong number of keys"
-            ),
+            Code.OmapList => ToOmapListStep(fields),
+            Code.OmapRemoveRange => ToOmapRemoveRangeStep(fields),
             Code.OmapAdd => new OmapAddOp(RequireName(fields), fields.Delta),
             Code.AssertLock => new AssertLockOp(fields.Lease),
             Code.ReadClock => new ReadClockOp(),
@@ -222,15 +196,71 @@ internal static class StepCodec
             _ => throw new FrameFormatException($"unknown operation code {(int)fields.Code}"),
         };
 
+    /// <summary>
+    /// Encodes a range read as <c>OMAP_GET_RANGE</c> if it is a plain one, otherwise as <c>OMAP_LIST</c>.
+    /// </summary>
+    private static OpStepFields OmapRangeToFields(OmapGetRangeOp op)
+    {
+        bool hasNoOptions = op is { Prefix: "", IsReverse: false, KeysOnly: false };
+        if (hasNoOptions && !op.OmapKeys.Any(OmapKeyEncoding.IsBinary))
+        {
+            return new OpStepFields(Code.OmapGetRange) { Name = op.After, Max = op.Max };
+        }
+
+        return new OpStepFields(Code.OmapList)
+        {
+            Name = op.After,
+            Max = op.Max,
+            Keys = [op.Prefix],
+            Reverse = op.IsReverse,
+            KeysOnly = op.KeysOnly,
+        };
+    }
+
+    /// <summary>Decodes <c>OMAP_LIST</c>, whose only key, if it has one, is the prefix.</summary>
+    private static OmapGetRangeOp ToOmapListStep(in OpStepFields fields)
+    {
+        if (fields.Keys is not null && fields.Keys.Count != 1)
+        {
+            throw CreateKeyCountException(fields);
+        }
+
+        return new OmapGetRangeOp(fields.Name, fields.Max)
+        {
+            Prefix = fields.Keys?[0] ?? "",
+            IsReverse = fields.Reverse,
+            KeysOnly = fields.KeysOnly,
+        };
+    }
+
+    /// <summary>Decodes <c>OMAP_REMOVE_RANGE</c>, whose keys are the range's start and, optionally, its end.</summary>
+    private static OmapRemoveRangeOp ToOmapRemoveRangeStep(in OpStepFields fields)
+    {
+        IReadOnlyList<string> keys = fields.Keys ?? [];
+        if (keys.Count is not (1 or 2))
+        {
+            throw CreateKeyCountException(fields);
+        }
+
+        string? end = keys.Count == 2 ? keys[1] : null;
+        return new OmapRemoveRangeOp(keys[0], end);
+    }
+
+    private static FrameFormatException CreateKeyCountException(in OpStepFields fields) =>
+        new($"{fields.Code} step has the wrong number of keys");
+
     private static Eversion GetVersion(in OpStepFields fields) => new(new Epoch(fields.VersionEpoch), fields.Version);
 
     private static Lease ParseLease(ReadOnlySpan<byte> bytes)
     {
+        if (bytes.Length > ObjectLimits.MaxLeaseBytes)
+        {
+            throw new FrameFormatException("the lease is too large");
+        }
+
         try
         {
-            return bytes.Length <= ObjectLimits.MaxLeaseBytes
-                ? Lease.Parser.ParseFrom(bytes)
-                : throw new FrameFormatException("the lease is too large");
+            return Lease.Parser.ParseFrom(bytes);
         }
         catch (InvalidProtocolBufferException e)
         {
@@ -240,22 +270,38 @@ internal static class StepCodec
 
     private static ulong? NullIfHead(ulong snapshot) => snapshot == ObjectId.Head ? null : snapshot;
 
+    private static ulong RequireSnapshot(in OpStepFields fields) =>
+        fields.Snapshot ?? throw new FrameFormatException($"{fields.Code} step has no snapshot");
+
     private static ulong RequireStartSnapshot(in OpStepFields fields) =>
         fields.Since ?? throw new FrameFormatException($"{fields.Code} step has no starting snapshot");
 
     private static string RequireName(in OpStepFields fields) =>
         fields.Name ?? throw new FrameFormatException($"{fields.Code} step is missing its name field");
 
-    private static IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> RequireEntries(in OpStepFields fields) =>
-        fields.Entries
-        ?? (
-            fields.Keys is null && fields.Data.IsEmpty
-                ? []
-                : throw new FrameFormatException($"{fields.Code} step has no value lengths")
-        );
+    private static IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> RequireEntries(in OpStepFields fields)
+    {
+        if (fields.Entries is not null)
+        {
+            return fields.Entries;
+        }
 
-    private static Comparison RequireComparison(in OpStepFields fields) =>
-        fields.Comparison != 0
-            ? fields.Comparison
-            : throw new FrameFormatException($"{fields.Code} step has no comparison operator");
+        // An empty list of entries is encoded as no fields at all.
+        if (fields.Keys is null && fields.Data.IsEmpty)
+        {
+            return [];
+        }
+
+        throw new FrameFormatException($"{fields.Code} step has no value lengths");
+    }
+
+    private static Comparison RequireComparison(in OpStepFields fields)
+    {
+        if (fields.Comparison == 0)
+        {
+            throw new FrameFormatException($"{fields.Code} step has no comparison operator");
+        }
+
+        return fields.Comparison;
+    }
 }
