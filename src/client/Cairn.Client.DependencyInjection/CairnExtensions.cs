@@ -14,6 +14,8 @@ public static class CairnExtensions
 {
     private const string TelemetryName = "Cairn.Client";
 
+    private static readonly TimeSpan DefaultHealthCheckTimeout = TimeSpan.FromSeconds(5);
+
     /// <summary>
     /// Registers one client as <see cref="ICairnClient"/> and <see cref="CairnClient"/>, unless one with this key is
     /// registered. It logs through the host, connects on first use, and is disposed with the container.
@@ -50,18 +52,7 @@ public static class CairnExtensions
     )
     {
         ArgumentNullException.ThrowIfNull(getOptions);
-        services.TryAddKeyedSingleton(serviceKey, (provider, _) =>
-        {
-            CairnClientOptions options = getOptions(provider);
-            return new CairnClient(
-                options.LoggerFactory is NullLoggerFactory && provider.GetService<ILoggerFactory>() is { } logs
-                    ? options with
-                    {
-                        LoggerFactory = logs,
-                    }
-                    : options
-            );
-        });
+        services.TryAddKeyedSingleton(serviceKey, (provider, _) => CreateClient(provider, getOptions(provider)));
         services.TryAddKeyedSingleton<ICairnClient>(serviceKey, (provider, _) =>
             provider.GetRequiredKeyedService<CairnClient>(serviceKey)
         );
@@ -92,18 +83,13 @@ public static class CairnExtensions
     )
     {
         ArgumentNullException.ThrowIfNull(builder);
-        return builder.Add(
-            new HealthCheckRegistration(
-                name ?? (serviceKey is null ? "cairn" : $"cairn-{serviceKey}"),
-                provider => new CairnHealthCheck(
-                    () => provider.GetRequiredKeyedService<ICairnClient>(serviceKey),
-                    pool
-                ),
-                failureStatus,
-                tags,
-                timeout ?? TimeSpan.FromSeconds(5)
-            )
-        );
+
+        name ??= serviceKey is null ? "cairn" : $"cairn-{serviceKey}";
+        timeout ??= DefaultHealthCheckTimeout;
+        return builder.Add(new HealthCheckRegistration(name, CreateCheck, failureStatus, tags, timeout));
+
+        CairnHealthCheck CreateCheck(IServiceProvider provider) =>
+            new(() => provider.GetRequiredKeyedService<ICairnClient>(serviceKey), pool);
     }
 
     /// <summary>Records a span for each operation.</summary>
@@ -117,4 +103,19 @@ public static class CairnExtensions
     /// <returns>The builder.</returns>
     public static MeterProviderBuilder AddCairnInstrumentation(this MeterProviderBuilder builder) =>
         builder.AddMeter(TelemetryName);
+
+    /// <summary>Creates a client that logs through the host, unless its options have a logger factory.</summary>
+    private static CairnClient CreateClient(IServiceProvider provider, CairnClientOptions options)
+    {
+        if (options.LoggerFactory is NullLoggerFactory)
+        {
+            ILoggerFactory? hostLoggerFactory = provider.GetService<ILoggerFactory>();
+            if (hostLoggerFactory is not null)
+            {
+                options = options with { LoggerFactory = hostLoggerFactory };
+            }
+        }
+
+        return new CairnClient(options);
+    }
 }

@@ -2,7 +2,10 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Cairn.Client.DependencyInjection;
 
-/// <summary>Resolves its client within the check, so that invalid options are reported as a failure.</summary>
+/// <summary>
+/// Checks that the monitors respond and, optionally, that one PG of a pool does. The client is resolved within the
+/// check, so that invalid options are reported as a failure.
+/// </summary>
 internal sealed class CairnHealthCheck(Func<ICairnClient> getClient, string? pool) : IHealthCheck
 {
     public async Task<HealthCheckResult> CheckHealthAsync(
@@ -23,7 +26,7 @@ internal sealed class CairnHealthCheck(Func<ICairnClient> getClient, string? poo
         }
         catch (ObjectNotFoundException)
         {
-            // The OSD has answered.
+            // The object need not exist. This reply also shows that its PG is serving.
         }
 
         return HealthCheckResult.Healthy();

@@ -12,7 +12,7 @@ public static class BlockingWait
     /// <exception cref="CairnException">The operation failed. The exception type indicates the cause.</exception>
     public static T WaitForResult<T>(this Task<T> operation)
     {
-        Wait(operation);
+        SleepIfDedicatedThread(operation);
         return operation.GetAwaiter().GetResult();
     }
 
@@ -22,17 +22,20 @@ public static class BlockingWait
     /// <inheritdoc cref="WaitForResult{T}(Task{T})"/>
     public static void WaitForResult(this Task operation)
     {
-        Wait(operation);
+        SleepIfDedicatedThread(operation);
         operation.GetAwaiter().GetResult();
     }
 
-    private static void Wait(Task operation)
+    /// <summary>Sleeps until the operation completes. On a thread-pool thread, it returns at once.</summary>
+    private static void SleepIfDedicatedThread(Task operation)
     {
-        if (!operation.IsCompleted && !Thread.CurrentThread.IsThreadPoolThread)
+        if (operation.IsCompleted || Thread.CurrentThread.IsThreadPoolThread)
         {
-            ThreadSemaphore gate = ThreadSemaphore.Current;
-            operation.NoContext().GetAwaiter().UnsafeOnCompleted(gate.Open);
-            gate.Wait();
+            return;
         }
+
+        ThreadSemaphore semaphore = ThreadSemaphore.Current;
+        operation.NoContext().GetAwaiter().UnsafeOnCompleted(semaphore.Open);
+        semaphore.Wait();
     }
 }

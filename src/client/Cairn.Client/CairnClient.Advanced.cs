@@ -1,4 +1,3 @@
-using Cairn.Client.Objecter;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Google.Protobuf;
@@ -18,11 +17,21 @@ public sealed partial class CairnClient
     /// <param name="id">See <see cref="PoolContext.PoolId"/>.</param>
     /// <returns>The context for the pool's default namespace.</returns>
     /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
-    public PoolContext OpenPool(long id) =>
-        _isDisposed ? throw new ObjectDisposedException(nameof(CairnClient))
-        : LatestMap is { } map && map.Pools.GetValueOrDefault(id) is { } pool
-            ? new PoolContext(_objecter, new PoolHandle(map, pool), "", this)
-        : throw new PoolNotFoundException($"pool {id} no longer exists");
+    public PoolContext OpenPool(long id)
+    {
+        if (_isDisposed)
+        {
+            throw new ObjectDisposedException(nameof(CairnClient));
+        }
+
+        OsdMap? map = LatestMap;
+        if (map is null || !map.Pools.TryGetValue(id, out Pool? pool))
+        {
+            throw new PoolNotFoundException($"pool {id} no longer exists");
+        }
+
+        return CreatePoolContext(map, pool);
+    }
 
     /// <summary>Waits until the client has the map of an epoch, or a later one.</summary>
     /// <param name="epoch">The epoch.</param>
@@ -53,17 +62,17 @@ public sealed partial class CairnClient
     )
     {
         await ConnectAsync(cancellationToken).NoContext();
-        (Command parsed, OsdMap map) = (Command.Parser.ParseFrom(command.Span), Map);
-        if (parsed.Volume is { } volume)
+
+        Command parsed = Command.Parser.ParseFrom(command.Span);
+        OsdMap map = Map;
+        if (parsed.Volume is not null)
         {
-            (volume.KnownEpoch, volume.KnownDigest) = (map.Epoch.Value, map.Digest);
+            parsed.Volume.KnownEpoch = map.Epoch.Value;
+            parsed.Volume.KnownDigest = map.Digest;
         }
 
-        CommandResult result = await AwaitMonitorCallAsync(
-                Monitors.SubmitCommandAsync(parsed, cancellationToken),
-                isChange: true
-            )
-            .NoContext();
+        Task<CommandResult> call = Monitors.SubmitCommandAsync(parsed, cancellationToken);
+        CommandResult result = await AwaitMonitorCallAsync(call, isChange: true).NoContext();
         await WaitForEpochAsync(result.Epoch, cancellationToken).NoContext();
         return result.ToByteArray();
     }

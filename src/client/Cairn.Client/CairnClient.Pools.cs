@@ -73,22 +73,19 @@ public sealed partial class CairnClient
     public async Task<ClusterUsage> GetUsageAsync(CancellationToken cancellationToken = default)
     {
         ObjectDisposedException.ThrowIf(_isDisposed, this);
-        DfReply df = await AwaitMonitorCallAsync(
-                Monitors.CallAsync(static (monitor, call) => monitor.DfAsync(new DfRequest(), call), cancellationToken)
-            )
-            .NoContext();
-        return new ClusterUsage(
-            (long)df.CapacityBytes,
-            (long)df.UsedBytes,
-            (long)df.AvailableBytes,
-            [
-                .. df.Pools.Select(static p => new PoolUsage(
-                    p.Name,
-                    (long)p.Objects,
-                    (long)p.Bytes,
-                    (long)p.AvailableBytes
-                )),
-            ]
+
+        Task<DfReply> call = Monitors.CallAsync(
+            static (monitor, options) => monitor.DfAsync(new DfRequest(), options),
+            cancellationToken
         );
+        DfReply df = await AwaitMonitorCallAsync(call).NoContext();
+
+        IEnumerable<PoolUsage> pools = df.Pools.Select(static pool => new PoolUsage(
+            pool.Name,
+            (long)pool.Objects,
+            (long)pool.Bytes,
+            (long)pool.AvailableBytes
+        ));
+        return new ClusterUsage((long)df.CapacityBytes, (long)df.UsedBytes, (long)df.AvailableBytes, [.. pools]);
     }
 }

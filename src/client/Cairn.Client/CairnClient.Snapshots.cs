@@ -1,4 +1,5 @@
 using Cairn.Client.Snapshots;
+using Cairn.Maps.Snapshots;
 using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
@@ -54,7 +55,8 @@ public sealed partial class CairnClient
     )
     {
         ArgumentNullException.ThrowIfNull(namespaces);
-        return CreateSnapshotAsync(this, _objecter, [.. namespaces], cancellationToken, (create, discard));
+        CustomSnapshotCommands commands = new(create, discard);
+        return CreateSnapshotAsync(this, _objecter, [.. namespaces], cancellationToken, commands);
     }
 
     internal static async Task<SnapshotInfo> CreateSnapshotAsync(
@@ -62,16 +64,15 @@ public sealed partial class CairnClient
         Objecter.OsdObjecter objecter,
         IReadOnlyList<PoolContext> namespaces,
         CancellationToken cancellationToken,
-        (Func<CancellationToken, Task<long>> Create, Func<long, CancellationToken, Task> Discard)? commands = null
+        CustomSnapshotCommands? commands = null
     )
     {
         PoolContext[] distinct = [.. namespaces.DistinctBy(static n => (n.PoolId, n.Handle.Identity, n.Namespace))];
         ArgumentOutOfRangeException.ThrowIfZero(distinct.Length, nameof(namespaces));
         ArgumentOutOfRangeException.ThrowIfGreaterThan(distinct.Length, PauseOp.MaxNamespaces, nameof(namespaces));
-        return PoolContext.ToSnapshotInfo(
-            await new SnapshotCoordinator(monitors, objecter, distinct) { Commands = commands }
-                .CreateSnapshotAsync(cancellationToken)
-                .NoContext()
-        );
+
+        SnapshotCoordinator coordinator = new(monitors, objecter, distinct) { Commands = commands };
+        Snapshot snapshot = await coordinator.CreateSnapshotAsync(cancellationToken).NoContext();
+        return PoolContext.ToSnapshotInfo(snapshot);
     }
 }

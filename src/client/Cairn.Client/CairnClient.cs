@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Cairn.Client.Objecter;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
@@ -18,6 +17,9 @@ namespace Cairn.Client;
 /// <remarks>Source: Ceph's librados, which also has a cluster handle and one I/O context for each pool.</remarks>
 public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, IDisposable
 {
+    /// <summary>How often a connection attempt checks whether the monitors have rejected the subscription.</summary>
+    private static readonly TimeSpan FaultPollInterval = TimeSpan.FromMilliseconds(50);
+
     private readonly ILogger _logger;
     private readonly EntityIdentity? _identity;
     private readonly bool _ownsIdentity;
@@ -45,18 +47,26 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         Config = options.LoadConfig();
         Entity = options.User ?? Config.Entity.ToString();
         _ownsIdentity = options.SharedIdentity is null;
-        _identity = options.Simulated is null ? options.SharedIdentity ?? options.LoadIdentity(Config) : null;
-        ClientEnvironment = options.Simulated
-            ?? new SystemEnvironment(
-                DataPlaneOptions.From(Config, _identity!) with
-                {
-                    GetMap = () => _objecter!.Map,
-                    User = options.User,
-                }
-            );
+
+        if (options.Simulated is null)
+        {
+            _identity = options.SharedIdentity ?? options.LoadIdentity(Config);
+            DataPlaneOptions dataPlane = DataPlaneOptions.From(Config, _identity) with
+            {
+                GetMap = () => _objecter!.Map,
+                User = options.User,
+            };
+            ClientEnvironment = new SystemEnvironment(dataPlane);
+        }
+        else
+        {
+            ClientEnvironment = options.Simulated;
+        }
+
         _logger = options.LoggerFactory.CreateLogger<CairnClient>();
         Monitors = ClientEnvironment.CreateMonitorSession(Config, _logger);
         _objecter = new OsdObjecter(ObjecterOptions.From(Config), ClientEnvironment, _logger);
+
         // A meter is global to the process, so it would keep a simulated client alive after it is killed.
         _metrics = options.Simulated is null ? new ClientMetrics(_objecter) : null;
     }
@@ -126,10 +136,16 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     /// No monitor responded within <see cref="CairnClientOptions.ConnectTimeout"/>, or the monitors rejected the
     /// client.
     /// </exception>
-    public Task ConnectAsync(CancellationToken cancellationToken = default) =>
-        _isDisposed ? Task.FromException(new ObjectDisposedException(nameof(CairnClient)))
-        : _objecter.Map is null ? WaitForFirstMapAsync(cancellationToken)
-        : Task.CompletedTask;
+    public Task ConnectAsync(CancellationToken cancellationToken = default)
+    {
+        if (_isDisposed)
+        {
+            return Task.FromException(new ObjectDisposedException(nameof(CairnClient)));
+        }
+
+        bool isConnected = _objecter.Map is not null;
+        return isConnected ? Task.CompletedTask : WaitForFirstMapAsync(cancellationToken);
+    }
 
     /// <summary>
     /// Opens a pool by name. A pool that was just created is found too, because the client refreshes its map before it
@@ -166,9 +182,8 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
             map = Map;
         }
 
-        return map.FindPool(name) is not { } pool
-            ? throw new PoolNotFoundException($"pool '{name}' does not exist")
-            : new PoolContext(_objecter, new PoolHandle(map, pool), "", this);
+        Pool pool = map.FindPool(name) ?? throw new PoolNotFoundException($"pool '{name}' does not exist");
+        return CreatePoolContext(map, pool);
     }
 
     /// <inheritdoc/>
@@ -224,11 +239,9 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     )
     {
         await ConnectAsync(cancellationToken).NoContext();
-        CommandResult result = await AwaitMonitorCallAsync(
-                Monitors.SubmitCommandAsync(command, cancellationToken),
-                isChange: true
-            )
-            .NoContext();
+
+        Task<CommandResult> call = Monitors.SubmitCommandAsync(command, cancellationToken);
+        CommandResult result = await AwaitMonitorCallAsync(call, isChange: true).NoContext();
         if (result.Status != CommandStatus.Ok)
         {
             throw new CommandRefusedException(result);
@@ -258,33 +271,51 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         }
     }
 
+    /// <summary>Creates the context for a pool's default namespace.</summary>
+    private PoolContext CreatePoolContext(OsdMap map, Pool pool) =>
+        new(_objecter, new PoolHandle(map, pool), nspace: "", monitors: this);
+
+    /// <summary>
+    /// Subscribes to maps and waits for the first one. Fails if the monitors reject the subscription, or after
+    /// <c>client_mount_timeout</c>.
+    /// </summary>
     private async Task WaitForFirstMapAsync(CancellationToken cancellationToken)
     {
         await SubscribeToMapsAsync().NoContext();
-        TimeSpan limit = Config.GetDuration("client_mount_timeout");
+
+        TimeSpan timeout = Config.GetDuration("client_mount_timeout");
         using CancellationTokenSource abort = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        Task<OsdMap> first = WaitForMapAsync(new Epoch(1), abort.Token);
-        long started = Time.GetTimestamp();
-        // Poll at short intervals to detect a rejected subscription promptly.
-        while (!first.IsCompleted && Monitors.Fault is null && Time.GetElapsedTime(started) < limit)
+        Task<OsdMap> firstMap = WaitForMapAsync(new Epoch(1), abort.Token);
+        long startedAt = Time.GetTimestamp();
+        while (!firstMap.IsCompleted && Monitors.Fault is null && Time.GetElapsedTime(startedAt) < timeout)
         {
-            await Task.WhenAny(first, Task.Delay(TimeSpan.FromMilliseconds(50), Time, cancellationToken).Combinable())
-                .NoContext();
+            Task nextPoll = Task.Delay(FaultPollInterval, Time, cancellationToken).Combinable();
+            await Task.WhenAny(firstMap, nextPoll).NoContext();
         }
 
-        if (!first.IsCompleted)
+        if (!firstMap.IsCompleted)
         {
-            await abort.CancelNoContext(); // Cancel the wait, which is being abandoned.
-            throw Monitors.Fault is { } fault
-                ? MonitorErrorTranslator.Translate(fault)
-                : new CairnException(
-                    CairnStatus.Unreachable,
-                    $"timed out after {limit.TotalSeconds} s (client_mount_timeout) waiting for a map from the monitors at "
-                        + $"{string.Join(", ", Config.MonitorHosts)}"
-                );
+            await abort.CancelNoContext();
+            throw CreateConnectError(timeout);
         }
 
-        await first.NoContext();
+        await firstMap.NoContext();
+    }
+
+    /// <summary>Explains why no map has arrived: the subscription was rejected, or it timed out.</summary>
+    private CairnException CreateConnectError(TimeSpan timeout)
+    {
+        MonitorException? fault = Monitors.Fault;
+        if (fault is not null)
+        {
+            return MonitorErrorTranslator.Translate(fault);
+        }
+
+        return new CairnException(
+            CairnStatus.Unreachable,
+            $"timed out after {timeout.TotalSeconds} s (client_mount_timeout) waiting for a map from the monitors "
+                + $"at {string.Join(", ", Config.MonitorHosts)}"
+        );
     }
 
     /// <summary>
@@ -293,12 +324,12 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     /// </summary>
     private async Task SubscribeToMapsAsync()
     {
-        IMonitorSession? refused = null;
+        IMonitorSession? rejectedSession = null;
         lock (_lock)
         {
             if (_isSubscribed && Monitors.Fault is not null)
             {
-                refused = Monitors;
+                rejectedSession = Monitors;
                 Monitors = ClientEnvironment.CreateMonitorSession(Config, _logger);
                 _isSubscribed = false;
             }
@@ -310,9 +341,9 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
             }
         }
 
-        if (refused is not null)
+        if (rejectedSession is not null)
         {
-            await refused.DisposeAsync().NoContext();
+            await rejectedSession.DisposeAsync().NoContext();
         }
     }
 }

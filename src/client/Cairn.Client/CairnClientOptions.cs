@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Globalization;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Configuration;
 using Cairn.Security;
@@ -109,8 +110,11 @@ public sealed record CairnClientOptions
 
     /// <summary>Creates options for a client that runs in a monitor.</summary>
     /// <param name="address">The monitor's own address. Its configuration need not have <c>mon_host</c>.</param>
-    internal static CairnClientOptions ForMonitor(CairnConfig config, EntityIdentity identity, HostPort address) =>
-        new(config.WithCentralOptions([new("mon_host", address.ToString())])) { SharedIdentity = identity };
+    internal static CairnClientOptions ForMonitor(CairnConfig config, EntityIdentity identity, HostPort address)
+    {
+        CairnConfig withAddress = config.WithCentralOptions([new("mon_host", address.ToString())]);
+        return new CairnClientOptions(withAddress) { SharedIdentity = identity };
+    }
 
     /// <exception cref="CairnException">The file or a required option is missing.</exception>
     internal CairnConfig LoadConfig()
@@ -119,7 +123,10 @@ public sealed record CairnClientOptions
         {
             CairnConfig config = Config
                 ?? CairnConfig.Load(ConfigFile, Entity, GetOverrides(), nameof(CairnClientOptions));
-            _ = (config.Fsid, config.MonitorHosts); // Fail early if either is missing: both are required to connect.
+
+            // These getters throw if their option is missing. Both are required to connect, so the client fails early.
+            _ = config.Fsid;
+            _ = config.MonitorHosts;
             return config;
         }
         catch (ConfigException e)
@@ -133,15 +140,20 @@ public sealed record CairnClientOptions
     {
         try
         {
-            return (Certificate, Authority) switch
+            if (Certificate is null && Authority is null)
             {
-                ({ } certificate, { } authority) => EntityIdentity.Create(config.Entity, certificate, authority, Time),
-                (null, null) => EntityIdentity.Load(config.TlsDirectory, config.Entity, time: Time),
-                _ => throw new IdentityException(
+                return EntityIdentity.Load(config.TlsDirectory, config.Entity, time: Time);
+            }
+
+            if (Certificate is null || Authority is null)
+            {
+                throw new IdentityException(
                     ErrorCode.CertificateInvalid,
                     $"{nameof(Certificate)} and {nameof(Authority)} must be set together"
-                ),
-            };
+                );
+            }
+
+            return EntityIdentity.Create(config.Entity, Certificate, Authority, Time);
         }
         catch (IdentityException e)
         {
@@ -149,27 +161,26 @@ public sealed record CairnClientOptions
         }
     }
 
+    /// <summary>Returns the options that override the configuration file, by their names in that file.</summary>
     internal IEnumerable<KeyValuePair<string, string>> GetOverrides()
     {
-        Dictionary<string, string> set = new(Settings);
+        Dictionary<string, string> overrides = new(Settings);
         Set("mon_host", Monitors is null ? null : string.Join(',', Monitors));
         Set("fsid", Fsid?.ToString());
         Set("tls_dir", TlsDirectory);
         Set("rados_osd_op_timeout", FormatSeconds(OperationTimeout));
         Set("client_mount_timeout", FormatSeconds(ConnectTimeout));
-        return set;
+        return overrides;
 
         void Set(string name, string? value)
         {
             if (value is not null)
             {
-                set[name] = value;
+                overrides[name] = value;
             }
         }
     }
 
     private static string? FormatSeconds(TimeSpan? time) =>
-        time is { } set
-            ? string.Create(System.Globalization.CultureInfo.InvariantCulture, $"{set.TotalSeconds:0.###}s")
-            : null;
+        time is null ? null : string.Create(CultureInfo.InvariantCulture, $"{time.Value.TotalSeconds:0.###}s");
 }

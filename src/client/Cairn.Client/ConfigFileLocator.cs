@@ -9,29 +9,34 @@ internal static class ConfigFileLocator
     /// <summary>
     /// The directory for this user's state. It survives a reboot, as do the dev clusters created in it.
     /// </summary>
-    public static string StateDirectory =>
-        Path.Combine(
-            Environment.GetEnvironmentVariable("XDG_STATE_HOME") is { Length: > 0 } state
-                ? state
-                : Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".local", "state"),
-            "cairn"
-        );
+    public static string StateDirectory => Path.Combine(GetStateHome(), "cairn");
 
     /// <summary>
     /// The file that contains the path of this user's dev cluster directory, while such a cluster exists.
     /// </summary>
     public static string DevPointerPath => Path.Combine(StateDirectory, "dev");
 
-    public static string? EnvironmentPath =>
-        Environment.GetEnvironmentVariable("CAIRN_CONF") is { Length: > 0 } path ? path : null;
+    /// <summary>The path in <c>$CAIRN_CONF</c>, or null if that variable is unset or empty.</summary>
+    public static string? EnvironmentPath => GetNonEmptyVariable("CAIRN_CONF");
 
     public static string Find() => EnvironmentPath ?? FindDevClusterConfig() ?? SystemPath;
+
+    private static string GetStateHome() =>
+        GetNonEmptyVariable("XDG_STATE_HOME")
+        ?? Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".local", "state");
+
+    private static string? GetNonEmptyVariable(string name)
+    {
+        string? value = Environment.GetEnvironmentVariable(name);
+        return string.IsNullOrEmpty(value) ? null : value;
+    }
 
     private static string? FindDevClusterConfig()
     {
         try
         {
-            string path = Path.Combine(File.ReadAllText(DevPointerPath).Trim(), "cairn.conf");
+            string clusterDirectory = File.ReadAllText(DevPointerPath).Trim();
+            string path = Path.Combine(clusterDirectory, "cairn.conf");
             return File.Exists(path) ? path : null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

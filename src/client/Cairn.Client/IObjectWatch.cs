@@ -1,3 +1,5 @@
+using Cairn.Objects;
+
 namespace Cairn.Client;
 
 /// <summary>
@@ -28,7 +30,13 @@ public sealed class WatchEvent
         string sender = "",
         ulong senderId = 0,
         Action<ReadOnlyMemory<byte>>? acknowledge = null
-    ) => (Payload, Sender, SenderId, _acknowledge) = (payload, sender, senderId, acknowledge);
+    )
+    {
+        Payload = payload;
+        Sender = sender;
+        SenderId = senderId;
+        _acknowledge = acknowledge;
+    }
 
     /// <summary>The event for which <see cref="IsMissed"/> is true.</summary>
     public static WatchEvent Missed { get; } = new(default);
@@ -56,12 +64,10 @@ public sealed class WatchEvent
     /// <param name="reply">Up to 4 KiB for the notifier. The bytes are copied.</param>
     public void Acknowledge(ReadOnlyMemory<byte> reply = default)
     {
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(
-            reply.Length,
-            Objects.ObjectLimits.MaxNotifyReplyBytes,
-            nameof(reply)
-        );
-        Interlocked.Exchange(ref _acknowledge, null)?.Invoke(reply);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(reply.Length, ObjectLimits.MaxNotifyReplyBytes, nameof(reply));
+
+        Action<ReadOnlyMemory<byte>>? acknowledge = Interlocked.Exchange(ref _acknowledge, null);
+        acknowledge?.Invoke(reply);
     }
 }
 

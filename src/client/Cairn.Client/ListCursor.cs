@@ -23,7 +23,8 @@ public sealed record ListCursor
     public ListCursor After(ListedObject listed)
     {
         ObjectNameValidator.Validate(listed.Namespace, listed.Name);
-        return new(Position.After(new ObjectId(0, listed.Namespace, listed.Name)));
+        ObjectId last = new(0, listed.Namespace, listed.Name);
+        return new(Position.After(last));
     }
 
     /// <summary>
@@ -43,17 +44,31 @@ public sealed record ListCursor
     /// <param name="text">The text.</param>
     /// <returns>The cursor.</returns>
     /// <exception cref="ArgumentException">The text is not a cursor.</exception>
-    public static ListCursor Parse(string text) =>
-        TryParse(text, out ListCursor? cursor)
-            ? cursor
-            : throw new ArgumentException("the text is not a listing cursor", nameof(text));
+    public static ListCursor Parse(string text)
+    {
+        if (!TryParse(text, out ListCursor? cursor))
+        {
+            throw new ArgumentException("the text is not a listing cursor", nameof(text));
+        }
+
+        return cursor;
+    }
 
     /// <summary>Parses the output of <see cref="ToString"/>.</summary>
     /// <param name="text">The text.</param>
     /// <param name="cursor">The cursor, or null if the text is not one.</param>
     /// <returns>Whether the text is a cursor.</returns>
-    public static bool TryParse(string? text, [NotNullWhen(true)] out ListCursor? cursor) =>
-        (cursor = ListPosition.TryParse(text ?? "", out ListPosition position) ? new(position) : null) is not null;
+    public static bool TryParse(string? text, [NotNullWhen(true)] out ListCursor? cursor)
+    {
+        if (!ListPosition.TryParse(text ?? "", out ListPosition position))
+        {
+            cursor = null;
+            return false;
+        }
+
+        cursor = new ListCursor(position);
+        return true;
+    }
 
     /// <inheritdoc/>
     public override string ToString() => Position.ToString();

@@ -1,6 +1,6 @@
 namespace Cairn.Client;
 
-/// <summary>Describes a lock to acquire. Each text can have 100 bytes of UTF-8.</summary>
+/// <summary>Describes a lock to acquire. Each text can have up to 100 bytes of UTF-8.</summary>
 public sealed record LockOptions
 {
     /// <summary>The name of the lock. An object's locks of different names are independent.</summary>

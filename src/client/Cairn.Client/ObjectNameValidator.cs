@@ -1,12 +1,14 @@
 using System.Text;
 using Cairn.Objects;
-using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
 
 /// <summary>Rejects, before anything is sent, an object name that no OSD would accept.</summary>
 internal static class ObjectNameValidator
 {
+    /// <summary>The maximum number of UTF-8 bytes that one UTF-16 character needs.</summary>
+    private const int MaxBytesPerChar = 3;
+
     public static void Validate(string nspace, string name)
     {
         ArgumentNullException.ThrowIfNull(name);
@@ -19,38 +21,48 @@ internal static class ObjectNameValidator
             );
         }
 
-        // A character takes at most 3 bytes. Most names are so short that their bytes need not be counted.
-        if (
-            name.Length is > 0 and <= ObjectLimits.MaxNameBytes / 3
-            && nspace.Length <= ObjectLimits.MaxNamespaceBytes / 3
-        )
-        {
-            return;
-        }
-
         if (name.Length == 0)
         {
             throw new CairnException(CairnStatus.InvalidArgument, "the object name must not be empty");
         }
 
-        if (Encoding.UTF8.GetByteCount(name) is var bytes and > ObjectLimits.MaxNameBytes)
+        // Most names are so short that their bytes need not be counted.
+        bool isShortName = name.Length <= ObjectLimits.MaxNameBytes / MaxBytesPerChar;
+        bool isShortNamespace = nspace.Length <= ObjectLimits.MaxNamespaceBytes / MaxBytesPerChar;
+        if (isShortName && isShortNamespace)
+        {
+            return;
+        }
+
+        int nameBytes = Encoding.UTF8.GetByteCount(name);
+        if (nameBytes > ObjectLimits.MaxNameBytes)
         {
             throw new CairnException(
                 CairnStatus.NameTooLong,
-                $"the object name is {bytes} bytes long; the maximum is {ObjectLimits.MaxNameBytes}"
+                $"the object name is {nameBytes} bytes long; the maximum is {ObjectLimits.MaxNameBytes}"
             );
         }
 
-        if (Encoding.UTF8.GetByteCount(nspace) is var length and > ObjectLimits.MaxNamespaceBytes)
+        int namespaceBytes = Encoding.UTF8.GetByteCount(nspace);
+        if (namespaceBytes > ObjectLimits.MaxNamespaceBytes)
         {
             throw new CairnException(
                 CairnStatus.NameTooLong,
-                $"the namespace is {length} bytes long; the maximum is {ObjectLimits.MaxNamespaceBytes}"
+                $"the namespace is {namespaceBytes} bytes long; the maximum is {ObjectLimits.MaxNamespaceBytes}"
             );
         }
     }
 
-    private static bool HasUnpairedSurrogate(string text) =>
-        text.AsSpan().ContainsAnyInRange('\uD800', '\uDFFF')
-        && Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(text)) != text;
+    private static bool HasUnpairedSurrogate(string text)
+    {
+        bool hasSurrogate = text.AsSpan().ContainsAnyInRange('\uD800', '\uDFFF');
+        if (!hasSurrogate)
+        {
+            return false;
+        }
+
+        // Only paired surrogates survive a round trip through UTF-8.
+        byte[] encoded = Encoding.UTF8.GetBytes(text);
+        return Encoding.UTF8.GetString(encoded) != text;
+    }
 }

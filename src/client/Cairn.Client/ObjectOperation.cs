@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
@@ -77,7 +78,7 @@ public sealed class ObjectOperation
         Add(new OmapRemoveKeysOp([.. RequireNotNull(keys)]));
 
     /// <summary>
-    /// Removes the omap keys in a range. Over 1,024 entries or 8 MiB are <see cref="CairnStatus.TooLarge"/>.
+    /// Removes the omap keys in a range. More than 1,024 entries or 8 MiB fail with <see cref="CairnStatus.TooLarge"/>.
     /// </summary>
     /// <param name="from">The first key.</param>
     /// <param name="to">The first key after the range, or null if it has no end.</param>
@@ -108,7 +109,7 @@ public sealed class ObjectOperation
     /// The positive number of bytes, or null for all. The range ends where the object does.
     /// </param>
     /// <param name="chunkSize">
-    /// The size of each chunk except the last, or null for one chunk. There can be 65,536.
+    /// The size of each chunk except the last, or null for one chunk. There can be up to 65,536 chunks.
     /// </param>
     /// <param name="seed">The seed for each chunk.</param>
     /// <inheritdoc cref="Create" path="/returns"/>
@@ -122,15 +123,9 @@ public sealed class ObjectOperation
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(length ?? 1, nameof(length));
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(chunkSize ?? 1, nameof(chunkSize));
-        return Add(
-            new ChecksumOp(
-                (ChecksumKind)algorithm,
-                RequireNonNegative(offset),
-                (ulong)(length ?? 0),
-                chunkSize ?? 0,
-                seed
-            )
-        );
+
+        ulong start = RequireNonNegative(offset);
+        return Add(new ChecksumOp((ChecksumKind)algorithm, start, (ulong)(length ?? 0), chunkSize ?? 0, seed));
     }
 
     /// <summary>Reads the object's size, modification time and version.</summary>
@@ -153,22 +148,24 @@ public sealed class ObjectOperation
     /// <param name="after">The key to start after, or null to start at the first key.</param>
     /// <param name="max">The maximum number of entries to return. The OSD may return fewer.</param>
     /// <inheritdoc cref="Create" path="/returns"/>
-    [System.Runtime.CompilerServices.OverloadResolutionPriority(1)]
+    [OverloadResolutionPriority(1)]
     public ObjectOperation GetOmapRange(string? after, int max) => Add(new OmapGetRangeOp(after, max));
 
     /// <summary>Reads the first omap entries that a query selects.</summary>
     /// <param name="query">The entries to read, and their order.</param>
     /// <param name="max">The maximum number of entries to return. The OSD may return fewer.</param>
     /// <inheritdoc cref="Create" path="/returns"/>
-    public ObjectOperation GetOmapRange(OmapQuery query, int max) =>
-        Add(
-            new OmapGetRangeOp(RequireNotNull(query).After, max)
-            {
-                Prefix = RequireNotNull(query.Prefix),
-                IsReverse = query.Reverse,
-                KeysOnly = query.KeysOnly,
-            }
-        );
+    public ObjectOperation GetOmapRange(OmapQuery query, int max)
+    {
+        ArgumentNullException.ThrowIfNull(query);
+        OmapGetRangeOp step = new(query.After, max)
+        {
+            Prefix = RequireNotNull(query.Prefix),
+            IsReverse = query.Reverse,
+            KeysOnly = query.KeysOnly,
+        };
+        return Add(step);
+    }
 
     /// <summary>
     /// Fails the operation with <see cref="LockLostException"/> unless this lock on the same object is held. Only this
@@ -218,19 +215,13 @@ public sealed class ObjectOperation
     internal static ObjectOp CreateReadStep(long offset, long? length) =>
         length == 0 ? new AssertExistsOp() : new ReadOp(RequireNonNegative(offset), RequireNonNegative(length ?? 0));
 
-    internal static ulong RequireNonNegative(
-        long value,
-        [System.Runtime.CompilerServices.CallerArgumentExpression(nameof(value))] string? name = null
-    )
+    internal static ulong RequireNonNegative(long value, [CallerArgumentExpression(nameof(value))] string? name = null)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(value, name);
         return (ulong)value;
     }
 
-    private static T RequireNotNull<T>(
-        T value,
-        [System.Runtime.CompilerServices.CallerArgumentExpression(nameof(value))] string? name = null
-    )
+    private static T RequireNotNull<T>(T value, [CallerArgumentExpression(nameof(value))] string? name = null)
         where T : class
     {
         ArgumentNullException.ThrowIfNull(value, name);

@@ -24,16 +24,19 @@ public readonly record struct ObjectVersion(uint Epoch, ulong Number) : ICompara
     {
         version = default;
         int quote = text?.IndexOf('\'', StringComparison.Ordinal) ?? -1;
-        if (
-            quote < 0
-            || !uint.TryParse(text.AsSpan(0, quote), NumberStyles.None, CultureInfo.InvariantCulture, out uint epoch)
-            || !ulong.TryParse(
-                text.AsSpan(quote + 1),
-                NumberStyles.None,
-                CultureInfo.InvariantCulture,
-                out ulong number
-            )
-        )
+        if (quote < 0)
+        {
+            return false;
+        }
+
+        ReadOnlySpan<char> epochText = text.AsSpan(0, quote);
+        if (!uint.TryParse(epochText, NumberStyles.None, CultureInfo.InvariantCulture, out uint epoch))
+        {
+            return false;
+        }
+
+        ReadOnlySpan<char> numberText = text.AsSpan(quote + 1);
+        if (!ulong.TryParse(numberText, NumberStyles.None, CultureInfo.InvariantCulture, out ulong number))
         {
             return false;
         }

@@ -10,7 +10,7 @@ namespace Cairn.Client;
 public static class OmapKey
 {
     /// <summary>Converts bytes to a key.</summary>
-    /// <param name="bytes">Any bytes. A key can have 4,096.</param>
+    /// <param name="bytes">Any bytes. A key can have up to 4,096 bytes.</param>
     /// <returns>The key.</returns>
     public static string FromBytes(ReadOnlySpan<byte> bytes) => OmapKeyEncoding.GetString(bytes);
 
@@ -21,8 +21,11 @@ public static class OmapKey
     public static byte[] ToBytes(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
-        return OmapKeyEncoding.IsValid(key)
-            ? OmapKeyEncoding.GetBytes(key)
-            : throw new ArgumentException("invalid omap key", nameof(key));
+        if (!OmapKeyEncoding.IsValid(key))
+        {
+            throw new ArgumentException("invalid omap key", nameof(key));
+        }
+
+        return OmapKeyEncoding.GetBytes(key);
     }
 }

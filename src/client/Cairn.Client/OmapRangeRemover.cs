@@ -4,8 +4,10 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client;
 
 /// <summary>
-/// Removes a range of omap keys that may be too large for one operation, a page at a time, until the rest fits.
+/// Removes a range of omap keys that may be too large for one operation. While the OSD refuses the range as too large,
+/// its first keys are listed and removed by name.
 /// </summary>
+/// <remarks>If the client dies, a prefix of the range has been removed, and the call can be repeated.</remarks>
 internal static class OmapRangeRemover
 {
     private const int PageKeys = 1000;
@@ -23,31 +25,45 @@ internal static class OmapRangeRemover
             try
             {
                 ObjectOperation remove = new ObjectOperation().RemoveOmapRange(from, to);
-                return (await pool.OperateAsync(name, remove, cancellationToken).NoContext()).Version;
+                OperationResult result = await pool.OperateAsync(name, remove, cancellationToken).NoContext();
+                return result.Version;
             }
             catch (CairnException e) when (e.Status == CairnStatus.TooLarge)
             {
-                OmapPage page = await pool.GetOmapRangeAsync(
-                        name,
-                        new OmapQuery { After = from, KeysOnly = true },
-                        PageKeys,
-                        cancellationToken
-                    )
-                    .NoContext();
-                (OmapRange range, long bytes) = (new(from, to), 0);
-                string[] keys =
-                [
-                    .. page
-                        .Entries.Select(static e => e.Key)
-                        .Prepend(from)
-                        .TakeWhile(key =>
-                            range.Contains(key)
-                            && (bytes += StepValidator.GetAttributeBytes(key, 0)) <= ObjectLimits.MaxAttributeBytes
-                        ),
-                ];
+                OmapQuery query = new() { After = from, KeysOnly = true };
+                OmapPage page = await pool.GetOmapRangeAsync(name, query, PageKeys, cancellationToken).NoContext();
+                string[] keys = SelectFirstKeys(new OmapRange(from, to), page);
                 await pool.RemoveOmapKeysAsync(name, keys, cancellationToken).NoContext();
-                from = keys[^1]; // Later steps need not pass over the removed keys.
+
+                // The next attempt starts here, so that the OSD need not scan the removed keys again.
+                from = keys[^1];
             }
         }
+    }
+
+    /// <summary>Returns as many of the range's first keys as one operation can remove.</summary>
+    /// <param name="page">A listing that starts after the range's first key.</param>
+    private static string[] SelectFirstKeys(OmapRange range, OmapPage page)
+    {
+        IEnumerable<string> candidates = page.Entries.Select(static entry => entry.Key).Prepend(range.From);
+        List<string> keys = [];
+        long bytes = 0;
+        foreach (string key in candidates)
+        {
+            if (!range.Contains(key))
+            {
+                break;
+            }
+
+            bytes += StepValidator.GetAttributeBytes(key, 0);
+            if (bytes > ObjectLimits.MaxAttributeBytes)
+            {
+                break;
+            }
+
+            keys.Add(key);
+        }
+
+        return [.. keys];
     }
 }

@@ -100,7 +100,7 @@ public sealed partial class PoolContext
         CancellationToken cancellationToken = default
     )
     {
-        NotifyOp step = new(payload, LeaseClient.ToMilliseconds(timeout ?? DefaultTimeout, nameof(timeout), min: 1));
+        NotifyOp step = new(payload, LeaseClient.ToMilliseconds(timeout ?? DefaultTimeout, nameof(timeout), minMs: 1));
         OsdOpReply reply = await ApplyAsync(name, [step], cancellationToken).NoContext();
         var replies = Maps
             .Leases.NotifyResult.Parser.ParseFrom(reply.Results[0].Data.Span)

@@ -18,12 +18,18 @@ public sealed record SnapshotRule
     /// <param name="text">The text, such as "hourly=24".</param>
     /// <returns>The rule.</returns>
     /// <exception cref="FormatException">The text is not a valid rule.</exception>
-    public static SnapshotRule Parse(string text) =>
-        TryParse(text, out SnapshotRule? rule)
-            ? rule
-            : throw new FormatException(
-                $"invalid snapshot rule '{text}': expected a rule such as hourly=24, daily=7 or 15m=8, with a period of at least 10 seconds"
+    public static SnapshotRule Parse(string text)
+    {
+        if (!TryParse(text, out SnapshotRule? rule))
+        {
+            throw new FormatException(
+                $"invalid snapshot rule '{text}': expected a rule such as hourly=24, daily=7 or 15m=8, "
+                    + "with a period of at least 10 seconds"
             );
+        }
+
+        return rule;
+    }
 
     /// <summary>Tries to parse a rule.</summary>
     /// <param name="text">The text, such as "hourly=24".</param>
@@ -31,9 +37,14 @@ public sealed record SnapshotRule
     /// <returns>False if the text is not a valid rule.</returns>
     public static bool TryParse(string? text, [NotNullWhen(true)] out SnapshotRule? rule)
     {
-        rule =
-            text is not null && RetentionRule.TryParse(text, out RetentionRule found) ? new SnapshotRule(found) : null;
-        return rule is not null;
+        if (text is null || !RetentionRule.TryParse(text, out RetentionRule parsed))
+        {
+            rule = null;
+            return false;
+        }
+
+        rule = new SnapshotRule(parsed);
+        return true;
     }
 
     /// <summary>Returns the rule in the form that <see cref="Parse"/> accepts.</summary>

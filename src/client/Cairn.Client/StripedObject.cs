@@ -35,11 +35,18 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
 
     internal const int MaxUnitsInFlight = 8;
 
+    // The positions of the steps in an operation that reads the first underlying object.
+    private const int StatStep = 0;
+    private const int XattrsStep = 1;
+    private const int ReadStep = 2;
+
     private static readonly IReadOnlyDictionary<string, byte[]> NoXattrs = new Dictionary<string, byte[]>();
 
     private readonly PoolContext _stripes = pool.WithNamespace(StripeNamespace.GetName(pool.Namespace));
 
-    /// <summary>Its asynchronous waiters are served in order.</summary>
+    /// <summary>
+    /// Runs this instance's edits one at a time and in call order, because it serves asynchronous waiters in order.
+    /// </summary>
     private readonly SemaphoreSlim _turn = new(1);
 
     /// <summary>The object name.</summary>
@@ -75,9 +82,8 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
             StripeLayout.RequireOtherXattr(xattr, name);
         }
 
-        return await new StripedWriter(pool, name, PlainBytesMax, progress)
-            .WriteAsync(source, xattrs ?? NoXattrs, cancellationToken)
-            .NoContext();
+        StripedWriter writer = new(pool, name, PlainBytesMax, progress);
+        return await writer.WriteAsync(source, xattrs ?? NoXattrs, cancellationToken).NoContext();
     }
 
     /// <summary>Writes at an offset, creating and growing the object as needed. Any gap reads as zeros.</summary>
@@ -96,7 +102,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(offset, long.MaxValue - data.Length);
-        return EditAsync(offset, data, null, cancellationToken);
+        return EditAsync(offset, data, size: null, cancellationToken);
     }
 
     /// <summary>
@@ -107,7 +113,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     /// <returns>The object's new size, which is where the data ends.</returns>
     /// <inheritdoc cref="WriteAsync" path="/exception"/>
     public Task<long> AppendAsync(ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default) =>
-        EditAsync(null, data, null, cancellationToken);
+        EditAsync(offset: null, data, size: null, cancellationToken);
 
     /// <summary>Sets the object's size atomically. An added part reads as zeros.</summary>
     /// <param name="size">The new size, up to 1 TiB beyond the end.</param>
@@ -117,7 +123,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     public Task TruncateAsync(long size, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(size);
-        return EditAsync(null, default, size, cancellationToken);
+        return EditAsync(offset: null, data: default, size, cancellationToken);
     }
 
     /// <summary>
@@ -138,25 +144,29 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     )
     {
         ValidateName();
-        await (
-            mode switch
-            {
-                FileMode.Create => UploadAsync(Stream.Null, cancellationToken: cancellationToken),
-                FileMode.Truncate => TruncateAsync(0, cancellationToken),
-                FileMode.Open => Task.CompletedTask,
-                FileMode.CreateNew or FileMode.OpenOrCreate or FileMode.Append => pool.CreateAsync(
-                    name,
-                    exclusive: mode == FileMode.CreateNew,
-                    cancellationToken
-                ),
-                _ => throw new ArgumentOutOfRangeException(nameof(mode)),
-            }
-        ).NoContext();
-        return new StripedWriteStream(
-            this,
-            (await StatAsync(cancellationToken).NoContext()).Size,
-            mode == FileMode.Append
-        );
+        switch (mode)
+        {
+            case FileMode.Create:
+                await UploadAsync(Stream.Null, cancellationToken: cancellationToken).NoContext();
+                break;
+            case FileMode.CreateNew:
+                await pool.CreateAsync(name, exclusive: true, cancellationToken).NoContext();
+                break;
+            case FileMode.OpenOrCreate or FileMode.Append:
+                await pool.CreateAsync(name, exclusive: false, cancellationToken).NoContext();
+                break;
+            case FileMode.Truncate:
+                await TruncateAsync(0, cancellationToken).NoContext();
+                break;
+            case FileMode.Open:
+                break;
+            default:
+                throw new ArgumentOutOfRangeException(nameof(mode));
+        }
+
+        StripedInfo info = await StatAsync(cancellationToken).NoContext();
+        bool isAppend = mode == FileMode.Append;
+        return new StripedWriteStream(this, info.Size, isAppend);
     }
 
     /// <summary>Downloads the entire object to a stream.</summary>
@@ -172,26 +182,21 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     )
     {
         ArgumentNullException.ThrowIfNull(destination);
-        OperationResult head = await pool.OperateAsync(
-                name,
-                new ObjectOperation().Stat().GetXattrs().Read(0, ObjectSize),
-                cancellationToken
-            )
-            .NoContext();
+
+        ObjectOperation readHead = new ObjectOperation().Stat().GetXattrs().Read(0, ObjectSize);
+        OperationResult head = await pool.OperateAsync(name, readHead, cancellationToken).NoContext();
         StripedInfo info = Describe(name, head, out StripeLayout? layout);
-        ReadOnlyMemory<byte> first = head.Steps[2].Data;
-        if (layout is not null && head.Steps[0].Info!.Value.Size is var length && length != layout.GetUnitLength(0))
+        if (layout is not null)
         {
-            throw new CairnException(
-                CairnStatus.IoError,
-                $"the first stripe unit of '{name}' is {length} bytes long instead of {layout.GetUnitLength(0)}; "
-                    + "a client has modified it as if it were a plain object"
-            );
+            ValidateFirstUnit(head, layout);
         }
 
-        await destination.WriteAsync(first, cancellationToken).NoContext();
-        progress?.Report(first.Length);
-        StripeUnitCopier remaining = new(new StripedObjectReader(pool, _stripes, name, info, layout));
+        ReadOnlyMemory<byte> firstUnit = head.Steps[ReadStep].Data;
+        await destination.WriteAsync(firstUnit, cancellationToken).NoContext();
+        progress?.Report(firstUnit.Length);
+
+        StripedObjectReader reader = new(pool, _stripes, name, info, layout);
+        StripeUnitCopier remaining = new(reader);
         await remaining.CopyToAsync(destination, progress, cancellationToken).NoContext();
         return info;
     }
@@ -206,12 +211,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
     public async Task<Stream> OpenReadAsync(CancellationToken cancellationToken = default)
     {
-        OperationResult head = await pool.OperateAsync(
-                name,
-                new ObjectOperation().Stat().GetXattrs(),
-                cancellationToken
-            )
-            .NoContext();
+        OperationResult head = await ReadMetadataAsync(cancellationToken).NoContext();
         StripedInfo info = Describe(name, head, out StripeLayout? layout);
         return new StripedReadStream(new StripedObjectReader(pool, _stripes, name, info, layout));
     }
@@ -222,12 +222,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
     public async Task<StripedInfo> StatAsync(CancellationToken cancellationToken = default)
     {
-        OperationResult head = await pool.OperateAsync(
-                name,
-                new ObjectOperation().Stat().GetXattrs(),
-                cancellationToken
-            )
-            .NoContext();
+        OperationResult head = await ReadMetadataAsync(cancellationToken).NoContext();
         return Describe(name, head, out _);
     }
 
@@ -237,13 +232,22 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
     public async Task RemoveAsync(CancellationToken cancellationToken = default)
     {
-        for (bool isRemoved = false; !isRemoved; )
+        while (true)
         {
             StripeLayout? layout = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
             ObjectOperation remove = StripeLayout.AddLayoutAssertion(new ObjectOperation(), layout).Remove();
-            List<StripeIntent> intents = layout is null
-                ? []
-                : [await StripeIntent.BeginRemovalAsync(pool, name, layout, cancellationToken).NoContext()];
+
+            // The intent ensures that the other stripe units are removed, even if this client dies.
+            List<StripeIntent> intents = [];
+            if (layout is not null)
+            {
+                StripeIntent removal = await StripeIntent
+                    .BeginRemovalAsync(pool, name, layout, cancellationToken)
+                    .NoContext();
+                intents.Add(removal);
+            }
+
+            bool isRemoved;
             try
             {
                 isRemoved = await StripeIntent
@@ -255,8 +259,14 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
                 await Task.WhenAll(intents.Select(intent => intent.EndAsync(cancellationToken))).NoContext();
             }
 
-            // It was replaced, unless this fails.
-            _ = isRemoved ? null : await StatAsync(cancellationToken).NoContext();
+            if (isRemoved)
+            {
+                return;
+            }
+
+            // If the object does not exist, this throws. Otherwise it has been replaced or the commit missed its
+            // deadline, and the removal is retried.
+            await StatAsync(cancellationToken).NoContext();
         }
     }
 
@@ -290,6 +300,13 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
         }
     }
 
+    /// <summary>Reads the stat and the xattrs of the first underlying object, for <see cref="Describe"/>.</summary>
+    private Task<OperationResult> ReadMetadataAsync(CancellationToken cancellationToken) =>
+        pool.OperateAsync(name, new ObjectOperation().Stat().GetXattrs(), cancellationToken);
+
+    /// <summary>Changes the object in place, after this instance's earlier edits have completed.</summary>
+    /// <param name="offset">Where to write the data, or null for an append or a truncation.</param>
+    /// <param name="size">The new size for a truncation. Otherwise null.</param>
     private async Task<long> EditAsync(
         long? offset,
         ReadOnlyMemory<byte> data,
@@ -301,14 +318,14 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
         await _turn.WaitAsync(cancellationToken).NoContext();
         try
         {
-            return await new StripedEditor(pool, name, Math.Clamp(PlainBytesMax, ObjectSize, PlainBytesLimit))
+            int plainBytesMax = Math.Clamp(PlainBytesMax, ObjectSize, PlainBytesLimit);
+            StripedEditor editor = new(pool, name, plainBytesMax)
             {
                 Offset = offset,
                 Data = data,
                 Size = size,
-            }
-                .RunAsync(cancellationToken)
-                .NoContext();
+            };
+            return await editor.RunAsync(cancellationToken).NoContext();
         }
         finally
         {
@@ -322,12 +339,13 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     /// </summary>
     private void ValidateName()
     {
-        int nameMax = ObjectLimits.MaxNameBytes - StripeLayout.UnitSuffixBytes;
-        if (Encoding.UTF8.GetByteCount(name) is var bytes && bytes > nameMax)
+        int maxNameBytes = ObjectLimits.MaxNameBytes - StripeLayout.UnitSuffixBytes;
+        int nameBytes = Encoding.UTF8.GetByteCount(name);
+        if (nameBytes > maxNameBytes)
         {
             throw new CairnException(
                 CairnStatus.NameTooLong,
-                $"the object name is {bytes} bytes long; the maximum is {nameMax}"
+                $"the object name is {nameBytes} bytes long; the maximum is {maxNameBytes}"
             );
         }
 
@@ -335,24 +353,45 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
         {
             throw new CairnException(
                 CairnStatus.NameTooLong,
-                $"the namespace is too long for striped objects: the namespace of their underlying objects, '{_stripes.Namespace}', "
-                    + $"must not exceed {ObjectLimits.MaxNamespaceBytes} bytes"
+                "the namespace is too long for striped objects: the namespace of their underlying objects, "
+                    + $"'{_stripes.Namespace}', must not exceed {ObjectLimits.MaxNamespaceBytes} bytes"
             );
         }
     }
 
+    private void ValidateFirstUnit(OperationResult head, StripeLayout layout)
+    {
+        long actualLength = head.Steps[StatStep].Info!.Value.Size;
+        long expectedLength = layout.GetUnitLength(0);
+        if (actualLength != expectedLength)
+        {
+            throw new CairnException(
+                CairnStatus.IoError,
+                $"the first stripe unit of '{name}' is {actualLength} bytes long instead of {expectedLength}; "
+                    + "a client has modified it as if it were a plain object"
+            );
+        }
+    }
+
+    /// <summary>Derives the metadata of the entire object from that of its first underlying object.</summary>
+    /// <param name="head">The result of an operation that starts with a stat and a read of all xattrs.</param>
+    /// <param name="layout">The layout, or null for a plain object.</param>
     internal static StripedInfo Describe(string name, OperationResult head, out StripeLayout? layout)
     {
-        Dictionary<string, byte[]> xattrs = head.Steps[1]
-            .Entries.ToDictionary(v => v.Key, v => v.Value.ToArray(), StringComparer.Ordinal);
-        layout = xattrs.Remove(StripeLayout.Xattr, out byte[]? encoded) ? StripeLayout.Decode(encoded, name) : null;
-        ObjectInfo first = head.Steps[0].Info!.Value;
-        return new StripedInfo(
-            layout?.Size ?? first.Size,
-            first.Modified,
-            first.Version,
-            1 + (layout?.ExtraUnitCount ?? 0),
-            xattrs
+        StepOutput stored = head.Steps[XattrsStep];
+        Dictionary<string, byte[]> xattrs = stored.Entries.ToDictionary(
+            static xattr => xattr.Key,
+            static xattr => xattr.Value.ToArray(),
+            StringComparer.Ordinal
         );
+
+        // The layout is stored as an xattr, but it is not one of the application's.
+        xattrs.Remove(StripeLayout.Xattr, out byte[]? encodedLayout);
+        layout = encodedLayout is null ? null : StripeLayout.Decode(encodedLayout, name);
+
+        ObjectInfo first = head.Steps[StatStep].Info!.Value;
+        long size = layout?.Size ?? first.Size;
+        int objectCount = 1 + (layout?.ExtraUnitCount ?? 0);
+        return new StripedInfo(size, first.Modified, first.Version, objectCount, xattrs);
     }
 }

@@ -25,10 +25,11 @@ internal sealed class SystemEnvironment(DataPlaneOptions options) : IClientEnvir
     public IMonitorSession CreateMonitorSession(CairnConfig config, ILogger logger) =>
         new MonitorSession(config, options.Identity, logger, options.User);
 
-    public async Task<IDataConnection> ConnectAsync(OsdSession session, CancellationToken cancellationToken) =>
-        await _connector
-            .ConnectAsync(session.Address, EntityName.Osd(session.Osd.Value), session, cancellationToken)
-            .NoContext();
+    public async Task<IDataConnection> ConnectAsync(OsdSession session, CancellationToken cancellationToken)
+    {
+        EntityName osd = EntityName.Osd(session.Osd.Value);
+        return await _connector.ConnectAsync(session.Address, osd, session, cancellationToken).NoContext();
+    }
 
     public bool TryDeferSends(IDeferredSender sends) => _connector.TryDeferSends(sends);
 }

@@ -12,7 +12,7 @@ internal sealed unsafe class ThreadSemaphore
     private const int MaxSemaphoreBytes = 64; // sem_t is 32 bytes on all known platforms.
 
     [ThreadStatic]
-    private static ThreadSemaphore? Gate;
+    private static ThreadSemaphore? ThreadInstance;
 
     private readonly void* _semaphore = NativeMemory.AllocZeroed(MaxSemaphoreBytes);
 
@@ -24,12 +24,15 @@ internal sealed unsafe class ThreadSemaphore
 
     ~ThreadSemaphore() => NativeMemory.Free(_semaphore);
 
-    public static ThreadSemaphore Current => Gate ??= new ThreadSemaphore();
+    /// <summary>The calling thread's semaphore, which is created on first use.</summary>
+    public static ThreadSemaphore Current => ThreadInstance ??= new ThreadSemaphore();
 
     /// <summary>Wakes the thread once.</summary>
     public Action Open { get; }
 
-    /// <summary>Blocks until the gate is opened. Only the gate's own thread calls this.</summary>
+    /// <summary>
+    /// Blocks until <see cref="Open"/> is called. Only the thread that owns the semaphore calls this.
+    /// </summary>
     public void Wait()
     {
         while (Libc.sem_wait(_semaphore) != 0)

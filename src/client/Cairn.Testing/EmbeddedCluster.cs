@@ -12,9 +12,14 @@ namespace Cairn.Testing;
 public sealed class EmbeddedCluster : IAsyncDisposable, IDisposable
 {
     private const string Entity = "client.admin";
+    private const int PgsPerPool = 8;
+    private const int MaxReplicas = 3;
 
     /// <summary>
-    /// The supervisor's standard input is closed when this process ends. Its arguments are those of <c>dev up</c>.
+    /// The shell script that supervises the cluster. It starts the daemons, prints the exit status of <c>dev up</c>,
+    /// and waits for the end of its standard input, which is closed on disposal or when this process ends. It then
+    /// kills the daemons and removes the directory. Its arguments are the directory, followed by those of
+    /// <c>dev up</c>.
     /// </summary>
     private const string Supervisor = """
         trap : PIPE; directory=$1; shift
@@ -57,7 +62,8 @@ public sealed class EmbeddedCluster : IAsyncDisposable, IDisposable
     {
         options ??= new();
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(options.Osds);
-        string executable = options.Executable is { } given ? Path.GetFullPath(given) : FindExecutable();
+        string executable = options.Executable is null ? FindExecutable() : Path.GetFullPath(options.Executable);
+
         EmbeddedCluster cluster = new();
         try
         {
@@ -65,7 +71,7 @@ public sealed class EmbeddedCluster : IAsyncDisposable, IDisposable
             foreach (string pool in options.Pools)
             {
                 await cluster
-                    .Client.CreatePoolAsync(pool, pgNum: 8, cancellationToken: cancellationToken)
+                    .Client.CreatePoolAsync(pool, pgNum: PgsPerPool, cancellationToken: cancellationToken)
                     .ConfigureAwait(false);
             }
 
@@ -99,13 +105,20 @@ public sealed class EmbeddedCluster : IAsyncDisposable, IDisposable
         using Process process = Start(Path.Combine(_directory, "cairn"), arguments);
         using CancellationTokenRegistration kill = cancellationToken.Register(process.Kill);
         process.StandardInput.Close();
-        string[] output = await Task.WhenAll(
-                process.StandardOutput.ReadToEndAsync(cancellationToken),
-                process.StandardError.ReadToEndAsync(cancellationToken)
-            )
-            .ConfigureAwait(false);
+
+        Task<string> readOutput = process.StandardOutput.ReadToEndAsync(cancellationToken);
+        Task<string> readErrors = process.StandardError.ReadToEndAsync(cancellationToken);
+        string[] texts = await Task.WhenAll(readOutput, readErrors).ConfigureAwait(false);
         await process.WaitForExitAsync(cancellationToken).ConfigureAwait(false);
-        return process.ExitCode == 0 ? output[0] : throw new CommandFailedException((output[1] + output[0]).Trim());
+
+        string output = texts[0];
+        string errors = texts[1];
+        if (process.ExitCode != 0)
+        {
+            throw new CommandFailedException((errors + output).Trim());
+        }
+
+        return output;
     }
 
     /// <summary>Stops the daemons and removes all data.</summary>
@@ -113,9 +126,15 @@ public sealed class EmbeddedCluster : IAsyncDisposable, IDisposable
     public async ValueTask DisposeAsync()
     {
         using Process? supervisor = Interlocked.Exchange(ref _supervisor, null);
-        await (_client.IsValueCreated ? Client.DisposeAsync() : default).ConfigureAwait(false);
+        if (_client.IsValueCreated)
+        {
+            await Client.DisposeAsync().ConfigureAwait(false);
+        }
+
         if (supervisor is not null)
         {
+            // Closing its input makes the supervisor remove the cluster. It is not a child of this process, so the end
+            // of its standard error is what shows that it has exited.
             supervisor.StandardInput.Close();
             await supervisor.StandardError.ReadToEndAsync().ConfigureAwait(false);
         }
@@ -132,81 +151,88 @@ public sealed class EmbeddedCluster : IAsyncDisposable, IDisposable
             Path.Combine(AppContext.BaseDirectory, $"runtimes/{runtime}/native/cairn"),
             Path.Combine(AppContext.BaseDirectory, "cairn"),
         ];
-        return (OperatingSystem.IsLinux() ? Array.Find(paths, File.Exists) : null)
-            ?? throw new PlatformNotSupportedException(
-                $"cannot find {paths[0]}; on Linux, set {nameof(EmbeddedClusterOptions)}.{nameof(EmbeddedClusterOptions.Executable)}"
+        string? found = OperatingSystem.IsLinux() ? Array.Find(paths, File.Exists) : null;
+        if (found is null)
+        {
+            throw new PlatformNotSupportedException(
+                $"cannot find {paths[0]}; on Linux, set "
+                    + $"{nameof(EmbeddedClusterOptions)}.{nameof(EmbeddedClusterOptions.Executable)}"
             );
+        }
+
+        return found;
     }
 
+    /// <summary>Starts the supervisor, and waits until it has started the cluster.</summary>
     private async Task LaunchAsync(
         string executable,
         EmbeddedClusterOptions options,
         CancellationToken cancellationToken
     )
     {
-        foreach (string name in (string[])["cairn", "cairn-mon", "cairn-osd"])
-        {
-            File.CreateSymbolicLink(Path.Combine(_directory, name), name == "cairn" ? executable : "cairn");
-        }
+        File.CreateSymbolicLink(Path.Combine(_directory, "cairn"), executable);
+        File.CreateSymbolicLink(Path.Combine(_directory, "cairn-mon"), "cairn");
+        File.CreateSymbolicLink(Path.Combine(_directory, "cairn-osd"), "cairn");
 
         Dictionary<string, string> settings = new(options.Settings);
-        settings.TryAdd("osd_pool_default_size", $"{Math.Min(3, options.Osds)}");
+        settings.TryAdd("osd_pool_default_size", $"{Math.Min(MaxReplicas, options.Osds)}");
+        string[] devUpArguments =
+        [
+            $"--mons={options.Monitors}",
+            $"--osds={options.Osds}",
+            .. settings.Select(static setting => $"--set={setting.Key}={setting.Value}"),
+        ];
+
         // The supervisor leaves the process tree and the session, both of which test runners kill.
-        _supervisor = Start(
-            "setsid",
-            [
-                "--fork",
-                "/bin/sh",
-                "-c",
-                Supervisor,
-                "sh",
-                _directory,
-                $"--mons={options.Monitors}",
-                $"--osds={options.Osds}",
-                .. settings.Select(static s => $"--set={s.Key}={s.Value}"),
-            ]
-        );
+        _supervisor = Start("setsid", ["--fork", "/bin/sh", "-c", Supervisor, "sh", _directory, .. devUpArguments]);
+        await WaitForDevUpAsync(_supervisor, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Reads the supervisor's output up to the exit status of <c>dev up</c>, which must be 0.</summary>
+    private static async Task WaitForDevUpAsync(Process supervisor, CancellationToken cancellationToken)
+    {
         List<string> lines = [];
-        while (
-            await _supervisor.StandardOutput.ReadLineAsync(cancellationToken).ConfigureAwait(false)
-                is var line
-                    and not "exit status 0"
-        )
+        while (true)
         {
-            lines.Add(
-                line?.StartsWith("exit status", StringComparison.Ordinal) == false
-                    ? line
-                    : throw new CairnException(
-                        CairnStatus.Misconfigured,
-                        $"cannot start the cluster: {string.Join('\n', lines)}"
-                    )
-            );
+            string? line = await supervisor.StandardOutput.ReadLineAsync(cancellationToken).ConfigureAwait(false);
+            if (line == "exit status 0")
+            {
+                return;
+            }
+
+            if (line is null || line.StartsWith("exit status", StringComparison.Ordinal))
+            {
+                string output = string.Join('\n', lines);
+                throw new CairnException(CairnStatus.Misconfigured, $"cannot start the cluster: {output}");
+            }
+
+            lines.Add(line);
         }
     }
 
-    private Process Start(string program, IEnumerable<string> arguments) =>
-        Process.Start(
-            new ProcessStartInfo(program, arguments)
-            {
-                RedirectStandardInput = true,
-                RedirectStandardOutput = true,
-                RedirectStandardError = true,
-                Environment =
-                {
-                    ["PATH"] = $"{_directory}:{Environment.GetEnvironmentVariable("PATH")}",
-                    // The cluster must not become the user's default.
-                    ["XDG_STATE_HOME"] = Path.Combine(_directory, "state"),
-                    ["CAIRN_CONF"] = ConfigFile,
-                    ["CAIRN_ID"] = "admin",
-                },
-            }
-        )!;
+    /// <summary>Starts a program with redirected streams, in an environment that refers to this cluster.</summary>
+    private Process Start(string program, IEnumerable<string> arguments)
+    {
+        ProcessStartInfo startInfo = new(program, arguments)
+        {
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        startInfo.Environment["PATH"] = $"{_directory}:{Environment.GetEnvironmentVariable("PATH")}";
+
+        // A private state directory keeps the cluster from becoming the user's default.
+        startInfo.Environment["XDG_STATE_HOME"] = Path.Combine(_directory, "state");
+        startInfo.Environment["CAIRN_CONF"] = ConfigFile;
+        startInfo.Environment["CAIRN_ID"] = "admin";
+
+        return Process.Start(startInfo)!;
+    }
 
     private sealed class CommandFailedException(string message)
-        : CairnException(
-            CairnStatus.InvalidArgument,
-            Regex.Match(message, @"\[([A-Z_]+)\]").Groups[1].Value,
-            message,
-            null
-        );
+        : CairnException(CairnStatus.InvalidArgument, FindErrorCode(message), message, inner: null)
+    {
+        /// <summary>Returns the code that the command printed in brackets, or an empty string.</summary>
+        private static string FindErrorCode(string output) => Regex.Match(output, @"\[([A-Z_]+)\]").Groups[1].Value;
+    }
 }

@@ -29,7 +29,10 @@ public class CairnException : IOException
     /// <param name="message">The error message.</param>
     /// <param name="inner">The exception that caused this one.</param>
     protected CairnException(CairnStatus status, string code, string message, Exception? inner)
-        : this(status, message, inner) => ErrorCode = ErrorCodes.FromName(code) ?? ErrorCode;
+        : this(status, message, inner)
+    {
+        ErrorCode = ErrorCodes.FromName(code) ?? ErrorCode;
+    }
 
     internal CairnException(OpStatus status, string message, Exception? inner = null)
         : this((CairnStatus)status, message, inner) { }

@@ -5,30 +5,27 @@ namespace Cairn.Client;
 /// <summary>Converts a status into an exception whose message names the object, the pool and the reason.</summary>
 internal static class StatusExceptionFactory
 {
+    /// <param name="subject">What the operation was applied to, such as "object 'a' in pool 'data'".</param>
+    /// <param name="message">Details about the failure, or an empty string.</param>
     public static CairnException Create(OpStatus status, string subject, string message)
     {
         string detail = message.Length > 0 ? $": {message}" : "";
+        CairnStatus code = (CairnStatus)status;
         return status switch
         {
             OpStatus.NotFound => new ObjectNotFoundException($"{subject} does not exist"),
             OpStatus.Exists => new ObjectExistsException($"{subject} already exists"),
             OpStatus.NoSuchPool => new PoolNotFoundException($"cannot access {subject}: the pool does not exist"),
             OpStatus.NoData => new CairnException(status, $"{subject} has no such attribute or key{detail}"),
-            OpStatus.CompareFailed => new ConditionFailedException(
-                $"comparison failed on {subject}{detail}",
-                (CairnStatus)status
-            ),
+            OpStatus.CompareFailed => new ConditionFailedException($"comparison failed on {subject}{detail}", code),
             OpStatus.VersionMismatch => new ConditionFailedException(
                 $"version assertion failed on {subject}{detail}",
-                (CairnStatus)status
+                code
             ),
             OpStatus.TooLarge => new CairnException(status, $"size limit exceeded for {subject}{detail}"),
             OpStatus.NameTooLong => new CairnException(status, $"the name of {subject} is too long{detail}"),
-            OpStatus.NoSpace => new NoSpaceException($"no space for {subject}{detail}", (CairnStatus)status),
-            OpStatus.QuotaExceeded => new NoSpaceException(
-                $"pool quota exceeded for {subject}{detail}",
-                (CairnStatus)status
-            ),
+            OpStatus.NoSpace => new NoSpaceException($"no space for {subject}{detail}", code),
+            OpStatus.QuotaExceeded => new NoSpaceException($"pool quota exceeded for {subject}{detail}", code),
             OpStatus.IoError => new CairnException(status, $"no readable replica of {subject}{detail}"),
             OpStatus.Blocklisted => new CairnException(status, "this client is blocklisted"),
             OpStatus.PermissionDenied => new CairnException(status, $"permission denied for {subject}{detail}"),
@@ -43,8 +40,8 @@ internal static class StatusExceptionFactory
             ),
             OpStatus.InvalidArgument => new CairnException(status, $"invalid request for {subject}{detail}"),
             OpStatus.Striped => new StripedFileException(
-                $"{subject} is a striped object, and this operation would affect only its first underlying object; use StripedObject, "
-                    + "or 'cairn get', 'cairn put' or 'cairn rm'"
+                $"{subject} is a striped object, and this operation would affect only its first underlying object; "
+                    + "use StripedObject, or 'cairn get', 'cairn put' or 'cairn rm'"
             ),
             OpStatus.NoSuchSnapshot => new SnapshotNotFoundException($"snapshot not found: {subject}{detail}"),
             OpStatus.Fenced => new FencedException($"cannot write {subject}{detail}"),

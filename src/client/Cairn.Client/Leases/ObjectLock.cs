@@ -5,16 +5,20 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Leases;
 
 /// <summary>
-/// A held lock. Its lease counts from the moment at which the last successful request was submitted, and the OSD's from
-/// a later one, so the holder gives up first.
+/// A lock that this client holds, and whose lease it renews.
 /// </summary>
+/// <remarks>
+/// The holder counts the lease from the moment at which it submitted its last successful request. The OSD counts from a
+/// later moment, so the holder considers the lock lost before the OSD does. If the holder dies, the lease
+/// expires.
+/// </remarks>
 internal sealed class ObjectLock : IObjectLock
 {
     private const int RenewalsPerLease = 3;
 
-    /// <summary>Each failed attempt is a write, so a waiter backs off.</summary>
-    private const int MinRetryMs = 10,
-        MaxRetryMs = 500;
+    // Each failed attempt to acquire a lock is a write, so a waiter backs off exponentially between these delays.
+    private const int MinRetryMs = 10;
+    private const int MaxRetryMs = 500;
 
     /// <summary>A lock without a lease is checked this often, to notice that it was broken.</summary>
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(10);
@@ -22,17 +26,30 @@ internal sealed class ObjectLock : IObjectLock
     private readonly PoolContext _pool;
     private readonly string _name;
     private readonly TimeSpan _duration;
+
+    /// <summary>Whether <see cref="Lost"/> is canceled when the lease runs out on this client's clock.</summary>
     private readonly bool _expires;
+
+    /// <summary>The source of <see cref="Lost"/>. Each renewal restarts its timeout.</summary>
     private readonly TimeoutSource _lost;
+
     private readonly Lock _lock = new();
+
+    /// <summary>The timestamp at which the newest successful request was submitted.</summary>
     private long _renewedAt = long.MinValue;
+
     private bool _isReleased;
 
     private ObjectLock(PoolContext pool, string name, Lease lease, bool expiresLocally)
     {
-        (_pool, _name, _duration, Id) = (pool, name, LeaseClient.GetDuration(lease), lease.Id);
+        _pool = pool;
+        _name = name;
+        _duration = LeaseClient.GetDuration(lease);
         _expires = expiresLocally && lease.DurationMs > 0;
-        FencingToken = new(lease.VersionEpoch, lease.Version);
+        Id = lease.Id;
+        FencingToken = new ObjectVersion(lease.VersionEpoch, lease.Version);
+
+        // Closing the client also cancels Lost. Once the lock is lost, the client must no longer refer to it.
         _lost = new TimeoutSource(Timeout.InfiniteTimeSpan, pool.Time, pool.Objecter.Closing);
         Lost = _lost.Token;
         Lost.UnsafeRegister(static lost => ((TimeoutSource)lost!).Unlink(), _lost);
@@ -46,7 +63,8 @@ internal sealed class ObjectLock : IObjectLock
 
     private TimeSpan RenewalInterval => _duration > TimeSpan.Zero ? _duration / RenewalsPerLease : CheckInterval;
 
-    /// <inheritdoc cref="TryAcquireAsync"/>
+    /// <summary>Acquires a lock, and retries for as long as a conflicting one is held.</summary>
+    /// <inheritdoc cref="TryAcquireAsync" path="/param"/>
     public static async Task<ObjectLock> AcquireAsync(
         PoolContext pool,
         string name,
@@ -55,18 +73,23 @@ internal sealed class ObjectLock : IObjectLock
         CancellationToken cancellationToken
     )
     {
-        for (int delayMs = MinRetryMs; ; delayMs = Math.Min(2 * delayMs, MaxRetryMs))
+        int delayMs = MinRetryMs;
+        while (true)
         {
-            if (await TryAcquireAsync(pool, name, options, expiresLocally, cancellationToken).NoContext() is { } held)
+            ObjectLock? held = await TryAcquireAsync(pool, name, options, expiresLocally, cancellationToken)
+                .NoContext();
+            if (held is not null)
             {
                 return held;
             }
 
             long jitterMs = (long)(pool.Objecter.NextRandom() % (uint)delayMs / 2);
             await Task.Delay(TimeSpan.FromMilliseconds(delayMs - jitterMs), pool.Time, cancellationToken).NoContext();
+            delayMs = Math.Min(2 * delayMs, MaxRetryMs);
         }
     }
 
+    /// <summary>Acquires a lock, or returns null if a conflicting one is held.</summary>
     /// <param name="expiresLocally">
     /// False if the holder relies only on the OSD's answers, and so can wait out any outage.
     /// </param>
@@ -78,51 +101,45 @@ internal sealed class ObjectLock : IObjectLock
         CancellationToken cancellationToken
     )
     {
-        Lease request = new()
-        {
-            Kind = options.Shared ? LeaseKind.Shared : LeaseKind.Exclusive,
-            Name = options.Name,
-            Tag = options.Tag,
-            Description = options.Description,
-            DurationMs =
-                options.Lease == Timeout.InfiniteTimeSpan
-                    ? 0
-                    : LeaseClient.ToMilliseconds(options.Lease, nameof(options)),
-        };
+        Lease request = CreateRequest(options);
         while (true)
         {
             long submittedAt = pool.Time.GetTimestamp();
             ObjectLock? held = null;
             try
             {
-                held = new(
-                    pool,
-                    name,
-                    await LeaseClient.AcquireAsync(pool, name, request, cancellationToken).NoContext(),
-                    expiresLocally
-                );
-                while (held._expires && pool.Time.GetElapsedTime(submittedAt) > held.RenewalInterval)
+                Lease lease = await LeaseClient.AcquireAsync(pool, name, request, cancellationToken).NoContext();
+                held = new ObjectLock(pool, name, lease, expiresLocally);
+
+                // A slow request has used up much of the lease, so the lock is renewed before the caller gets it.
+                while (held.IsRenewalOverdue(submittedAt))
                 {
-                    submittedAt = pool.Time.GetTimestamp(); // The request has waited for much of the lease.
+                    submittedAt = pool.Time.GetTimestamp();
                     await pool.ApplyAsync(name, [new RenewLockOp(held.Id)], cancellationToken).NoContext();
                 }
 
                 held.Extend(submittedAt);
-                _ = options.AutoRenew ? held.KeepRenewingAsync() : null;
+                if (options.AutoRenew)
+                {
+                    _ = held.KeepRenewingAsync();
+                }
+
                 return held;
+            }
+            catch (LockLostException)
+            {
+                // The lock was lost before it could be renewed, so the loop acquires a new one.
+                _ = held?.AbandonAndReleaseAsync();
+            }
+            catch (CairnException e) when (e.Status == CairnStatus.Locked)
+            {
+                _ = held?.AbandonAndReleaseAsync();
+                return null;
             }
             catch (Exception e) when (e is CairnException or OperationCanceledException)
             {
                 _ = held?.AbandonAndReleaseAsync();
-                if (e is CairnException { Status: CairnStatus.Locked })
-                {
-                    return null;
-                }
-
-                if (e is not LockLostException)
-                {
-                    throw;
-                }
+                throw;
             }
         }
     }
@@ -160,15 +177,34 @@ internal sealed class ObjectLock : IObjectLock
     /// <summary>Stops renewing the lease, without releasing it.</summary>
     public async Task AbandonAsync() => await _lost.CancelNoContext();
 
+    private static Lease CreateRequest(LockOptions options)
+    {
+        bool isIndefinite = options.Lease == Timeout.InfiniteTimeSpan;
+        return new Lease
+        {
+            Kind = options.Shared ? LeaseKind.Shared : LeaseKind.Exclusive,
+            Name = options.Name,
+            Tag = options.Tag,
+            Description = options.Description,
+            DurationMs = isIndefinite ? 0 : LeaseClient.ToMilliseconds(options.Lease, nameof(options)),
+        };
+    }
+
+    private bool IsRenewalOverdue(long submittedAt) =>
+        _expires && _pool.Time.GetElapsedTime(submittedAt) > RenewalInterval;
+
     private async Task AbandonAndReleaseAsync()
     {
         await AbandonAsync().NoContext();
-        if (!Interlocked.Exchange(ref _isReleased, true))
+
+        bool wasReleased = Interlocked.Exchange(ref _isReleased, true);
+        if (!wasReleased)
         {
             await LeaseClient.TryReleaseAsync(_pool, _name, Id).NoContext();
         }
     }
 
+    /// <summary>Restarts the local lease from the moment at which a successful request was submitted.</summary>
     private void Extend(long submittedAt)
     {
         lock (_lock)
@@ -176,28 +212,42 @@ internal sealed class ObjectLock : IObjectLock
             _renewedAt = Math.Max(_renewedAt, submittedAt);
             if (_expires)
             {
-                _lost.Restart(
-                    TimeSpan.FromTicks(Math.Max(0, (_duration - _pool.Time.GetElapsedTime(_renewedAt)).Ticks))
-                );
+                TimeSpan remaining = _duration - _pool.Time.GetElapsedTime(_renewedAt);
+                _lost.Restart(remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero);
             }
         }
     }
 
+    /// <summary>Renews the lease in the background until the lock is lost or released.</summary>
     private async Task KeepRenewingAsync()
     {
         while (!Lost.IsCancellationRequested)
         {
             try
             {
-                TimeSpan delay = RenewalInterval - _pool.Time.GetElapsedTime(Volatile.Read(ref _renewedAt));
-                await Task.Delay(delay > RenewalInterval / 10 ? delay : RenewalInterval / 10, _pool.Time, Lost)
-                    .NoContext(ConfigureAwaitOptions.SuppressThrowing);
-                await (Lost.IsCancellationRequested ? Task.CompletedTask : RenewAsync()).NoContext();
+                Task delay = Task.Delay(GetRenewalDelay(), _pool.Time, Lost);
+                await delay.NoContext(ConfigureAwaitOptions.SuppressThrowing);
+                if (!Lost.IsCancellationRequested)
+                {
+                    await RenewAsync().NoContext();
+                }
             }
             catch (Exception e) when (e is CairnException or ObjectDisposedException)
             {
-                // The token is canceled if the error is permanent.
+                // A permanent error has canceled Lost, which ends the loop. After any other, the renewal is retried.
             }
         }
+    }
+
+    /// <summary>
+    /// Returns the time until the next renewal. It has a minimum, so that a failed renewal is not retried in a tight
+    /// loop.
+    /// </summary>
+    private TimeSpan GetRenewalDelay()
+    {
+        long renewedAt = Volatile.Read(ref _renewedAt);
+        TimeSpan delay = RenewalInterval - _pool.Time.GetElapsedTime(renewedAt);
+        TimeSpan minDelay = RenewalInterval / 10;
+        return delay > minDelay ? delay : minDelay;
     }
 }

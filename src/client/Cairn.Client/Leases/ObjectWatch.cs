@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.ExceptionServices;
 using Cairn.Maps;
 using Cairn.Maps.Leases;
 using Cairn.Objects;
@@ -7,31 +8,47 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Leases;
 
 /// <summary>
-/// Keeps a poll waiting at the object's primary (see <see cref="PollWatchOp"/>). A poll also carries the
-/// acknowledgements, and replaces the waiting one. The enumerator runs before the next poll is sent, so a quick
-/// consumer costs one request per notification.
+/// Receives an object's notifications by keeping a poll waiting at its primary (see <see cref="PollWatchOp"/>). A poll
+/// also renews the watch, carries the acknowledgements, and replaces the poll that was waiting. The enumerator runs
+/// before the next poll is sent, so a quick consumer costs one request per notification.
 /// </summary>
+/// <remarks>
+/// The primary numbers the notifications. The application gets <see cref="WatchEvent.Missed"/> whenever one may have
+/// been lost: if a number is skipped, if a new interval restarts the numbers, if the watch had to be registered again,
+/// or if the OSD is silent for too long. If this client dies, the watch expires.
+/// </remarks>
 internal sealed class ObjectWatch : IObjectWatch
 {
-    /// <summary>Further notifications wait at the OSD.</summary>
+    /// <summary>
+    /// The maximum number of events to queue for the application. Further notifications wait at the OSD.
+    /// </summary>
     private const int MaxQueued = 256;
 
     /// <summary>
-    /// A notification is sent again after a failover. This many are recognized, and get the same reply.
+    /// The number of recent notifications that are remembered. A notification is sent again after a failover. If it is
+    /// recognized, it gets the same reply as before.
     /// </summary>
     private const int MaxRemembered = 1024;
 
-    /// <summary>
-    /// A poll is confirmed within two thirds of the timeout. Silence is reported one tick before the watch can expire.
-    /// </summary>
+    /// <summary>The number of times that the timer fires within the watch's timeout.</summary>
     private const int TicksPerTimeout = 8;
+
+    /// <summary>
+    /// The number of ticks without a confirmation after which the OSD counts as silent. A poll is normally confirmed
+    /// within two thirds of the timeout. With this limit, silence is reported one tick before the watch can expire.
+    /// </summary>
+    private const int SilentTicks = TicksPerTimeout - 2;
 
     private readonly PoolContext _pool;
     private readonly string _name;
     private readonly TimeSpan _timeout;
     private readonly Lock _lock = new();
     private readonly CancellationTokenSource _stop = new();
+
+    /// <summary>The events that the application has not read yet.</summary>
     private readonly Queue<WatchEvent> _events = [];
+
+    /// <summary>The replies that the next poll will carry, each with the ID of its notification.</summary>
     private readonly Queue<KeyValuePair<string, ReadOnlyMemory<byte>>> _acknowledgements = [];
 
     /// <summary>The reply to each recent notification, or null if it has none yet.</summary>
@@ -39,25 +56,40 @@ internal sealed class ObjectWatch : IObjectWatch
 
     private ITimer? _timer;
     private Registration _current;
+
+    /// <summary>The timestamp at which the newest successful request was submitted.</summary>
     private long _confirmedAt;
-    private bool _isSilent;
+
+    private bool _isSilenceReported;
+
+    /// <summary>Whether the last event in the queue is <see cref="WatchEvent.Missed"/>.</summary>
     private bool _isMissedLast;
+
+    /// <summary>Whether the watch has stopped polling, because it has failed or is disposed.</summary>
     private bool _isEnded;
+
     private bool _isDisposed;
+
+    /// <summary>The error that ended the watch. The enumerator throws it after the queued events.</summary>
     private Exception? _error;
+
+    /// <summary>What the enumerator awaits while the queue is empty.</summary>
     private TaskCompletionSource? _waiter;
 
-    private ObjectWatch(PoolContext pool, string name, Lease lease, long submittedAt) =>
-        (_pool, _name, _timeout, _current, _confirmedAt) = (
-            pool,
-            name,
-            LeaseClient.GetDuration(lease),
-            new(lease),
-            submittedAt
-        );
+    private ObjectWatch(PoolContext pool, string name, Lease lease, long submittedAt)
+    {
+        _pool = pool;
+        _name = name;
+        _timeout = LeaseClient.GetDuration(lease);
+        _current = new Registration(lease);
+        _confirmedAt = submittedAt;
+    }
 
     public ulong Id => _current.Lease.Id;
 
+    private TimeSpan TickInterval => _timeout / TicksPerTimeout;
+
+    /// <summary>Registers a watch, and sends its first poll.</summary>
     public static async Task<ObjectWatch> StartAsync(
         PoolContext pool,
         string name,
@@ -68,8 +100,9 @@ internal sealed class ObjectWatch : IObjectWatch
         long submittedAt = pool.Time.GetTimestamp();
         Lease request = new() { Kind = LeaseKind.Watch, DurationMs = timeoutMs };
         Lease lease = await LeaseClient.AcquireAsync(pool, name, request, cancellationToken).NoContext();
+
         ObjectWatch watch = new(pool, name, lease, submittedAt);
-        TimeSpan tick = watch._timeout / TicksPerTimeout;
+        TimeSpan tick = watch.TickInterval;
         watch._timer = pool.Time.CreateTimer(static state => ((ObjectWatch)state!).OnTick(), watch, tick, tick);
         watch.Poll();
         return watch;
@@ -77,23 +110,34 @@ internal sealed class ObjectWatch : IObjectWatch
 
     public async IAsyncEnumerator<WatchEvent> GetAsyncEnumerator(CancellationToken cancellationToken = default)
     {
-        using CancellationTokenRegistration registration = cancellationToken.UnsafeRegister(_ => Wake(), null);
+        using CancellationTokenRegistration wakeOnCancel = cancellationToken.UnsafeRegister(_ => Wake(), null);
         while (true)
         {
-            (WatchEvent? next, Task? arrival) = (null, null);
+            WatchEvent? next;
+            Task? arrival = null;
             lock (_lock)
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                if (_isDisposed || (!_events.TryDequeue(out next) && _isEnded))
+                if (_isDisposed)
                 {
                     break;
                 }
 
-                _isMissedLast &= _events.Count > 0;
-                arrival =
-                    next is not null ? null
-                    : _waiter is null ? (_waiter = new()).Task
-                    : throw new InvalidOperationException("the watch is already being enumerated");
+                bool hasEvent = _events.TryDequeue(out next);
+                if (!hasEvent && _isEnded)
+                {
+                    break;
+                }
+
+                if (_events.Count == 0)
+                {
+                    _isMissedLast = false;
+                }
+
+                if (!hasEvent)
+                {
+                    arrival = RegisterWaiter();
+                }
             }
 
             if (next is null)
@@ -108,31 +152,45 @@ internal sealed class ObjectWatch : IObjectWatch
 
         if (!_isDisposed)
         {
-            System.Runtime.ExceptionServices.ExceptionDispatchInfo.Throw(_error!);
+            ExceptionDispatchInfo.Throw(_error!);
         }
     }
 
     public async ValueTask DisposeAsync()
     {
-        if (!Interlocked.Exchange(ref _isDisposed, true))
+        if (Interlocked.Exchange(ref _isDisposed, true))
         {
-            Poll(); // The last acknowledgements precede the release.
-            End(error: null);
-            await LeaseClient.TryReleaseAsync(_pool, _name, Id).NoContext();
-            await _stop.CancelNoContext();
+            return;
         }
+
+        // A last poll sends the remaining acknowledgements before the watch is released.
+        Poll();
+        End(error: null);
+        await LeaseClient.TryReleaseAsync(_pool, _name, Id).NoContext();
+        await _stop.CancelNoContext();
     }
 
+    /// <summary>Returns a task that <see cref="Wake"/> completes. The caller holds the lock.</summary>
+    private Task RegisterWaiter()
+    {
+        if (_waiter is not null)
+        {
+            throw new InvalidOperationException("the watch is already being enumerated");
+        }
+
+        _waiter = new TaskCompletionSource();
+        return _waiter.Task;
+    }
+
+    /// <summary>Reports an OSD that has become silent, and replaces a poll that has failed.</summary>
     private void OnTick()
     {
         lock (_lock)
         {
-            if (
-                !_isSilent
-                && _pool.Time.GetElapsedTime(_confirmedAt) >= _timeout * (TicksPerTimeout - 2) / TicksPerTimeout
-            )
+            TimeSpan silenceLimit = _timeout * SilentTicks / TicksPerTimeout;
+            if (!_isSilenceReported && _pool.Time.GetElapsedTime(_confirmedAt) >= silenceLimit)
             {
-                _isSilent = true;
+                _isSilenceReported = true;
                 EnqueueMissed();
             }
         }
@@ -146,43 +204,58 @@ internal sealed class ObjectWatch : IObjectWatch
     /// </summary>
     private void Poll()
     {
-        (Registration registration, PollWatchOp step) = (null!, null!);
+        Registration registration;
+        PollWatchOp step;
         lock (_lock)
         {
             registration = _current;
-            if (
-                _isEnded
-                || registration.IsLost
-                || registration.Polls
-                    > (
-                        _acknowledgements.Count == 0 ? 0
-                        : _isDisposed ? 2
-                        : 1
-                    )
-            )
+            if (_isEnded || registration.IsLost || registration.PollsInFlight >= GetMaxPollsInFlight())
             {
                 return;
             }
 
-            int count = Math.Min(_acknowledgements.Count, PollWatchOp.MaxAcknowledgements);
-            step = new(
-                registration.Lease.Id,
-                registration.Received,
-                Math.Max(0, MaxQueued - _events.Count),
-                [.. Enumerable.Range(0, count).Select(_ => _acknowledgements.Dequeue())]
-            );
-            registration.Polls++;
+            step = CreatePoll(registration);
+            registration.PollsInFlight++;
         }
 
         _ = PollAsync(registration, step);
     }
 
+    /// <summary>Returns how many polls may be in flight now. The caller holds the lock.</summary>
+    private int GetMaxPollsInFlight()
+    {
+        if (_acknowledgements.Count == 0)
+        {
+            return 1;
+        }
+
+        // A second poll carries the acknowledgements and replaces the first. A disposed watch cannot send them later,
+        // so it may send a third.
+        return _isDisposed ? 3 : 2;
+    }
+
+    /// <summary>Creates a poll, and moves queued acknowledgements into it. The caller holds the lock.</summary>
+    private PollWatchOp CreatePoll(Registration registration)
+    {
+        int count = Math.Min(_acknowledgements.Count, PollWatchOp.MaxAcknowledgements);
+        List<KeyValuePair<string, ReadOnlyMemory<byte>>> acknowledgements = new(count);
+        for (int i = 0; i < count; i++)
+        {
+            acknowledgements.Add(_acknowledgements.Dequeue());
+        }
+
+        int freeSlots = Math.Max(0, MaxQueued - _events.Count);
+        return new PollWatchOp(registration.Lease.Id, registration.Received, freeSlots, acknowledgements);
+    }
+
+    /// <summary>Sends one poll and handles its outcome. After a reply, it starts the next poll.</summary>
     private async Task PollAsync(Registration registration, PollWatchOp step)
     {
         try
         {
             long submittedAt = _pool.Time.GetTimestamp();
-            OnReply(registration, await _pool.ApplyAsync(_name, [step], _stop.Token).NoContext(), submittedAt);
+            OsdOpReply reply = await _pool.ApplyAsync(_name, [step], _stop.Token).NoContext();
+            OnReply(registration, reply, submittedAt);
             Wake();
             Poll();
         }
@@ -192,10 +265,14 @@ internal sealed class ObjectWatch : IObjectWatch
         }
         catch (CairnException e) when (e.IsTransient)
         {
+            // The next tick sends another poll, which carries these acknowledgements again.
             lock (_lock)
             {
-                registration.Polls--; // The next tick tries again.
-                step.Acknowledgements.ToList().ForEach(_acknowledgements.Enqueue);
+                registration.PollsInFlight--;
+                foreach (KeyValuePair<string, ReadOnlyMemory<byte>> acknowledgement in step.Acknowledgements)
+                {
+                    _acknowledgements.Enqueue(acknowledgement);
+                }
             }
         }
         catch (Exception e)
@@ -204,17 +281,23 @@ internal sealed class ObjectWatch : IObjectWatch
         }
     }
 
+    /// <summary>Queues the new notifications in a poll's reply, and reports any that may have been missed.</summary>
     private void OnReply(Registration registration, OsdOpReply reply, long submittedAt)
     {
         lock (_lock)
         {
-            registration.Polls--;
-            if (registration != _current || reply.Version.Epoch < registration.Received.Epoch)
+            registration.PollsInFlight--;
+
+            bool isStale = registration != _current || reply.Version.Epoch < registration.Received.Epoch;
+            if (isStale)
             {
                 return;
             }
 
-            (_confirmedAt, _isSilent) = (Math.Max(_confirmedAt, submittedAt), false);
+            _confirmedAt = Math.Max(_confirmedAt, submittedAt);
+            _isSilenceReported = false;
+
+            // A new interval restarts the numbers, and the previous primary may have had notifications for this watch.
             if (reply.Version.Epoch != registration.Received.Epoch)
             {
                 registration.Received = new Eversion(reply.Version.Epoch, 0);
@@ -223,60 +306,67 @@ internal sealed class ObjectWatch : IObjectWatch
 
             foreach ((string key, ReadOnlyMemory<byte> payload) in reply.Results[0].Values)
             {
+                // A key has the form NUMBER/ID.
                 string[] parts = key.Split('/', 2);
-                if (
-                    ulong.Parse(parts[0], CultureInfo.InvariantCulture) is var sequence
-                    && sequence > registration.Received.Version
-                )
+                ulong number = ulong.Parse(parts[0], CultureInfo.InvariantCulture);
+                if (number > registration.Received.Version)
                 {
-                    SkipTo(registration, sequence - 1);
-                    registration.Received = registration.Received with { Version = sequence };
-                    Enqueue(parts[1], payload);
+                    SkipTo(registration, number - 1);
+                    registration.Received = registration.Received with { Version = number };
+                    EnqueueNotification(id: parts[1], payload);
                 }
             }
 
+            // The reply's version is the highest number that it covers.
             SkipTo(registration, reply.Version.Version);
         }
     }
 
-    private void SkipTo(Registration registration, ulong sequence)
+    /// <summary>
+    /// Reports a gap unless all notifications up to this number have been received. The caller holds the lock.
+    /// </summary>
+    private void SkipTo(Registration registration, ulong number)
     {
-        if (sequence > registration.Received.Version)
+        if (number > registration.Received.Version)
         {
-            registration.Received = registration.Received with { Version = sequence };
+            registration.Received = registration.Received with { Version = number };
             EnqueueMissed();
         }
     }
 
-    private void Enqueue(string id, ReadOnlyMemory<byte> payload)
+    /// <summary>
+    /// Queues a notification for the application. A duplicate is not queued, but gets the earlier reply if there is
+    /// one. The caller holds the lock.
+    /// </summary>
+    private void EnqueueNotification(string id, ReadOnlyMemory<byte> payload)
     {
-        if (!_replies.TryAdd(id, null))
+        if (_replies.TryGetValue(id, out byte[]? earlierReply))
         {
-            if (_replies[id] is { } earlier)
+            if (earlierReply is not null)
             {
-                _acknowledgements.Enqueue(new(id, earlier));
+                _acknowledgements.Enqueue(new(id, earlierReply));
             }
 
             return;
         }
 
+        _replies.Add(id, null);
         if (_replies.Count > MaxRemembered)
         {
             _replies.RemoveAt(0);
         }
 
-        string[] sender = id.Split('/');
         _isMissedLast = false;
-        _events.Enqueue(
-            new WatchEvent(
-                payload,
-                sender[0],
-                ulong.Parse(sender[1], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture),
-                reply => Acknowledge(id, reply.ToArray())
-            )
-        );
+
+        // An ID has the form ENTITY/CLIENT/SEQUENCE.
+        string[] parts = id.Split('/');
+        string sender = parts[0];
+        ulong senderId = ulong.Parse(parts[1], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture);
+        WatchEvent notification = new(payload, sender, senderId, reply => Acknowledge(id, reply.ToArray()));
+        _events.Enqueue(notification);
     }
 
+    /// <summary>Queues <see cref="WatchEvent.Missed"/>, unless it is already last. The caller holds the lock.</summary>
     private void EnqueueMissed()
     {
         if (!_isMissedLast)
@@ -302,7 +392,8 @@ internal sealed class ObjectWatch : IObjectWatch
     }
 
     /// <summary>
-    /// The signal follows the registration, so that the application reads again when nothing more can be missed.
+    /// Replaces a registration that the OSD no longer has. <see cref="WatchEvent.Missed"/> is queued only afterward, so
+    /// that the application reads the object again when no more notifications can be missed.
     /// </summary>
     private async Task RegisterAgainAsync(Registration lost)
     {
@@ -322,22 +413,29 @@ internal sealed class ObjectWatch : IObjectWatch
             {
                 long submittedAt = _pool.Time.GetTimestamp();
                 Lease lease = await LeaseClient.AcquireAsync(_pool, _name, lost.Lease, _stop.Token).NoContext();
-                bool isEnded;
+
+                bool hasEndedMeanwhile;
                 lock (_lock)
                 {
-                    (_current, _confirmedAt, isEnded) = (new Registration(lease), submittedAt, _isEnded);
+                    _current = new Registration(lease);
+                    _confirmedAt = submittedAt;
+                    hasEndedMeanwhile = _isEnded;
                     EnqueueMissed();
                 }
 
                 Poll();
                 Wake();
-                await (isEnded ? LeaseClient.TryReleaseAsync(_pool, _name, lease.Id) : Task.CompletedTask).NoContext();
+                if (hasEndedMeanwhile)
+                {
+                    await LeaseClient.TryReleaseAsync(_pool, _name, lease.Id).NoContext();
+                }
+
                 return;
             }
             catch (CairnException e) when (e.IsTransient)
             {
-                await Task.Delay(_timeout / TicksPerTimeout, _pool.Time, _stop.Token)
-                    .NoContext(ConfigureAwaitOptions.SuppressThrowing);
+                Task retryDelay = Task.Delay(TickInterval, _pool.Time, _stop.Token);
+                await retryDelay.NoContext(ConfigureAwaitOptions.SuppressThrowing);
             }
             catch (Exception e)
             {
@@ -346,11 +444,13 @@ internal sealed class ObjectWatch : IObjectWatch
         }
     }
 
+    /// <summary>Stops polling, and keeps the first error for the enumerator.</summary>
     private void End(Exception? error)
     {
         lock (_lock)
         {
-            (_isEnded, _error) = (true, _error ?? error);
+            _isEnded = true;
+            _error ??= error;
         }
 
         _timer?.Dispose();
@@ -363,12 +463,14 @@ internal sealed class ObjectWatch : IObjectWatch
         TaskCompletionSource? waiter;
         lock (_lock)
         {
-            (waiter, _waiter) = (_waiter, null);
+            waiter = _waiter;
+            _waiter = null;
         }
 
         waiter?.SetResult();
     }
 
+    /// <summary>The state that belongs to one lease. A watch that is registered again gets a new lease.</summary>
     private sealed class Registration(Lease lease)
     {
         public Lease Lease => lease;
@@ -378,9 +480,9 @@ internal sealed class ObjectWatch : IObjectWatch
         /// </summary>
         public Eversion Received { get; set; } = new(new Epoch(lease.VersionEpoch), 0);
 
-        /// <summary>The number of polls in flight.</summary>
-        public int Polls { get; set; }
+        public int PollsInFlight { get; set; }
 
+        /// <summary>Whether the OSD has reported that it no longer has the lease.</summary>
         public bool IsLost { get; set; }
     }
 }

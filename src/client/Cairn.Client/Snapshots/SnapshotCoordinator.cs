@@ -8,10 +8,14 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Snapshots;
 
-/// <summary>Takes a snapshot that is consistent across all clients. <see cref="PauseOp"/> explains how.</summary>
+/// <summary>
+/// Takes a snapshot that is consistent across all clients. It pauses every PG, has the monitors create the snapshot,
+/// and resumes every PG. <see cref="PauseOp"/> explains why that works.
+/// </summary>
 /// <remarks>
-/// If a PG did not stay paused until the snapshot was created, the snapshot may be inconsistent. It is then removed and
-/// taken again.
+/// The first attempt skips the pause if only one process can write the namespaces (see <see cref="SnapshotBarrier"/>).
+/// If the writers changed during such an attempt, or if a PG did not stay paused until the snapshot was created, the
+/// snapshot may be inconsistent. It is then removed and taken again. If this client dies, the pauses expire.
 /// </remarks>
 internal sealed class SnapshotCoordinator(
     IMonitorCommandClient monitors,
@@ -21,6 +25,9 @@ internal sealed class SnapshotCoordinator(
 {
     private const int MaxAttempts = 8;
 
+    /// <summary>The snapshot number of an attempt that did not create a snapshot.</summary>
+    private const ulong NoSnapshot = 0;
+
     /// <summary>
     /// The maximum time that paused PGs wait for the others to pause, because their clients are blocked in the
     /// meantime.
@@ -29,24 +36,26 @@ internal sealed class SnapshotCoordinator(
 
     private readonly NamespaceId[] _ids = [.. namespaces.Select(static n => new NamespaceId(n.PoolId, n.Namespace))];
 
-    /// <summary>Replaces the commands that create and remove the snapshot.</summary>
-    public (
-        Func<CancellationToken, Task<long>> Create,
-        Func<long, CancellationToken, Task> Discard
-    )? Commands { get; init; }
+    /// <summary>The commands that create and remove the snapshot, or null to use the standard ones.</summary>
+    public CustomSnapshotCommands? Commands { get; init; }
 
     public async Task<Snapshot> CreateSnapshotAsync(CancellationToken cancellationToken)
     {
         for (int attempt = 0; attempt < MaxAttempts; attempt++)
         {
             OsdMap before = objecter.Map!;
-            (ulong id, bool isConsistent) =
-                attempt > 0 || SnapshotBarrier.NeedsPause(before, _ids)
-                    ? await CreateWithPgsPausedAsync(before, cancellationToken).NoContext()
-                    : (
-                        await SubmitCreateCommandAsync(cancellationToken).NoContext(),
-                        SnapshotBarrier.WasSafeWithoutPause(objecter.Map!, _ids, before.Epoch)
-                    );
+            ulong id;
+            bool isConsistent;
+            if (attempt > 0 || SnapshotBarrier.NeedsPause(before, _ids))
+            {
+                (id, isConsistent) = await CreateWithPgsPausedAsync(before, cancellationToken).NoContext();
+            }
+            else
+            {
+                id = await SubmitCreateCommandAsync(cancellationToken).NoContext();
+                isConsistent = SnapshotBarrier.WasSafeWithoutPause(objecter.Map!, _ids, before.Epoch);
+            }
+
             if (isConsistent)
             {
                 return GetSnapshot(id);
@@ -62,15 +71,18 @@ internal sealed class SnapshotCoordinator(
         );
     }
 
-    /// <returns>The snapshot number, or 0 if none was created, and whether every PG stayed paused throughout.</returns>
-    private async Task<(ulong Id, bool IsComplete)> CreateWithPgsPausedAsync(
+    /// <summary>Pauses every PG, creates the snapshot if all have paused in time, and resumes them.</summary>
+    /// <returns>
+    /// The snapshot number or <see cref="NoSnapshot"/>, and whether every PG was paused while the snapshot was created.
+    /// </returns>
+    private async Task<(ulong Id, bool IsConsistent)> CreateWithPgsPausedAsync(
         OsdMap before,
         CancellationToken cancellationToken
     )
     {
-        TaskCompletionSource finished = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        List<Task> paused = [];
-        List<Task<bool>> resumed = [];
+        TaskCompletionSource mayResume = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        List<Task> pauses = [];
+        List<Task<bool>> resumes = [];
         foreach (IGrouping<long, PoolContext> group in namespaces.GroupBy(static n => n.PoolId))
         {
             PoolHandle pool = group.First().Handle;
@@ -78,34 +90,36 @@ internal sealed class SnapshotCoordinator(
             foreach (PgId pg in TakeoverProtocol.GetBarrierPgs(before, pool.Id))
             {
                 Task<Eversion> pause = SubmitToPgAsync(pool, pg, new PauseOp(names), cancellationToken);
-                paused.Add(pause);
-                resumed.Add(ResumePgAsync(pool, pg, names, pause, finished.Task));
+                pauses.Add(pause);
+
+                Task<bool> resume = ResumePgAsync(pool, pg, names, pause, mayResume.Task);
+                resumes.Add(resume);
             }
         }
 
-        ulong id = 0;
+        ulong id = NoSnapshot;
         try
         {
-            Task all = Task.WhenAll(paused);
-            await all.WaitAsync(MaxPauseWait, objecter.Time, cancellationToken)
-                .NoContext(ConfigureAwaitOptions.SuppressThrowing);
-            id = all.IsCompletedSuccessfully ? await SubmitCreateCommandAsync(cancellationToken).NoContext() : 0;
+            Task allPaused = Task.WhenAll(pauses);
+            Task pausedOrTimedOut = allPaused.WaitAsync(MaxPauseWait, objecter.Time, cancellationToken);
+            await pausedOrTimedOut.NoContext(ConfigureAwaitOptions.SuppressThrowing);
+            if (allPaused.IsCompletedSuccessfully)
+            {
+                id = await SubmitCreateCommandAsync(cancellationToken).NoContext();
+            }
         }
         finally
         {
-            finished.SetResult();
+            mayResume.SetResult();
         }
 
         try
         {
-            // This waits for any PG that is not serving, while the others resume.
-            bool[] stayedPaused = await Task.WhenAll(resumed).WaitAsync(cancellationToken).NoContext();
-            return (
-                id,
-                id != 0
-                    && stayedPaused.All(static s => s)
-                    && _ids.All(n => GetPgCount(objecter.Map!, n) == GetPgCount(before, n))
-            );
+            // The PGs resume independently, so a PG that is not serving delays only this call.
+            bool[] stayedPaused = await Task.WhenAll(resumes).WaitAsync(cancellationToken).NoContext();
+            bool allStayedPaused = stayedPaused.All(static stayed => stayed);
+            bool isConsistent = id != NoSnapshot && allStayedPaused && ArePgCountsUnchanged(before);
+            return (id, isConsistent);
         }
         catch (CairnException)
         {
@@ -114,17 +128,18 @@ internal sealed class SnapshotCoordinator(
         }
     }
 
+    /// <summary>Resumes a PG once it has paused and <paramref name="mayResume"/> has completed.</summary>
     /// <returns>False if the pause had already ended.</returns>
     private async Task<bool> ResumePgAsync(
         PoolHandle pool,
         PgId pg,
         string[] names,
         Task<Eversion> pause,
-        Task finished
+        Task mayResume
     )
     {
         Eversion pauseVersion = await pause.NoContext();
-        await finished.NoContext();
+        await mayResume.NoContext();
         try
         {
             // The request carries the snapshot's epoch, so that the PG has that map before any client continues. It is
@@ -151,42 +166,57 @@ internal sealed class SnapshotCoordinator(
         return response.Reply.Version;
     }
 
+    /// <summary>Has the monitors create the snapshot, and returns its number.</summary>
     private async Task<ulong> SubmitCreateCommandAsync(CancellationToken cancellationToken)
     {
-        if (Commands is { } own)
+        if (Commands is not null)
         {
-            return (ulong)await own.Create(cancellationToken).NoContext();
+            return (ulong)await Commands.Create(cancellationToken).NoContext();
         }
 
-        Command create = new()
-        {
-            SnapshotCreate = new SnapshotCreate { Namespaces = { namespaces.Select(static n => n.WireName) } },
-        };
-        return (await monitors.SubmitCommandAsync(create, cancellationToken).NoContext()).Snapshot;
+        SnapshotCreate create = new() { Namespaces = { namespaces.Select(static n => n.WireName) } };
+        Command command = new() { SnapshotCreate = create };
+        CommandResult result = await monitors.SubmitCommandAsync(command, cancellationToken).NoContext();
+        return result.Snapshot;
     }
 
+    /// <summary>Removes the snapshot of a failed attempt from every namespace, if the attempt created one.</summary>
     private async Task RemoveSnapshotAsync(ulong id, CancellationToken cancellationToken)
     {
-        if (Commands is { } own && id != 0)
+        if (id == NoSnapshot)
         {
-            await own.Discard((long)id, cancellationToken).NoContext();
             return;
         }
 
-        foreach (PoolContext context in id == 0 ? [] : namespaces)
+        if (Commands is not null)
         {
-            Command remove = new()
-            {
-                SnapshotRemove = new SnapshotRemove { Namespace = context.WireName, Snapshots = { id } },
-            };
-            await monitors.SubmitCommandAsync(remove, cancellationToken).NoContext();
+            await Commands.Discard((long)id, cancellationToken).NoContext();
+            return;
+        }
+
+        foreach (PoolContext context in namespaces)
+        {
+            SnapshotRemove remove = new() { Namespace = context.WireName, Snapshots = { id } };
+            await monitors.SubmitCommandAsync(new Command { SnapshotRemove = remove }, cancellationToken).NoContext();
         }
     }
 
-    private Snapshot GetSnapshot(ulong id) =>
-        objecter.Map!.GetSnapshots(_ids[0].Pool, _ids[0].Name).All.FirstOrDefault(s => s.Id == id) is { Id: > 0 } found
-            ? found
-            : throw new SnapshotNotFoundException($"snapshot {id} was created, but has already been removed");
+    /// <summary>Looks up the new snapshot in the latest map. Its number is the same in all namespaces.</summary>
+    private Snapshot GetSnapshot(ulong id)
+    {
+        NamespaceId first = _ids[0];
+        Snapshot snapshot = objecter.Map!.GetSnapshots(first.Pool, first.Name).All.FirstOrDefault(s => s.Id == id);
+        if (snapshot.Id == NoSnapshot)
+        {
+            throw new SnapshotNotFoundException($"snapshot {id} was created, but has already been removed");
+        }
+
+        return snapshot;
+    }
+
+    /// <summary>Whether the pools still have as many PGs as in the map that determined which PGs to pause.</summary>
+    private bool ArePgCountsUnchanged(OsdMap before) =>
+        _ids.All(id => GetPgCount(objecter.Map!, id) == GetPgCount(before, id));
 
     private static uint? GetPgCount(OsdMap map, NamespaceId id) => map.Pools.GetValueOrDefault(id.Pool)?.PgNum;
 }
