@@ -1,6 +1,4 @@
 using Cairn.Client.Snapshots;
-using Cairn.Maps.Snapshots;
-using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
 
@@ -29,7 +27,7 @@ public sealed partial class CairnClient
     )
     {
         ArgumentNullException.ThrowIfNull(namespaces);
-        return CreateSnapshotAsync(this, _objecter, [.. namespaces], cancellationToken);
+        return SnapshotClient.CreateAsync(this, _objecter, [.. namespaces], commands: null, cancellationToken);
     }
 
     Task<SnapshotInfo> ICairnClient.CreateSnapshotAsync(
@@ -56,23 +54,6 @@ public sealed partial class CairnClient
     {
         ArgumentNullException.ThrowIfNull(namespaces);
         CustomSnapshotCommands commands = new(create, discard);
-        return CreateSnapshotAsync(this, _objecter, [.. namespaces], cancellationToken, commands);
-    }
-
-    internal static async Task<SnapshotInfo> CreateSnapshotAsync(
-        IMonitorCommandClient monitors,
-        Objecter.OsdObjecter objecter,
-        IReadOnlyList<PoolContext> namespaces,
-        CancellationToken cancellationToken,
-        CustomSnapshotCommands? commands = null
-    )
-    {
-        PoolContext[] distinct = [.. namespaces.DistinctBy(static n => (n.PoolId, n.Handle.Identity, n.Namespace))];
-        ArgumentOutOfRangeException.ThrowIfZero(distinct.Length, nameof(namespaces));
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(distinct.Length, PauseOp.MaxNamespaces, nameof(namespaces));
-
-        SnapshotCoordinator coordinator = new(monitors, objecter, distinct) { Commands = commands };
-        Snapshot snapshot = await coordinator.CreateSnapshotAsync(cancellationToken).NoContext();
-        return PoolContext.ToSnapshotInfo(snapshot);
+        return SnapshotClient.CreateAsync(this, _objecter, [.. namespaces], commands, cancellationToken);
     }
 }

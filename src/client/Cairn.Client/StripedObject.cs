@@ -1,4 +1,5 @@
 using System.Text;
+using Cairn.Client.Requests;
 using Cairn.Client.Striping;
 using Cairn.Maps;
 using Cairn.Objects;
@@ -378,12 +379,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     /// <param name="layout">The layout, or null for a plain object.</param>
     internal static StripedInfo Describe(string name, OperationResult head, out StripeLayout? layout)
     {
-        StepOutput stored = head.Steps[XattrsStep];
-        Dictionary<string, byte[]> xattrs = stored.Entries.ToDictionary(
-            static xattr => xattr.Key,
-            static xattr => xattr.Value.ToArray(),
-            StringComparer.Ordinal
-        );
+        Dictionary<string, byte[]> xattrs = ObjectSubmitter.CopyToDictionary(head.Steps[XattrsStep].Entries);
 
         // The layout is stored as an xattr, but it is not one of the application's.
         xattrs.Remove(StripeLayout.Xattr, out byte[]? encodedLayout);

@@ -5,7 +5,7 @@ using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Leases;
 
-/// <summary>Acquires and releases the leases behind locks and watches.</summary>
+/// <summary>Acquires, lists and releases the leases behind locks and watches.</summary>
 internal static class LeaseClient
 {
     /// <summary>How long a disposal waits for a release. After that, the lease expires.</summary>
@@ -63,6 +63,17 @@ internal static class LeaseClient
                 throw;
             }
         }
+    }
+
+    /// <summary>Returns the leases of an object's locks and watches that have not expired.</summary>
+    public static async Task<IEnumerable<Lease>> ListAsync(
+        PoolContext pool,
+        string name,
+        CancellationToken cancellationToken
+    )
+    {
+        OsdOpReply reply = await pool.ApplyAsync(name, [new ListLeasesOp()], cancellationToken).NoContext();
+        return LeaseList.Parser.ParseFrom(reply.Results[0].Data.Span).Leases;
     }
 
     /// <summary>Releases a lease, but ignores failures and stops waiting after <see cref="ReleaseTimeout"/>.</summary>
