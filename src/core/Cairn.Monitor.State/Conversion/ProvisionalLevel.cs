@@ -22,7 +22,8 @@ internal static class ProvisionalLevel
     public const uint Level = 3;
 
     /// <summary>
-    /// Whether release 0.1 wrote an entry or snapshot at this level. The versions whose own level it was had no clock.
+    /// Whether release 0.1 wrote an entry or snapshot at the provisional level. Older versions, whose own feature level
+    /// was 3, did not record the cluster time.
     /// </summary>
     public static bool Matches(uint level, long clockMs) => level == Level && clockMs != 0;
 
@@ -31,7 +32,8 @@ internal static class ProvisionalLevel
     /// </summary>
     public static bool IsInEffect(Draft draft)
     {
-        // The catalog is enabled only after that period, which spares established clusters the search.
+        // The volume catalog is enabled only after the provisional period, so an established cluster does not have to
+        // search its OSDs.
         if (draft.Map.VolumeFences is not null)
         {
             return false;
@@ -45,6 +47,7 @@ internal static class ProvisionalLevel
     public static bool DelaysCatalog(OsdMap map, uint level, Func<OsdId, OsdRecord> getRecord) =>
         level == Level || FindOsdsWithoutLevel(map, getRecord).Any(static osd => osd.Up || osd.In);
 
+    /// <summary>Gives a command the effect that it had while a daemon counted as old.</summary>
     /// <param name="apply">Applies a command by the current rules.</param>
     /// <exception cref="UnsupportedFeatureLevelException">The effect of the command cannot be reproduced.</exception>
     public static ChangeResult ApplyCommand(Draft draft, Command command, Func<Command, ChangeResult> apply)
@@ -80,10 +83,12 @@ internal static class ProvisionalLevel
         };
     }
 
+    /// <summary>Applies a command, and then undoes the effects that it did not have at the provisional level.</summary>
     private static ChangeResult ApplyAtLevel(Draft draft, Command command, Func<Command, ChangeResult> apply)
     {
-        var config = draft.Config;
-        var osds = draft.Osds;
+        var configBefore = draft.Config;
+        var osdsBefore = draft.Osds;
+
         Command reduced = command.Clone();
         reduced.PoolCreate?.Autoscale = false;
         ChangeResult result = apply(reduced);
@@ -98,19 +103,20 @@ internal static class ProvisionalLevel
         draft.Map = draft.Map with { RemovedPools = draft.PreviousMap.RemovedPools };
         if (command.OsdRemove is not null)
         {
-            draft.Config = config;
+            draft.Config = configBefore;
         }
 
         if (command.OsdCreate is not null)
         {
-            draft.Osds = osds;
+            draft.Osds = osdsBefore;
         }
 
         return result;
     }
 
     /// <summary>
-    /// Some pool options were free text at this level, and some names, limits and preconditions were not checked.
+    /// Whether the current rules may have decided a command differently than release 0.1 did. At the provisional level,
+    /// some pool options were free text, and some names, limits and preconditions were not checked.
     /// </summary>
     private static bool MayHaveHadOtherEffect(Command command, ChangeResult result)
     {
@@ -121,10 +127,7 @@ internal static class ProvisionalLevel
 
         return command.ActionCase switch
         {
-            Action.PoolSet => command.PoolSet.Variable
-                is "pg_autoscale_mode"
-                    or "scrub_min_interval"
-                    or "deep_scrub_interval",
+            Action.PoolSet => WasFreeText(command.PoolSet.Variable),
             Action.AuthAdd => command.AuthAdd.Entity == ClientCaps.Administrator,
             Action.BlocklistAdd or Action.HealthMute => result.Status == CommandStatus.Invalid,
             Action.CrushSetMap => result.Status == CommandStatus.Ok,
@@ -132,6 +135,10 @@ internal static class ProvisionalLevel
         };
     }
 
+    private static bool WasFreeText(string poolOption) =>
+        poolOption is "pg_autoscale_mode" or "scrub_min_interval" or "deep_scrub_interval";
+
+    /// <summary>Whether release 0.1 refused the command while a monitor counted as old.</summary>
     private static bool NeedsCurrentMonitors(Command command) =>
         command.ActionCase switch
         {
@@ -145,6 +152,7 @@ internal static class ProvisionalLevel
             _ => false,
         };
 
+    /// <summary>Whether release 0.1 refused the command while a monitor or an OSD counted as old.</summary>
     private static bool NeedsCurrentOsds(Command command) =>
         command.ActionCase switch
         {
@@ -167,11 +175,12 @@ internal static class ProvisionalLevel
 
     private static bool HasRoleOnOsds(Capabilities? caps)
     {
-        if (
-            caps is null
-            || !MonCaps.TryParse(caps.Mon, out MonCaps mon, out _)
-            || !OsdCaps.TryParse(caps.Osd, out OsdCaps osd, out _)
-        )
+        if (caps is null)
+        {
+            return false;
+        }
+
+        if (!MonCaps.TryParse(caps.Mon, out MonCaps mon, out _) || !OsdCaps.TryParse(caps.Osd, out OsdCaps osd, out _))
         {
             return false;
         }
@@ -179,15 +188,19 @@ internal static class ProvisionalLevel
         return osd.HasRole || osd.IsVolumeHost || mon.Has(Role.VolumeHost | Role.VolumeHostIssuer);
     }
 
+    /// <summary>Lists the OSDs that have booted, but were recorded without a feature level.</summary>
     private static IEnumerable<OsdState> FindOsdsWithoutLevel(OsdMap map, Func<OsdId, OsdRecord> getRecord)
     {
         for (int id = 0; id < map.Osds.Length; id++)
         {
-            if (
-                map.Osds[id] is { Destroyed: false } osd
-                && osd.UpFrom > Epoch.None
-                && getRecord(new OsdId(id)).FeatureLevel == 0
-            )
+            OsdState? osd = map.Osds[id];
+            if (osd is null || osd.Destroyed)
+            {
+                continue;
+            }
+
+            bool hasBooted = osd.UpFrom > Epoch.None;
+            if (hasBooted && getRecord(new OsdId(id)).FeatureLevel == 0)
             {
                 yield return osd;
             }

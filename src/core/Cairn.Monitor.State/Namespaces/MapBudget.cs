@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
 
 namespace Cairn.Monitor.State.Namespaces;
 
@@ -18,25 +19,41 @@ internal static class MapBudget
     /// <summary>The limit for the snapshots of all pools. A full map has to fit into one gRPC message.</summary>
     public const long MaxTotalSnapshotBytes = 32 << 20;
 
+    /// <summary>
+    /// A lock that is already held can use this reserve, so that a guest can still migrate in a pool that is at its
+    /// limit.
+    /// </summary>
+    private const long HeldLockReserveBytes = MaxLockBytes / 4;
+
     private const int ScheduleBytes = 64;
 
     /// <summary>
-    /// A lock that is already held has a reserve, so that a guest can still migrate in a pool that is at its limit.
+    /// Whether the pool's budget for locks allows this change of a namespace. A change that adds no bytes is always
+    /// allowed.
     /// </summary>
-    public static bool AllowsLockChange(OsdMap map, NamespaceState before, NamespaceState after) =>
-        map.Namespaces.Values.Where(n => n.Id.Pool == after.Id.Pool).Sum(static n => (long)n.GetEncodedSize())
-            < (before.Writers.IsEmpty ? MaxLockBytes : MaxLockBytes * 5 / 4)
-        || after.GetEncodedSize() <= before.GetEncodedSize();
+    public static bool AllowsLockChange(OsdMap map, NamespaceState before, NamespaceState after)
+    {
+        IEnumerable<NamespaceState> inPool = map.Namespaces.Values.Where(state => state.Id.Pool == after.Id.Pool);
+        long usedBytes = inPool.Sum(static state => (long)state.GetEncodedSize());
+        long limit = before.Writers.IsEmpty ? MaxLockBytes : MaxLockBytes + HeldLockReserveBytes;
+        return usedBytes < limit || after.GetEncodedSize() <= before.GetEncodedSize();
+    }
 
     /// <summary>Returns the bytes of snapshots and schedules, by pool.</summary>
-    public static Dictionary<long, long> GetSnapshotBytes(OsdMap map) =>
-        map
-            .Snapshots.Select(static s => (s.Key.Pool, Bytes: (long)s.Value.GetEncodedSize(s.Key)))
-            .Concat(
-                map.SnapshotSchedules.Values.Select(static s =>
-                    (s.Id.Pool, Bytes: (long)ScheduleBytes + s.SnapshotIds.Length)
-                )
-            )
-            .AggregateBy(static s => s.Pool, 0L, static (sum, s) => sum + s.Bytes)
-            .ToDictionary();
+    public static Dictionary<long, long> GetSnapshotBytes(OsdMap map)
+    {
+        Dictionary<long, long> bytesByPool = [];
+        foreach ((NamespaceId id, SnapshotSet snapshots) in map.Snapshots)
+        {
+            bytesByPool[id.Pool] = bytesByPool.GetValueOrDefault(id.Pool) + snapshots.GetEncodedSize(id);
+        }
+
+        foreach (SnapshotSchedule schedule in map.SnapshotSchedules.Values)
+        {
+            long pool = schedule.Id.Pool;
+            bytesByPool[pool] = bytesByPool.GetValueOrDefault(pool) + ScheduleBytes + schedule.SnapshotIds.Length;
+        }
+
+        return bytesByPool;
+    }
 }

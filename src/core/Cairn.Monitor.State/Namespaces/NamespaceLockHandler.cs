@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Namespaces;
 
@@ -18,43 +19,11 @@ internal static class NamespaceLockHandler
     public static ChangeResult Acquire(Draft draft, NamespaceAcquire command)
     {
         var id = new NamespaceId(command.Pool, command.Namespace);
-        if (
-            (Volumes.VolumeLockHandler.CheckMove(draft, id) ?? NamespaceValidator.Validate(draft, id.Pool, id.Name)) is
-            { } refusal
-        )
+        NamespaceState state = draft.Map.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id);
+        ChangeResult? refusal = CheckAcquire(draft, state, command);
+        if (refusal is not null)
         {
             return refusal;
-        }
-
-        if (
-            command.Entity.Length is 0 or > MaxTextLength
-            || command.Host.Length > MaxTextLength
-            || command.Endpoint.Length > MaxTextLength
-            || command.Incarnation == 0
-        )
-        {
-            return ChangeResult.Invalid(
-                "the lock owner must have a valid entity name and a nonzero incarnation number"
-            );
-        }
-
-        if (NamespaceValidator.CheckConcurrentChange(draft, id, command.SeenEpoch) is { } changed)
-        {
-            return changed;
-        }
-
-        NamespaceState state = draft.Map.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id);
-        if (state.Removal is not null)
-        {
-            return ChangeResult.Refused(
-                ErrorCode.VolumeInTrash,
-                $"{NamespaceValidator.FormatName(draft.Map, id)} is in the trash; restore it first"
-            );
-        }
-
-        if ((CheckResume(state, command) ?? Volumes.VolumeLockHandler.CheckAcquire(draft, command)) is { } notAllowed)
-        {
-            return notAllowed;
         }
 
         bool hasCatalog = draft.Volumes.Pools.ContainsKey(id.Pool);
@@ -75,11 +44,7 @@ internal static class NamespaceLockHandler
             IsShared = command.Shared,
             HasHandle = hasCatalog && command.HasOpenedVersion,
         };
-        ImmutableArray<NamespaceWriter> others = command.KeepWriters
-            ? state.Writers.RemoveAll(w =>
-                w.Matches(writer.Entity, writer.Incarnation) || w.HasEndpoint(writer.Endpoint)
-            )
-            : [];
+        ImmutableArray<NamespaceWriter> others = command.KeepWriters ? GetOtherWriters(state, writer) : [];
         if (others.Length >= MaxWriters)
         {
             return ChangeResult.Refused(
@@ -88,18 +53,12 @@ internal static class NamespaceLockHandler
             );
         }
 
-        ImmutableArray<PreviousServer> previous =
-            hasCatalog && command.PreservesContent
-                ? state
-                    .Writers.Aggregate(state, static (s, w) =>
-                        s with
-                        {
-                            PreviousServers = PreviousServer.UpdateAfterRelease(s, w, false),
-                        }
-                    )
-                    .PreviousServers
-                : PreviousServer.UpdateAfterAcquire(state, writer, others);
-        NamespaceState next = state with { Writers = others.Add(writer), PreviousServers = previous };
+        // If the content stays the same, the clients of the displaced servers do not become stale.
+        bool preservesContent = hasCatalog && command.PreservesContent;
+        ImmutableArray<PreviousServer> previousServers = preservesContent
+            ? GetPreviousServersAfterReleasingAll(state)
+            : PreviousServer.UpdateAfterAcquire(state, writer, others);
+        NamespaceState next = state with { Writers = others.Add(writer), PreviousServers = previousServers };
         if (hasCatalog && !MapBudget.AllowsLockChange(draft.Map, state, next))
         {
             return ChangeResult.Refused(
@@ -114,12 +73,7 @@ internal static class NamespaceLockHandler
 
     public static ChangeResult Release(Draft draft, NamespaceRelease command)
     {
-        if (
-            command.Namespace.Length > NamespaceValidator.MaxNameLength
-            || command.Entity.Length > MaxTextLength
-            || command.LeftEndpoint.Length > MaxTextLength
-            || command.Entity.Any(char.IsControl)
-        )
+        if (!HasValidNames(command))
         {
             return ChangeResult.Invalid("the namespace, the lock owner and its endpoint must have valid names");
         }
@@ -127,18 +81,21 @@ internal static class NamespaceLockHandler
         var id = new NamespaceId(command.Pool, command.Namespace);
         NamespaceState state = draft.Map.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id);
         NamespaceWriter? writer = state.FindWriter(command.Entity, command.Incarnation);
-        NamespaceState updated = writer is null
-            ? state
-            : state with
+        NamespaceState updated = state;
+        if (writer is not null)
+        {
+            updated = state with
             {
                 Writers = state.Writers.Remove(writer),
                 PreviousServers = PreviousServer.UpdateAfterRelease(state, writer, command.IsForced),
             };
-        // Another process may be writing from that endpoint by now. It is then listed among the writers, which this
-        // does not change.
+        }
+
+        // No client will reconnect at the endpoint that the process has left. If another process is writing from that
+        // endpoint by now, it is listed among the writers, and is not affected.
         updated = updated with
         {
-            PreviousServers = updated.PreviousServers.RemoveAll(f => f.Name == command.LeftEndpoint),
+            PreviousServers = updated.PreviousServers.RemoveAll(server => server.Name == command.LeftEndpoint),
         };
         if (writer is not null || updated.PreviousServers.Length != state.PreviousServers.Length)
         {
@@ -146,18 +103,76 @@ internal static class NamespaceLockHandler
         }
 
         string name = NamespaceValidator.FormatName(draft.Map, id);
-        return ChangeResult.Ok(
-            writer is null
-                ? $"{command.Entity}:{command.Incarnation} does not hold the lock on {name}"
-                : $"released the lock held by {writer} on {name}"
-        );
+        if (writer is null)
+        {
+            return ChangeResult.Ok($"{command.Entity}:{command.Incarnation} does not hold the lock on {name}");
+        }
+
+        return ChangeResult.Ok($"released the lock held by {writer} on {name}");
     }
 
-    /// <summary>
-    /// The epoch does not show whether the writer remains, because an empty state is dropped with its generation.
-    /// </summary>
-    private static ChangeResult? CheckResume(NamespaceState state, NamespaceAcquire command) =>
-        command.Resumes && state.FindWriter(command.Entity, command.Incarnation) is null
-            ? ChangeResult.Refused(ErrorCode.VolumeFenced, "the lock has been taken over or broken")
-            : null;
+    /// <returns>The refusal, or null if the state of the namespace allows the caller to acquire its lock.</returns>
+    private static ChangeResult? CheckAcquire(Draft draft, NamespaceState state, NamespaceAcquire command)
+    {
+        NamespaceId id = state.Id;
+        ChangeResult? refusal = VolumeLockHandler.CheckMove(draft, id)
+            ?? NamespaceValidator.Validate(draft, id.Pool, id.Name)
+            ?? ValidateOwner(command)
+            ?? NamespaceValidator.CheckConcurrentChange(draft, id, command.SeenEpoch)
+            ?? NamespaceValidator.CheckNotInTrash(draft, id);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        // The check of the epoch does not prove that a suspended writer still holds the lock, because an empty state is
+        // dropped from the map together with its generation.
+        if (command.Resumes && state.FindWriter(command.Entity, command.Incarnation) is null)
+        {
+            return ChangeResult.Refused(ErrorCode.VolumeFenced, "the lock has been taken over or broken");
+        }
+
+        return VolumeLockHandler.CheckAcquire(draft, command);
+    }
+
+    private static ChangeResult? ValidateOwner(NamespaceAcquire command)
+    {
+        bool hasValidNames =
+            command.Entity.Length is > 0 and <= MaxTextLength
+            && command.Host.Length <= MaxTextLength
+            && command.Endpoint.Length <= MaxTextLength;
+        if (!hasValidNames || command.Incarnation == 0)
+        {
+            return ChangeResult.Invalid(
+                "the lock owner must have a valid entity name and a nonzero incarnation number"
+            );
+        }
+
+        return null;
+    }
+
+    private static bool HasValidNames(NamespaceRelease command) =>
+        command.Namespace.Length <= NamespaceValidator.MaxNameLength
+        && command.Entity.Length <= MaxTextLength
+        && command.LeftEndpoint.Length <= MaxTextLength
+        && !command.Entity.Any(char.IsControl);
+
+    /// <summary>Returns the writers other than this process and any predecessor at its endpoint.</summary>
+    private static ImmutableArray<NamespaceWriter> GetOtherWriters(NamespaceState state, NamespaceWriter writer) =>
+        state.Writers.RemoveAll(w => w.Matches(writer.Entity, writer.Incarnation) || w.HasEndpoint(writer.Endpoint));
+
+    /// <summary>Returns the previous servers as they would be if every writer released the lock by itself.</summary>
+    private static ImmutableArray<PreviousServer> GetPreviousServersAfterReleasingAll(NamespaceState state)
+    {
+        NamespaceState released = state;
+        foreach (NamespaceWriter writer in state.Writers)
+        {
+            released = released with
+            {
+                PreviousServers = PreviousServer.UpdateAfterRelease(released, writer, isForced: false),
+            };
+        }
+
+        return released.PreviousServers;
+    }
 }

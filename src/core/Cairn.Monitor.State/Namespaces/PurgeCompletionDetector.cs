@@ -1,6 +1,5 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
-using Cairn.Maps.Namespaces;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 
@@ -22,13 +21,10 @@ public static class PurgeCompletionDetector
         foreach (long pool in map.Pools.Keys.Where(p => map.GetLastPurgeEpoch(p) > Epoch.None))
         {
             pgs ??= getPgs();
-            // Once a PG has reported this it stays true, because clients can no longer write to the namespace.
+
+            // A PG's report of a completed purge stays true, because clients can no longer write to the namespace.
             uint through = pgs.Where(v => v.Pg.Pool == pool).Min(static v => v.Stat?.NamespacesRemovedThrough ?? 0);
-            bool IsPurged(NamespaceState state) =>
-                state.Id.Pool == pool
-                && state.Removal is { IsBeingDeleted: true } removal
-                && removal.PurgeStartedIn.Value <= through;
-            if (map.Namespaces.Values.Any(IsPurged))
+            if (map.Namespaces.Values.Any(state => TrashHandler.IsPurged(state, pool, through)))
             {
                 changes.Add(new NamespacesRemoved { Pool = pool, Through = through });
             }

@@ -28,23 +28,23 @@ internal static class SnapshotHandler
         NamespaceId[] ids = [.. command.Namespaces.Select(static n => new NamespaceId(n.Pool, n.Namespace)).Distinct()];
         foreach (NamespaceId id in ids)
         {
-            if (NamespaceValidator.ValidateForSnapshots(draft, id) is { } refusal)
+            ChangeResult? refusal = NamespaceValidator.ValidateForSnapshots(draft, id);
+            if (refusal is not null)
             {
                 return refusal;
             }
         }
 
-        if (CheckCapacity(draft.Map, ids.Select(static id => id.Pool)) is { } full)
+        ChangeResult? noCapacity = CheckCapacity(draft.Map, ids.Select(static id => id.Pool));
+        if (noCapacity is not null)
         {
-            return full;
+            return noCapacity;
         }
 
         draft.Map = Add(draft, draft.Map, ids);
+        ulong snapshot = draft.Map.NewestSnapshot;
         string names = string.Join(", ", ids.Select(id => NamespaceValidator.FormatName(draft.Map, id)));
-        return ChangeResult.Ok($"created snapshot {draft.Map.NewestSnapshot} of {names}") with
-        {
-            Snapshot = draft.Map.NewestSnapshot,
-        };
+        return ChangeResult.Ok($"created snapshot {snapshot} of {names}") with { Snapshot = snapshot };
     }
 
     /// <returns>The refusal, or null if the map has room for more snapshots in these pools.</returns>
@@ -66,7 +66,8 @@ internal static class SnapshotHandler
 
         return ChangeResult.Refused(
             ErrorCode.LimitExceeded,
-            "cannot create the snapshot: the space allowed for snapshots in the cluster map is exhausted; remove some snapshots first"
+            "cannot create the snapshot: the space allowed for snapshots in the cluster map is exhausted; "
+                + "remove some snapshots first"
         );
     }
 
@@ -76,13 +77,12 @@ internal static class SnapshotHandler
     public static OsdMap Add(Draft draft, OsdMap map, IEnumerable<NamespaceId> ids)
     {
         var snapshot = new Snapshot(map.NewestSnapshot + 1, draft.StampUnixMs);
+        KeyValuePair<NamespaceId, SnapshotSet> AddTo(NamespaceId id) =>
+            new(id, map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).With(snapshot));
+
         return map with
         {
-            Snapshots = map.Snapshots.SetItems(
-                ids.Select(id =>
-                    KeyValuePair.Create(id, map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).With(snapshot))
-                )
-            ),
+            Snapshots = map.Snapshots.SetItems(ids.Select(AddTo)),
             NewestSnapshot = snapshot.Id,
             LastSnapshotEpoch = draft.NextEpoch,
         };
@@ -93,35 +93,38 @@ internal static class SnapshotHandler
     {
         SnapshotSet before = map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty);
         SnapshotSet after = before.Without(snapshots.ToHashSet());
-        return ReferenceEquals(before, after)
-            ? map
-            : map with
-            {
-                Snapshots = after.IsEmpty ? map.Snapshots.Remove(id) : map.Snapshots.SetItem(id, after),
-                SnapshotTrims = map.SnapshotTrims.SetItem(id.Pool, draft.NextEpoch),
-            };
+        if (ReferenceEquals(before, after))
+        {
+            return map;
+        }
+
+        return map with
+        {
+            Snapshots = after.IsEmpty ? map.Snapshots.Remove(id) : map.Snapshots.SetItem(id, after),
+            SnapshotTrims = map.SnapshotTrims.SetItem(id.Pool, draft.NextEpoch),
+        };
     }
 
     public static ChangeResult Remove(Draft draft, SnapshotRemove command)
     {
-        if (command.Namespace is not { } name || command.Snapshots.Count > MaxRemovalsPerCommand)
+        if (command.Namespace is null)
         {
-            return ChangeResult.Invalid(
-                command.Namespace is null
-                    ? "a namespace is required"
-                    : $"too many snapshots (maximum {MaxRemovalsPerCommand})"
-            );
+            return ChangeResult.Invalid("a namespace is required");
         }
 
-        var id = new NamespaceId(name.Pool, name.Namespace);
+        if (command.Snapshots.Count > MaxRemovalsPerCommand)
+        {
+            return ChangeResult.Invalid($"too many snapshots (maximum {MaxRemovalsPerCommand})");
+        }
+
+        var id = new NamespaceId(command.Namespace.Pool, command.Namespace.Namespace);
         if (!draft.Map.Pools.ContainsKey(id.Pool))
         {
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool {id.Pool} does not exist");
         }
 
-        int removed = command
-            .Snapshots.Distinct()
-            .Count(draft.Map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).Contains);
+        SnapshotSet existing = draft.Map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty);
+        int removed = command.Snapshots.Distinct().Count(existing.Contains);
         draft.Map = Remove(draft, draft.Map, id, command.Snapshots);
         return ChangeResult.Ok($"removed {removed} snapshot(s) of {NamespaceValidator.FormatName(draft.Map, id)}");
     }

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Snapshots;
+using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Namespaces;
@@ -9,20 +10,34 @@ public static class SnapshotScheduleEvaluator
 {
     /// <param name="unixMs">The time on the leader's wall clock.</param>
     public static IEnumerable<SnapshotSchedule> FindDueSchedules(OsdMap map, VolumeCatalog catalog, long unixMs) =>
-        map.SnapshotSchedules.Values.Where(s =>
-            s.IsDue(unixMs)
-            && map.Namespaces.GetValueOrDefault(s.Id) is not { Removal: not null }
-            && !IsSuspended(catalog, s)
-        );
+        map.SnapshotSchedules.Values.Where(s => s.IsDue(unixMs) && !IsSuspended(map, catalog, s));
 
-    /// <summary>
-    /// A snapshot in the middle of a restore or an import would be a mixture, and would displace a good one.
-    /// </summary>
-    private static bool IsSuspended(VolumeCatalog catalog, SnapshotSchedule schedule) =>
-        VolumeKey.FromNamespace(schedule.Id) is { } key
-        && catalog.Pools.TryGetValue(key.Pool, out PoolCatalog? pool)
-        && (
-            !pool.IsLoaded
-            || catalog.Find(key) is not { Record: { IsInconsistent: false, Trash: null, Damage.Length: 0 } }
-        );
+    /// <summary>Whether the schedule's namespace or volume is in a state in which no snapshot is taken.</summary>
+    private static bool IsSuspended(OsdMap map, VolumeCatalog catalog, SnapshotSchedule schedule)
+    {
+        bool isInTrash = map.Namespaces.GetValueOrDefault(schedule.Id)?.Removal is not null;
+        if (isInTrash)
+        {
+            return true;
+        }
+
+        if (VolumeKey.FromNamespace(schedule.Id) is not { } key)
+        {
+            return false;
+        }
+
+        if (!catalog.Pools.TryGetValue(key.Pool, out PoolCatalog? pool))
+        {
+            return false;
+        }
+
+        VolumeRecord? record = catalog.Find(key)?.Record;
+        if (!pool.IsLoaded || record is null)
+        {
+            return true;
+        }
+
+        // A snapshot in the middle of a restore or an import would mix old and new data, and would displace a good one.
+        return record.IsInconsistent || record.Trash is not null || record.Damage.Length > 0;
+    }
 }

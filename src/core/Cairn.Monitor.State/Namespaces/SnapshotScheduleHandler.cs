@@ -19,14 +19,17 @@ internal static class SnapshotScheduleHandler
 
     public static ChangeResult Set(Draft draft, SnapshotScheduleSet command)
     {
-        if (command.Namespace is not { } name || command.Rules.Count > MaxRules)
+        if (command.Namespace is null)
         {
-            return ChangeResult.Invalid(
-                command.Namespace is null ? "a namespace is required" : $"too many retention rules (maximum {MaxRules})"
-            );
+            return ChangeResult.Invalid("a namespace is required");
         }
 
-        var id = new NamespaceId(name.Pool, name.Namespace);
+        if (command.Rules.Count > MaxRules)
+        {
+            return ChangeResult.Invalid($"too many retention rules (maximum {MaxRules})");
+        }
+
+        var id = new NamespaceId(command.Namespace.Pool, command.Namespace.Namespace);
         string label = NamespaceValidator.FormatName(draft.Map, id);
         if (command.Rules.Count == 0)
         {
@@ -34,42 +37,45 @@ internal static class SnapshotScheduleHandler
             return ChangeResult.Ok($"removed the snapshot schedule of {label}; existing snapshots are kept");
         }
 
-        if (NamespaceValidator.ValidateForSnapshots(draft, id) is { } refusal)
+        ChangeResult? refusal = NamespaceValidator.ValidateForSnapshots(draft, id);
+        if (refusal is not null)
         {
             return refusal;
         }
 
         ImmutableArray<RetentionRule> rules = [.. command.Rules.Select(SnapshotScheduleCodec.FromWire)];
-        if (Validate(rules) is { } error)
+        string? error = Validate(rules);
+        if (error is not null)
         {
             return ChangeResult.Invalid(error);
         }
 
-        SnapshotSchedule schedule = draft.Map.SnapshotSchedules.GetValueOrDefault(id) is { } before
-            ? before with
-            {
-                Rules = rules,
-            }
-            : new SnapshotSchedule(id, rules);
-        SetSchedule(draft, schedule);
+        SnapshotSchedule schedule = draft.Map.SnapshotSchedules.GetValueOrDefault(id)
+            ?? new SnapshotSchedule(id, rules);
+        SetSchedule(draft, schedule with { Rules = rules });
         return ChangeResult.Ok($"set the snapshot schedule of {label} to {string.Join(' ', rules)}");
     }
 
     /// <returns>The validation error, or null.</returns>
-    public static string? Validate(ImmutableArray<RetentionRule> rules) =>
-        rules.Length > MaxRules
-            ? $"too many retention rules (maximum {MaxRules})"
-            : rules.Select(static r => r.ValidationError).FirstOrDefault(static f => f is not null);
+    public static string? Validate(ImmutableArray<RetentionRule> rules)
+    {
+        if (rules.Length > MaxRules)
+        {
+            return $"too many retention rules (maximum {MaxRules})";
+        }
+
+        return rules.Select(static rule => rule.ValidationError).FirstOrDefault(static error => error is not null);
+    }
 
     /// <summary>Detaches a snapshot from its schedule, so that it is kept until it is removed manually.</summary>
     public static ChangeResult Detach(Draft draft, SnapshotDetach command)
     {
-        if (command.Namespace is not { } name)
+        if (command.Namespace is null)
         {
             return ChangeResult.Invalid("specify a namespace");
         }
 
-        var id = new NamespaceId(name.Pool, name.Namespace);
+        var id = new NamespaceId(command.Namespace.Pool, command.Namespace.Namespace);
         string label = NamespaceValidator.FormatName(draft.Map, id);
         if (!draft.Map.GetSnapshots(id.Pool, id.Name).Contains(command.Snapshot))
         {
@@ -79,10 +85,8 @@ internal static class SnapshotScheduleHandler
             );
         }
 
-        if (
-            draft.Map.SnapshotSchedules.GetValueOrDefault(id) is { } schedule
-            && schedule.SnapshotIds.Contains(command.Snapshot)
-        )
+        SnapshotSchedule? schedule = draft.Map.SnapshotSchedules.GetValueOrDefault(id);
+        if (schedule is not null && schedule.SnapshotIds.Contains(command.Snapshot))
         {
             SetSchedule(draft, schedule with { SnapshotIds = schedule.SnapshotIds.Remove(command.Snapshot) });
         }
@@ -95,23 +99,11 @@ internal static class SnapshotScheduleHandler
     /// </summary>
     public static ChangeResult RunSchedules(Draft draft)
     {
-        SnapshotSchedule[] due =
-        [
-            .. SnapshotScheduleEvaluator
-                .FindDueSchedules(draft.Map, draft.Volumes, draft.StampUnixMs)
-                .Where(s => NamespaceValidator.ValidateForSnapshots(draft, s.Id) is null),
-        ];
-
-        // A pool that has used up its budget must not stop the schedules of the others.
-        Dictionary<long, long> used = MapBudget.GetSnapshotBytes(draft.Map);
-        due = [.. due.Where(s => used[s.Id.Pool] < MapBudget.MaxSnapshotBytes)];
-
-        foreach (SnapshotSchedule[] batch in due.Chunk(SnapshotHandler.MaxNamespacesPerCommand))
+        SnapshotSchedule[] runnable = FindRunnableSchedules(draft);
+        foreach (SnapshotSchedule[] batch in runnable.Chunk(SnapshotHandler.MaxNamespacesPerCommand))
         {
             var create = new SnapshotCreate();
-            create.Namespaces.AddRange(
-                batch.Select(static s => new NamespaceName { Pool = s.Id.Pool, Namespace = s.Id.Name })
-            );
+            create.Namespaces.AddRange(batch.Select(GetNamespaceName));
             ChangeResult result = SnapshotHandler.Create(draft, create);
             if (result.Status != CommandStatus.Ok)
             {
@@ -120,48 +112,65 @@ internal static class SnapshotScheduleHandler
 
             foreach (SnapshotSchedule schedule in batch)
             {
-                RemoveExpired(
-                    draft,
-                    schedule with
-                    {
-                        SnapshotIds = schedule.SnapshotIds.Add(result.Snapshot),
-                        LastUnixMs = draft.StampUnixMs,
-                    }
-                );
+                SnapshotSchedule updated = schedule with
+                {
+                    SnapshotIds = schedule.SnapshotIds.Add(result.Snapshot),
+                    LastUnixMs = draft.StampUnixMs,
+                };
+                RemoveExpiredAndSave(draft, updated);
             }
         }
 
         return ChangeResult.Ok();
     }
 
-    private static void RemoveExpired(Draft draft, SnapshotSchedule schedule)
+    /// <summary>Returns the schedules that are due, and whose snapshot can be created.</summary>
+    private static SnapshotSchedule[] FindRunnableSchedules(Draft draft)
     {
-        SnapshotSet live = draft.Map.GetSnapshots(schedule.Id.Pool, schedule.Id.Name);
+        // A pool that has used up its budget must not stop the schedules of the others.
+        Dictionary<long, long> usedBytes = MapBudget.GetSnapshotBytes(draft.Map);
+        return SnapshotScheduleEvaluator
+            .FindDueSchedules(draft.Map, draft.Volumes, draft.StampUnixMs)
+            .Where(s => NamespaceValidator.ValidateForSnapshots(draft, s.Id) is null)
+            .Where(s => usedBytes[s.Id.Pool] < MapBudget.MaxSnapshotBytes)
+            .ToArray();
+    }
+
+    /// <summary>
+    /// Removes the snapshots that no rule retains, and stores the schedule with the snapshots that remain.
+    /// </summary>
+    private static void RemoveExpiredAndSave(Draft draft, SnapshotSchedule schedule)
+    {
+        NamespaceId id = schedule.Id;
+        SnapshotSet live = draft.Map.GetSnapshots(id.Pool, id.Name);
         ImmutableArray<ulong> expired = schedule.FindExpired(live);
-        if (VolumeKey.FromNamespace(schedule.Id) is { } key && draft.Volumes.Find(key) is { } volume)
+        CatalogVolume? volume = draft.Volumes.FindByNamespace(id);
+        if (volume is null)
         {
-            // A snapshot that is still needed stays on the list, and is removed by a later run.
-            VolumeSnapshotHandler.RemoveExpired(draft, volume, schedule.SnapshotIds[^1], expired);
-            (live, expired) = (draft.Map.GetSnapshots(schedule.Id.Pool, schedule.Id.Name), []);
+            IEnumerable<ulong> retained = schedule.SnapshotIds.Where(s => live.Contains(s) && !expired.Contains(s));
+            SetSchedule(draft, schedule with { SnapshotIds = [.. retained] });
+            RemoveSnapshots(draft, schedule, expired);
+            return;
         }
 
-        SetSchedule(
-            draft,
-            schedule with
-            {
-                SnapshotIds = [.. schedule.SnapshotIds.Where(m => live.Contains(m) && !expired.Contains(m))],
-            }
-        );
-        foreach (ulong[] batch in expired.Chunk(SnapshotHandler.MaxRemovalsPerCommand))
+        // A volume's snapshot that is still needed stays in the schedule, and is removed by a later run.
+        VolumeSnapshotHandler.RemoveExpired(draft, volume, created: schedule.SnapshotIds[^1], expired);
+        SnapshotSet remaining = draft.Map.GetSnapshots(id.Pool, id.Name);
+        SetSchedule(draft, schedule with { SnapshotIds = [.. schedule.SnapshotIds.Where(remaining.Contains)] });
+    }
+
+    private static void RemoveSnapshots(Draft draft, SnapshotSchedule schedule, ImmutableArray<ulong> snapshots)
+    {
+        foreach (ulong[] batch in snapshots.Chunk(SnapshotHandler.MaxRemovalsPerCommand))
         {
-            var remove = new SnapshotRemove
-            {
-                Namespace = new NamespaceName { Pool = schedule.Id.Pool, Namespace = schedule.Id.Name },
-            };
+            var remove = new SnapshotRemove { Namespace = GetNamespaceName(schedule) };
             remove.Snapshots.AddRange(batch);
             SnapshotHandler.Remove(draft, remove);
         }
     }
+
+    private static NamespaceName GetNamespaceName(SnapshotSchedule schedule) =>
+        new() { Pool = schedule.Id.Pool, Namespace = schedule.Id.Name };
 
     private static void SetSchedule(Draft draft, SnapshotSchedule schedule) =>
         draft.Map = draft.Map with { SnapshotSchedules = draft.Map.SnapshotSchedules.SetItem(schedule.Id, schedule) };

@@ -27,16 +27,10 @@ internal static class TrashHandler
     /// <summary>Prunes the namespaces whose objects every PG has purged.</summary>
     public static ChangeResult RemovePurgedNamespaces(Draft draft, NamespacesRemoved change)
     {
-        NamespaceId[] purged =
-        [
-            .. draft
-                .Map.Namespaces.Values.Where(n =>
-                    n.Id.Pool == change.Pool
-                    && n.Removal is { IsBeingDeleted: true } removal
-                    && removal.PurgeStartedIn.Value <= change.Through
-                )
-                .Select(static n => n.Id),
-        ];
+        NamespaceId[] purged = draft
+            .Map.Namespaces.Values.Where(state => IsPurged(state, change.Pool, change.Through))
+            .Select(static state => state.Id)
+            .ToArray();
         draft.Map = draft.Map with
         {
             Namespaces = draft.Map.Namespaces.RemoveRange(purged),
@@ -46,4 +40,13 @@ internal static class TrashHandler
         };
         return ChangeResult.Ok();
     }
+
+    /// <summary>
+    /// Whether a namespace is purged, given that all PGs of a pool have completed the purges that started up to the
+    /// epoch <paramref name="through"/>.
+    /// </summary>
+    public static bool IsPurged(NamespaceState state, long pool, uint through) =>
+        state.Id.Pool == pool
+        && state.Removal is { IsBeingDeleted: true } removal
+        && removal.PurgeStartedIn.Value <= through;
 }

@@ -21,10 +21,15 @@ public static class TrimCompletionDetector
 
         IReadOnlyList<PgView> pgs = getPgs();
         var changes = ImmutableArray.CreateBuilder<SnapshotsTrimmed>();
-        // A map can lack a pool that was not removed. No PG reports on such a pool.
-        foreach ((long pool, Epoch since) in map.SnapshotTrims.Where(t => map.Pools.ContainsKey(t.Key)))
+        foreach ((long pool, Epoch since) in map.SnapshotTrims)
         {
-            // Once a PG has reported this it stays true, because no clones are created for a removed snapshot.
+            // A map can lack a pool that was not removed. No PG reports on such a pool.
+            if (!map.Pools.ContainsKey(pool))
+            {
+                continue;
+            }
+
+            // A PG's report of a completed trim stays true, because no clones are created for a removed snapshot.
             uint through = pgs.Where(v => v.Pg.Pool == pool).Min(static v => v.Stat?.SnapshotsTrimmedThrough ?? 0);
             if (through >= since.Value)
             {

@@ -9,11 +9,22 @@ internal static class PoolQuota
     public static bool IsSet(Pool pool) => pool.QuotaMaxBytes > 0 || pool.QuotaMaxObjects > 0;
 
     /// <summary>Describes the quota that has been reached, or returns null if none has.</summary>
-    public static string? GetFullReason(Pool pool, PgSummary summary) =>
-        pool.QuotaMaxBytes > 0 && summary.Bytes >= pool.QuotaMaxBytes
-            ? $"pool '{pool.Name}' has reached its quota: {summary.Bytes} of {pool.QuotaMaxBytes} bytes used"
-                + (summary.SnapshotBytes > 0 ? $", including {summary.SnapshotBytes} used by snapshots" : "")
-        : pool.QuotaMaxObjects > 0 && summary.Objects >= pool.QuotaMaxObjects
-            ? $"pool '{pool.Name}' has reached its quota: {summary.Objects} of {pool.QuotaMaxObjects} objects used"
-        : null;
+    public static string? GetFullReason(Pool pool, PgSummary summary)
+    {
+        if (pool.QuotaMaxBytes > 0 && summary.Bytes >= pool.QuotaMaxBytes)
+        {
+            string snapshots =
+                summary.SnapshotBytes > 0 ? $", including {summary.SnapshotBytes} used by snapshots" : "";
+            return $"pool '{pool.Name}' has reached its quota: "
+                + $"{summary.Bytes} of {pool.QuotaMaxBytes} bytes used{snapshots}";
+        }
+
+        if (pool.QuotaMaxObjects > 0 && summary.Objects >= pool.QuotaMaxObjects)
+        {
+            return $"pool '{pool.Name}' has reached its quota: "
+                + $"{summary.Objects} of {pool.QuotaMaxObjects} objects used";
+        }
+
+        return null;
+    }
 }

@@ -23,23 +23,33 @@ public static class QuotaEvaluator
         var changes = ImmutableArray.CreateBuilder<PoolFull>();
         foreach (Pool pool in map.Pools.Values)
         {
-            bool flagged = pool.Flags.HasFlag(PoolFlags.Full);
-            if (!flagged && !PoolQuota.IsSet(pool))
+            bool isFlagged = pool.Flags.HasFlag(PoolFlags.Full);
+            if (!isFlagged && !PoolQuota.IsSet(pool))
             {
                 continue;
             }
 
             pgs ??= getPgs();
-            PgView[] own = [.. pgs.Where(v => v.Pg.Pool == pool.Id)];
-            bool full = PoolQuota.GetFullReason(pool, PgSummary.Compute(own)) is not null;
-            // A new leader does not have reports for every PG, and partial totals cannot prove that the pool is below
-            // its quota.
-            if (full != flagged && (full || !PoolQuota.IsSet(pool) || own.All(static v => v.Stat is not null)))
+            PgView[] poolPgs = [.. pgs.Where(v => v.Pg.Pool == pool.Id)];
+            bool isFull = PoolQuota.GetFullReason(pool, PgSummary.Compute(poolPgs)) is not null;
+            if (isFull == isFlagged)
             {
-                changes.Add(new PoolFull { Pool = pool.Id, Full = full });
+                continue;
+            }
+
+            if (isFull || CanClearFlag(pool, poolPgs))
+            {
+                changes.Add(new PoolFull { Pool = pool.Id, Full = isFull });
             }
         }
 
         return changes.ToImmutable();
     }
+
+    /// <summary>
+    /// Whether the reports can prove that a pool is below its quota. A new leader does not have reports for every PG,
+    /// and partial totals prove nothing.
+    /// </summary>
+    private static bool CanClearFlag(Pool pool, PgView[] pgs) =>
+        !PoolQuota.IsSet(pool) || pgs.All(static v => v.Stat is not null);
 }

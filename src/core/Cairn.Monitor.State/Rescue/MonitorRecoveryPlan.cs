@@ -6,6 +6,8 @@ using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Secrets;
+using Cairn.Monitor.State.Volumes;
+using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Rescue;
 
@@ -57,12 +59,14 @@ public sealed class MonitorRecoveryPlan
     public OsdMap Map => _maps?.Newest ?? _saved.Map!;
 
     /// <summary>The clients that stored a secret after the state was saved.</summary>
-    public string[] ClientsWithLostSecrets =>
-        [
-            .. Map
-                .Encryption.SecretUpdates.Except(_saved.Map?.Encryption.SecretUpdates ?? [])
-                .Select(static owner => owner.Key),
-        ];
+    public string[] ClientsWithLostSecrets
+    {
+        get
+        {
+            var lostUpdates = Map.Encryption.SecretUpdates.Except(_saved.Map?.Encryption.SecretUpdates ?? []);
+            return [.. lostUpdates.Select(static update => update.Key)];
+        }
+    }
 
     private bool HasDiskKeys => Map.Encryption.EncryptedOsds.Count > 0;
 
@@ -83,127 +87,96 @@ public sealed class MonitorRecoveryPlan
     {
         if (newest is null)
         {
-            return saved.Map is null ? null : new MonitorRecoveryPlan(saved, null, isDivergent: false);
+            return saved.Map is null ? null : new MonitorRecoveryPlan(saved, maps: null, isDivergent: false);
         }
 
         bool isSavedNewer = saved.Epoch > newest.Newest.Epoch && IsConsistentWith(saved, newest.Newest.Version);
         foreach ((string where, MapVersion map) in others)
         {
-            if (!(isSavedNewer ? IsConsistentWith(saved, map) : newest.DescendsFrom(map)))
+            bool isInHistory = isSavedNewer ? IsConsistentWith(saved, map) : newest.DescendsFrom(map);
+            if (!isInHistory)
             {
                 throw new DivergentMapException(
-                    $"{where} has map {map}, which diverges from the map history of {newest.Source} (latest map {newest.Newest.Version})"
+                    $"{where} has map {map}, which diverges from the map history of {newest.Source} "
+                        + $"(latest map {newest.Newest.Version})"
                 );
             }
         }
 
-        return isSavedNewer
-            ? new MonitorRecoveryPlan(saved, null, isDivergent: false)
-            : new MonitorRecoveryPlan(
-                saved,
-                newest,
-                isDivergent: saved.Map is not null && !newest.DescendsFrom(saved.Map.Version)
-            );
+        if (isSavedNewer)
+        {
+            return new MonitorRecoveryPlan(saved, maps: null, isDivergent: false);
+        }
+
+        bool isDivergent = saved.Map is not null && !newest.DescendsFrom(saved.Map.Version);
+        return new MonitorRecoveryPlan(saved, newest, isDivergent);
     }
 
     /// <summary>Builds the state for a single monitor, with a new epoch that lists it as the only member.</summary>
     /// <param name="recoveryKeys">
     /// The private recovery keys, with which the monitor unseals the keys that OSDs present.
     /// </param>
-    public MonitorState BuildState(MonitorEntry monitor, IEnumerable<Google.Protobuf.ByteString>? recoveryKeys = null)
+    public MonitorState BuildState(MonitorEntry monitor, IEnumerable<ByteString>? recoveryKeys = null)
     {
         OsdMap map = Map;
-        long clock = IsClockLost
-            ? Math.Max(1, Math.Min(map.ModifiedUnixMs, GetEarliestExpiry(map)) - MaxClockLagMs)
-            : _saved.ClockMs;
-
-        // The saved disk keys may be outdated, and the lost monitors may have been stolen. A rotation takes care of
-        // both.
-        uint keyEpoch = HasDiskKeys ? Math.Max(map.Epoch.Value, _saved.Epoch.Value) + 1 : map.Encryption.KeyEpoch;
-        OsdMap next = (
-            map.WithEncryption(e => e.KeyEpoch = keyEpoch) with
-            {
-                Monitors = MonitorMap.Create([monitor], map.Monitors.Version + MaxMembershipChanges),
-                NewestSnapshot = map.NewestSnapshot + MaxUnknownSnapshots,
-            }
-        ).AsSuccessorOf(map);
+        long clockMs = IsClockLost ? EstimateClock(map) : _saved.ClockMs;
+        OsdMap next = BuildNextMap(monitor);
+        VolumeCatalog savedCatalog = IsDivergent ? VolumeCatalog.Empty : _saved.Volumes;
+        bool isSavedCurrent = _saved.Map?.Version == map.Version;
         return _saved with
         {
             Map = next,
             History = BuildHistory().Append(map, next).TrimToLimit(),
-            Digests = (_maps?.Maps ?? [map])
-                .Append(next)
-                .Aggregate(IsDivergent ? MapDigestHistory.None : _saved.Digests, static (digests, m) =>
-                    digests.WithMap(m)
-                ),
-            Osds = Enumerable
-                .Range(0, map.Osds.Length)
-                .Where(i => map.Osds[i] is not null)
-                .ToImmutableSortedDictionary(
-                    static i => new OsdId(i),
-                    i => BuildOsdRecord(new OsdId(i), map.Osds[i]!, clock)
-                ),
-            Secrets = SecretStore.Create(
-                _saved
-                    .Secrets.All.Where(IsStillOwned)
-                    .Concat(
-                        (HasDiskKeys ? recoveryKeys ?? [] : []).Select(
-                            (key, i) =>
-                                new Secret
-                                {
-                                    Owner = SecretStore.Monitors,
-                                    Name = $"{next.Epoch}/{i}",
-                                    Value = key,
-                                }
-                        )
-                    )
-            ),
-            Volumes = (IsDivergent ? Volumes.VolumeCatalog.Empty : _saved.Volumes).Unload(map),
-            Operations = _saved.Map?.Version == map.Version ? _saved.Operations : CancelOperations(map),
+            Digests = BuildDigests().WithMap(next),
+            Osds = BuildOsdRecords(clockMs),
+            Secrets = BuildSecrets(next.Epoch, recoveryKeys ?? []),
+            Volumes = savedCatalog.Unload(map),
+            Operations = isSavedCurrent ? _saved.Operations : CancelOperations(map),
             StampUnixMs = map.ModifiedUnixMs,
-            ClockMs = clock,
+            ClockMs = clockMs,
             ActiveFeatureLevel = Math.Max(_saved.ActiveFeatureLevel, map.RequiredOsdLevel),
         };
     }
 
-    /// <summary>
-    /// An operation in a backup may have been canceled since, and would then destroy an OSD that is in service.
-    /// </summary>
-    private OperationTable CancelOperations(OsdMap map) =>
-        _saved
-            .Operations.Active.Where(static o => o.Kind != OperationKind.RotateCa)
-            .Aggregate(_saved.Operations, (table, operation) => table.With(
-                    new OperationRecord(operation)
-                    {
-                        Phase = OperationPhase.Canceled,
-                        EndedUnixMs = Math.Max(1, map.ModifiedUnixMs),
-                        Outcome = "the monitors were recovered",
-                    }
-                ));
+    /// <summary>Returns a cluster time that is early enough. See <see cref="MaxClockLagMs"/>.</summary>
+    private static long EstimateClock(OsdMap map)
+    {
+        var purgeTimes = map.Namespaces.Values.Select(static state => state.Removal?.PurgeAtMs ?? long.MaxValue);
+        long earliestExpiryMs = map.Blocklist.Values.Concat(purgeTimes).DefaultIfEmpty(long.MaxValue).Min();
+        long earliestMs = Math.Min(map.ModifiedUnixMs, earliestExpiryMs);
+        return Math.Max(1, earliestMs - MaxClockLagMs);
+    }
 
-    private static long GetEarliestExpiry(OsdMap map) =>
-        map
-            .Blocklist.Values.Concat(map.Namespaces.Select(static n => n.Value.Removal?.PurgeAtMs ?? long.MaxValue))
-            .DefaultIfEmpty(long.MaxValue)
-            .Min();
+    /// <summary>Whether the saved state has the same digest for the map's epoch, or has none for it.</summary>
+    private static bool IsConsistentWith(MonitorState saved, MapVersion map)
+    {
+        ulong digest = saved.Digests.Find(map.Epoch);
+        return digest == 0 || digest == map.Digest;
+    }
 
-    /// <summary>The owner's name may have been given to another client since the state was saved.</summary>
-    private bool IsStillOwned(Secret secret) =>
-        secret.Owner == SecretStore.Monitors
-            ? HasDiskKeys
-            : SecretHandler.HasOwner(Map, secret)
-                && Map.Encryption.SecretOwners.GetValueOrDefault(secret.Owner)
-                    == _saved.Map!.Encryption.SecretOwners.GetValueOrDefault(secret.Owner);
+    /// <summary>Builds the first map of the new monitor.</summary>
+    private OsdMap BuildNextMap(MonitorEntry monitor)
+    {
+        OsdMap map = Map;
 
-    private static bool IsConsistentWith(MonitorState saved, MapVersion map) =>
-        saved.Digests.Find(map.Epoch) is var digest && (digest == 0 || digest == map.Digest);
+        // The saved disk keys may be outdated, and the lost monitors may have been stolen. A rotation takes care of
+        // both.
+        uint keyEpoch = HasDiskKeys ? Math.Max(map.Epoch.Value, _saved.Epoch.Value) + 1 : map.Encryption.KeyEpoch;
+        OsdMap rotated = map.WithEncryption(policy => policy.KeyEpoch = keyEpoch);
+        OsdMap next = rotated with
+        {
+            Monitors = MonitorMap.Create([monitor], map.Monitors.Version + MaxMembershipChanges),
+            NewestSnapshot = map.NewestSnapshot + MaxUnknownSnapshots,
+        };
+        return next.AsSuccessorOf(map);
+    }
 
     /// <summary>
     /// Builds the map history. OSDs that are behind and PGs that are not clean need the earlier maps too.
     /// </summary>
     private MapHistory BuildHistory()
     {
-        if (_maps is not { } found)
+        if (_maps is null)
         {
             return _saved.History;
         }
@@ -211,29 +184,135 @@ public sealed class MonitorRecoveryPlan
         bool continuesSaved =
             !IsDivergent
             && _saved.Map is not null
-            && _saved.History.Oldest <= found.Oldest.Epoch
-            && _saved.Epoch.Next >= found.Oldest.Epoch;
-        OsdMap at = continuesSaved ? _saved.Map! : found.Oldest;
-        MapHistory result = continuesSaved ? _saved.History : MapHistory.Create(at);
-        foreach (OsdMap next in found.Maps.SkipWhile(m => m.Epoch <= result.Newest).ToArray())
+            && _saved.History.Oldest <= _maps.Oldest.Epoch
+            && _saved.Epoch.Next >= _maps.Oldest.Epoch;
+        OsdMap previous = continuesSaved ? _saved.Map! : _maps.Oldest;
+        MapHistory history = continuesSaved ? _saved.History : MapHistory.Create(previous);
+
+        Epoch newestKnown = history.Newest;
+        foreach (OsdMap next in _maps.Maps.SkipWhile(map => map.Epoch <= newestKnown))
         {
-            result = result.Append(at, next);
-            at = next;
+            history = history.Append(previous, next);
+            previous = next;
         }
 
-        return result;
+        return history;
+    }
+
+    /// <summary>Builds the digests of the epochs up to <see cref="Map"/>.</summary>
+    private MapDigestHistory BuildDigests()
+    {
+        MapDigestHistory digests = IsDivergent ? MapDigestHistory.None : _saved.Digests;
+        ImmutableArray<OsdMap> maps = _maps?.Maps ?? [Map];
+        foreach (OsdMap map in maps)
+        {
+            digests = digests.WithMap(map);
+        }
+
+        return digests;
+    }
+
+    private ImmutableSortedDictionary<OsdId, OsdRecord> BuildOsdRecords(long clockMs)
+    {
+        var records = ImmutableSortedDictionary.CreateBuilder<OsdId, OsdRecord>();
+        for (int id = 0; id < Map.Osds.Length; id++)
+        {
+            OsdState? state = Map.Osds[id];
+            if (state is not null)
+            {
+                var osd = new OsdId(id);
+                records.Add(osd, BuildOsdRecord(osd, state, clockMs));
+            }
+        }
+
+        return records.ToImmutable();
     }
 
     /// <summary>
     /// Builds an OSD's record. The saved record is valid only if the OSD's state has not changed since.
     /// </summary>
-    private OsdRecord BuildOsdRecord(OsdId osd, OsdState state, long clock) =>
-        !IsDivergent && state.Equals(_saved.Map?.GetOsd(osd)) && _saved.Osds.TryGetValue(osd, out OsdRecord? record)
-            ? record
-            : new OsdRecord
+    private OsdRecord BuildOsdRecord(OsdId osd, OsdState state, long clockMs)
+    {
+        bool isUnchanged = !IsDivergent && state.Equals(_saved.Map?.GetOsd(osd));
+        if (isUnchanged && _saved.Osds.TryGetValue(osd, out OsdRecord? record))
+        {
+            return record;
+        }
+
+        return new OsdRecord
+        {
+            DownSinceUnixMs = state.Up ? 0 : clockMs,
+            WeightBeforeOut = state.AutoOut ? OsdState.FullWeight : 0,
+            FeatureLevel = Map.RequiredOsdLevel, // This level applies until the OSD reports its own.
+        };
+    }
+
+    /// <summary>
+    /// Keeps the saved secrets that still have their owner, and adds the recovery keys if any OSD is encrypted.
+    /// </summary>
+    private SecretStore BuildSecrets(Epoch epoch, IEnumerable<ByteString> recoveryKeys)
+    {
+        SecretStore secrets = SecretStore.Create(_saved.Secrets.All.Where(IsStillOwned));
+        if (!HasDiskKeys)
+        {
+            return secrets;
+        }
+
+        foreach ((int index, ByteString key) in recoveryKeys.Index())
+        {
+            var secret = new Secret
             {
-                DownSinceUnixMs = state.Up ? 0 : clock,
-                WeightBeforeOut = state.AutoOut ? OsdState.FullWeight : 0,
-                FeatureLevel = Map.RequiredOsdLevel, // This applies until the OSD reports its own level.
+                Owner = SecretStore.Monitors,
+                Name = $"{epoch}/{index}",
+                Value = key,
             };
+            secrets = secrets.With(secret);
+        }
+
+        return secrets;
+    }
+
+    private bool IsStillOwned(Secret secret)
+    {
+        if (secret.Owner == SecretStore.Monitors)
+        {
+            return HasDiskKeys;
+        }
+
+        if (!SecretHandler.HasOwner(Map, secret))
+        {
+            return false;
+        }
+
+        // The owner's name may have been given to another client since the state was saved.
+        uint currentOwnerEpoch = Map.Encryption.SecretOwners.GetValueOrDefault(secret.Owner);
+        uint savedOwnerEpoch = _saved.Map!.Encryption.SecretOwners.GetValueOrDefault(secret.Owner);
+        return currentOwnerEpoch == savedOwnerEpoch;
+    }
+
+    /// <summary>
+    /// Cancels the saved operations, except for a CA rotation. An operation in a backup may have been canceled since,
+    /// and would then destroy an OSD that is in service.
+    /// </summary>
+    private OperationTable CancelOperations(OsdMap map)
+    {
+        OperationTable table = _saved.Operations;
+        foreach (OperationRecord operation in _saved.Operations.Active)
+        {
+            if (operation.Kind == OperationKind.RotateCa)
+            {
+                continue;
+            }
+
+            var canceled = new OperationRecord(operation)
+            {
+                Phase = OperationPhase.Canceled,
+                EndedUnixMs = Math.Max(1, map.ModifiedUnixMs),
+                Outcome = "the monitors were recovered",
+            };
+            table = table.With(canceled);
+        }
+
+        return table;
+    }
 }

@@ -19,15 +19,29 @@ public sealed record RecoveredMaps(string Source, ImmutableArray<OsdMap> Maps)
     /// </returns>
     public bool DescendsFrom(MapVersion map)
     {
-        if (map.Epoch >= Oldest.Epoch)
+        if (map.Epoch < Oldest.Epoch)
         {
-            return map.Epoch <= Newest.Epoch && Maps[(int)(map.Epoch.Value - Oldest.Epoch.Value)].Digest == map.Digest;
+            ulong digest = FindAncestorDigest(map.Epoch);
+            return digest == 0 || digest == map.Digest;
         }
 
-        ulong digest =
-            map.Epoch.Next == Oldest.Epoch ? Oldest.Parent
-            : map.Epoch == Oldest.MilestoneEpoch ? Oldest.Milestone
-            : 0;
-        return digest == 0 || digest == map.Digest;
+        if (map.Epoch > Newest.Epoch)
+        {
+            return false;
+        }
+
+        int index = (int)(map.Epoch.Value - Oldest.Epoch.Value);
+        return Maps[index].Digest == map.Digest;
+    }
+
+    /// <summary>Returns the digest that the oldest map records for an earlier epoch, or 0 if it has none.</summary>
+    private ulong FindAncestorDigest(Epoch epoch)
+    {
+        if (epoch.Next == Oldest.Epoch)
+        {
+            return Oldest.Parent;
+        }
+
+        return epoch == Oldest.MilestoneEpoch ? Oldest.Milestone : 0;
     }
 }

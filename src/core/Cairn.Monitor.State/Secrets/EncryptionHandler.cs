@@ -1,7 +1,6 @@
 using Cairn.Maps.Commands;
 using Cairn.Maps.Wire;
 using Cairn.Monitor.State.Applying;
-using Cairn.Monitor.State.Namespaces;
 using Google.Protobuf;
 using Setting = Cairn.Maps.Commands.EncryptionSet.ChangeOneofCase;
 
@@ -13,78 +12,117 @@ internal static class EncryptionHandler
     public static ChangeResult Set(Draft draft, EncryptionSet command) =>
         command.ChangeCase switch
         {
-            Setting.Mode when command.Mode is ConnectionMode.Crc or ConnectionMode.Secure => Apply(
-                draft,
-                e => e.Mode = command.Mode,
-                $"the connection mode is {FormatMode(command.Mode)}"
-            ),
-            Setting.EncryptNewOsds => RequireRecoveryKey(draft)
-                ?? Apply(
-                    draft,
-                    e => e.EncryptNewOsds = command.EncryptNewOsds,
-                    $"new OSDs are {(command.EncryptNewOsds ? "" : "not ")}encrypted"
-                ),
-            Setting.Rotate => RequireRecoveryKey(draft)
-                ?? Apply(
-                    draft,
-                    e => e.KeyEpoch = draft.NextEpoch.Value,
-                    $"{draft.Map.Encryption.EncryptedOsds.Count} OSD(s) are replacing their keys"
-                ),
-            Setting.RecoveryKey when !command.RecoveryKey.IsEmpty => SetRecoveryKey(
-                draft,
-                command.RecoveryKey,
-                command.ReplacedKey
-            ),
-            Setting.ConfirmedRecoveryKey => RequireRecoveryKey(draft)
-                ?? (
-                    command.ConfirmedRecoveryKey == draft.Map.Encryption.RecoveryKey
-                        ? Apply(
-                            draft,
-                            static e => e.RecoveryKeyConfirmed = true,
-                            "this is the cluster's recovery key; keep no copy on its hosts"
-                        )
-                        : ChangeResult.Refused(ErrorCode.WrongKey, "this is not the cluster's current recovery key")
-                ),
-            _ => ChangeResult.Invalid("the command contains no valid encryption setting"),
+            Setting.Mode => SetMode(draft, command.Mode),
+            Setting.EncryptNewOsds => RequireRecoveryKey(draft) ?? SetEncryptNewOsds(draft, command),
+            Setting.Rotate => RequireRecoveryKey(draft) ?? RotateDiskKeys(draft),
+            Setting.RecoveryKey => SetRecoveryKey(draft, command.RecoveryKey, command.ReplacedKey),
+            Setting.ConfirmedRecoveryKey => RequireRecoveryKey(draft) ?? ConfirmRecoveryKey(draft, command),
+            _ => RefuseInvalidSetting(),
         };
 
     /// <summary>Without a recovery key, a secret could not be backed up, and would be lost with the monitors.</summary>
-    public static ChangeResult? RequireRecoveryKey(Draft draft) =>
-        draft.Map.Encryption.RecoveryKey.IsEmpty
-            ? ChangeResult.Refused(
-                ErrorCode.RecoveryKeyRequired,
-                "the cluster has no recovery key; run 'cairn encryption recovery-key create FILE' first"
-            )
-            : null;
+    /// <returns>The refusal, or null if the cluster has a recovery key.</returns>
+    public static ChangeResult? RequireRecoveryKey(Draft draft)
+    {
+        if (!draft.Map.Encryption.RecoveryKey.IsEmpty)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.RecoveryKeyRequired,
+            "the cluster has no recovery key; run 'cairn encryption recovery-key create FILE' first"
+        );
+    }
 
     public static string FormatMode(ConnectionMode mode) => mode == ConnectionMode.Crc ? "crc" : "secure";
 
-    // The disk keys are sealed for the previous recovery key, so they are replaced too.
-    private static ChangeResult SetRecoveryKey(Draft draft, ByteString key, ByteString replaced) =>
-        key == draft.Map.Encryption.RecoveryKey
-            ? !replaced.IsEmpty
-                ? ChangeResult.Exists("the recovery key was not replaced, because this is the current one")
-                : ChangeResult.Ok("this already is the cluster's recovery key")
-            : draft.Map.Encryption.RecoveryKey != replaced
-                ? ChangeResult.Exists(
-                    replaced.IsEmpty
-                        ? "the cluster already has a recovery key; to replace it, pass --replace, and keep the old key for existing backups"
-                        : "the recovery key was not replaced, because another command has just replaced it"
-                )
-                : Apply(
-                    draft,
-                    e => (e.RecoveryKey, e.RecoveryKeyConfirmed, e.KeyEpoch) = (key, false, draft.NextEpoch.Value),
-                    "created the recovery key; store it outside the cluster, and run 'cairn encryption recovery-key confirm' with that copy"
-                        + (
-                            replaced.IsEmpty
-                                ? ""
-                                : ". Keep the old key until 'cairn health' reports no pending rotation, and for existing backups"
-                        )
-                );
-
-    private static ChangeResult Apply(Draft draft, Action<EncryptionPolicy> change, string message)
+    private static ChangeResult SetMode(Draft draft, ConnectionMode mode)
     {
-        draft.Map = draft.Map.WithEncryption(change);
+        if (mode is not (ConnectionMode.Crc or ConnectionMode.Secure))
+        {
+            return RefuseInvalidSetting();
+        }
+
+        draft.Map = draft.Map.WithEncryption(policy => policy.Mode = mode);
+        return ChangeResult.Ok($"the connection mode is {FormatMode(mode)}");
+    }
+
+    private static ChangeResult SetEncryptNewOsds(Draft draft, EncryptionSet command)
+    {
+        draft.Map = draft.Map.WithEncryption(policy => policy.EncryptNewOsds = command.EncryptNewOsds);
+        return ChangeResult.Ok(command.EncryptNewOsds ? "new OSDs are encrypted" : "new OSDs are not encrypted");
+    }
+
+    private static ChangeResult RotateDiskKeys(Draft draft)
+    {
+        draft.Map = draft.Map.WithEncryption(policy => policy.KeyEpoch = draft.NextEpoch.Value);
+        return ChangeResult.Ok($"{draft.Map.Encryption.EncryptedOsds.Count} OSD(s) are replacing their keys");
+    }
+
+    /// <summary>Sets the recovery key, if the current one is the key that the caller expects to replace.</summary>
+    private static ChangeResult SetRecoveryKey(Draft draft, ByteString key, ByteString replaced)
+    {
+        if (key.IsEmpty)
+        {
+            return RefuseInvalidSetting();
+        }
+
+        ByteString current = draft.Map.Encryption.RecoveryKey;
+        bool isReplacement = !replaced.IsEmpty;
+        if (key == current)
+        {
+            return isReplacement
+                ? ChangeResult.Exists("the recovery key was not replaced, because this is the current one")
+                : ChangeResult.Ok("this already is the cluster's recovery key");
+        }
+
+        if (!isReplacement && !current.IsEmpty)
+        {
+            return ChangeResult.Exists(
+                "the cluster already has a recovery key; to replace it, pass --replace, "
+                    + "and keep the old key for existing backups"
+            );
+        }
+
+        if (current != replaced)
+        {
+            return ChangeResult.Exists(
+                "the recovery key was not replaced, because another command has just replaced it"
+            );
+        }
+
+        draft.Map = draft.Map.WithEncryption(policy =>
+        {
+            policy.RecoveryKey = key;
+            policy.RecoveryKeyConfirmed = false;
+
+            // The disk keys are sealed for the previous recovery key, so they are replaced too.
+            policy.KeyEpoch = draft.NextEpoch.Value;
+        });
+
+        string message =
+            "created the recovery key; store it outside the cluster, "
+            + "and run 'cairn encryption recovery-key confirm' with that copy";
+        if (isReplacement)
+        {
+            message += ". Keep the old key until 'cairn health' reports no pending rotation, and for existing backups";
+        }
+
         return ChangeResult.Ok(message);
     }
+
+    private static ChangeResult ConfirmRecoveryKey(Draft draft, EncryptionSet command)
+    {
+        if (command.ConfirmedRecoveryKey != draft.Map.Encryption.RecoveryKey)
+        {
+            return ChangeResult.Refused(ErrorCode.WrongKey, "this is not the cluster's current recovery key");
+        }
+
+        draft.Map = draft.Map.WithEncryption(static policy => policy.RecoveryKeyConfirmed = true);
+        return ChangeResult.Ok("this is the cluster's recovery key; keep no copy on its hosts");
+    }
+
+    private static ChangeResult RefuseInvalidSetting() =>
+        ChangeResult.Invalid("the command contains no valid encryption setting");
 }

@@ -26,57 +26,54 @@ public static partial class SecretHandler
     /// <summary>
     /// Whether the secret's owner exists, and in the case of an OSD, whether the secret is a key for its present disk.
     /// </summary>
-    public static bool HasOwner(OsdMap map, Secret secret) =>
-        KeyRevocationHandler.ParseOsdEntity(secret.Owner) is { } osd
-            ? map.GetOsd(osd) is { Destroyed: false } state && DiskKeyName.Parse(secret.Name)?.Osd == state.Uuid
-            : ClientCaps.Exists(map, secret.Owner);
+    public static bool HasOwner(OsdMap map, Secret secret)
+    {
+        if (KeyRevocationHandler.ParseOsdEntity(secret.Owner) is not { } osd)
+        {
+            return ClientCaps.Exists(map, secret.Owner);
+        }
+
+        OsdState? state = map.GetOsd(osd);
+        if (state is null || state.Destroyed)
+        {
+            return false;
+        }
+
+        return DiskKeyName.Parse(secret.Name)?.Osd == state.Uuid;
+    }
 
     internal static ChangeResult Put(Draft draft, Secret secret)
     {
-        OsdId? osd = KeyRevocationHandler.ParseOsdEntity(secret.Owner);
+        OsdId? owningOsd = KeyRevocationHandler.ParseOsdEntity(secret.Owner);
         Secret? existing = draft.Secrets.Of(secret.Owner).GetValueOrDefault(secret.Name);
-        ChangeResult? refusal = EncryptionHandler.RequireRecoveryKey(draft)
-            ?? (
-                !NamePattern().IsMatch(secret.Name)
-                    ? ChangeResult.Invalid(
-                        ErrorCode.InvalidName,
-                        "the name of a secret must be 1 to 100 letters, digits and characters from ._/-"
-                    )
-                : secret.Value.Length is 0 or > MaxValueBytes
-                    ? ChangeResult.Invalid($"a secret must have 1 to {MaxValueBytes} bytes, not {secret.Value.Length}")
-                : !HasOwner(draft.Map, secret)
-                    ? ChangeResult.NotFound(
-                        ErrorCode.NotFound,
-                        $"{secret.Owner} does not exist, or cannot own the secret '{secret.Name}'"
-                    )
-                : osd is not null && existing is not null && existing.Value != secret.Value
-                    ? ChangeResult.Exists($"{secret.Owner} already has another key named '{secret.Name}'")
-                : existing is null && IsFull(draft.Secrets, secret.Owner, isOsd: osd is not null)
-                    ? ChangeResult.Refused(
-                        ErrorCode.LimitExceeded,
-                        $"cannot store a secret for {secret.Owner}: too many exist"
-                    )
-                : null
-            );
+        ChangeResult? refusal = EncryptionHandler.RequireRecoveryKey(draft) ?? Validate(draft.Map, secret);
         if (refusal is not null)
         {
             return refusal;
         }
 
-        draft.Secrets = draft.Secrets.With(secret);
-        if (osd is { Value: var id } && !draft.Map.Encryption.EncryptedOsds.Contains(id))
+        bool isOsd = owningOsd is not null;
+        if (isOsd && existing is not null && existing.Value != secret.Value)
         {
-            draft.Map = draft.Map.WithEncryption(e =>
-                e.EncryptedOsds.Insert(e.EncryptedOsds.Count(other => other < id), id)
+            return ChangeResult.Exists($"{secret.Owner} already has another key named '{secret.Name}'");
+        }
+
+        if (existing is null && IsFull(draft.Secrets, secret.Owner, isOsd))
+        {
+            return ChangeResult.Refused(
+                ErrorCode.LimitExceeded,
+                $"cannot store a secret for {secret.Owner}: too many exist"
             );
         }
-        else if (osd is null && existing?.Value != secret.Value)
+
+        draft.Secrets = draft.Secrets.With(secret);
+        if (owningOsd is { } osd)
         {
-            draft.Map = draft.Map.WithEncryption(e =>
-            {
-                e.SecretOwners.TryAdd(secret.Owner, draft.NextEpoch.Value);
-                e.SecretUpdates[secret.Owner] = draft.NextEpoch.Value;
-            });
+            RecordEncryptedOsd(draft, osd);
+        }
+        else if (existing?.Value != secret.Value)
+        {
+            RecordClientUpdate(draft, secret.Owner);
         }
 
         return ChangeResult.Ok($"stored the secret '{secret.Name}'");
@@ -98,28 +95,87 @@ public static partial class SecretHandler
     internal static void RemoveAll(Draft draft, string owner)
     {
         draft.Secrets = draft.Secrets.Without(owner);
-        draft.Map = draft
-            .Map.WithEncryption(e => e.SecretOwners.Remove(owner))
-            .WithEncryption(e => e.SecretUpdates.Remove(owner));
+        draft.Map = draft.Map.WithEncryption(policy => policy.SecretOwners.Remove(owner));
+        draft.Map = draft.Map.WithEncryption(policy => policy.SecretUpdates.Remove(owner));
         if (KeyRevocationHandler.ParseOsdEntity(owner) is { } osd)
         {
-            draft.Map = draft.Map.WithEncryption(e => e.EncryptedOsds.Remove(osd.Value));
+            draft.Map = draft.Map.WithEncryption(policy => policy.EncryptedOsds.Remove(osd.Value));
             ForgetRecoveryKeysIfUnneeded(draft);
         }
     }
 
+    private static ChangeResult? Validate(OsdMap map, Secret secret)
+    {
+        if (!NamePattern().IsMatch(secret.Name))
+        {
+            return ChangeResult.Invalid(
+                ErrorCode.InvalidName,
+                "the name of a secret must be 1 to 100 letters, digits and characters from ._/-"
+            );
+        }
+
+        if (secret.Value.Length is 0 or > MaxValueBytes)
+        {
+            return ChangeResult.Invalid($"a secret must have 1 to {MaxValueBytes} bytes, not {secret.Value.Length}");
+        }
+
+        if (!HasOwner(map, secret))
+        {
+            return ChangeResult.NotFound(
+                ErrorCode.NotFound,
+                $"{secret.Owner} does not exist, or cannot own the secret '{secret.Name}'"
+            );
+        }
+
+        return null;
+    }
+
+    /// <summary>Adds an OSD to the map's sorted list of encrypted OSDs, unless it is already listed.</summary>
+    private static void RecordEncryptedOsd(Draft draft, OsdId osd)
+    {
+        if (draft.Map.Encryption.EncryptedOsds.Contains(osd.Value))
+        {
+            return;
+        }
+
+        int position = draft.Map.Encryption.EncryptedOsds.Count(other => other < osd.Value);
+        draft.Map = draft.Map.WithEncryption(policy => policy.EncryptedOsds.Insert(position, osd.Value));
+    }
+
+    /// <summary>
+    /// Records in the map when a client stored its first and its latest secret. A monitor recovery compares these
+    /// epochs with those in its backup.
+    /// </summary>
+    private static void RecordClientUpdate(Draft draft, string owner)
+    {
+        uint epoch = draft.NextEpoch.Value;
+        draft.Map = draft.Map.WithEncryption(policy =>
+        {
+            policy.SecretOwners.TryAdd(owner, epoch);
+            policy.SecretUpdates[owner] = epoch;
+        });
+    }
+
+    /// <summary>Drops the recovery keys that the monitors hold, once all OSDs have new disk keys.</summary>
     private static void ForgetRecoveryKeysIfUnneeded(Draft draft)
     {
-        if (!draft.Secrets.Of(SecretStore.Monitors).IsEmpty && !draft.Secrets.GetOsdsWithOldKeys(draft.Map).Any())
+        bool hasRecoveryKeys = !draft.Secrets.Of(SecretStore.Monitors).IsEmpty;
+        if (hasRecoveryKeys && !draft.Secrets.GetOsdsWithOldKeys(draft.Map).Any())
         {
             draft.Secrets = draft.Secrets.Without(SecretStore.Monitors);
         }
     }
 
-    private static bool IsFull(SecretStore secrets, string owner, bool isOsd) =>
-        isOsd
-            ? secrets.Of(owner).Count >= MaxPerOsd
-            : secrets.Of(owner).Count >= MaxPerClient || secrets.CountClientSecrets() >= MaxOfAllClients;
+    private static bool IsFull(SecretStore secrets, string owner, bool isOsd)
+    {
+        int owned = secrets.Of(owner).Count;
+        if (isOsd)
+        {
+            return owned >= MaxPerOsd;
+        }
+
+        return owned >= MaxPerClient || secrets.CountClientSecrets() >= MaxOfAllClients;
+    }
 
     [GeneratedRegex(@"^[A-Za-z0-9._/-]{1,100}\z")]
     private static partial Regex NamePattern();

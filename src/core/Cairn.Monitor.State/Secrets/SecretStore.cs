@@ -44,20 +44,30 @@ public sealed class SecretStore
 
     public SecretStore Without(string owner) => _owners.ContainsKey(owner) ? new(_owners.Remove(owner)) : this;
 
-    public SecretStore Without(string owner, string name) =>
-        Of(owner).Remove(name) is { IsEmpty: false } rest ? new(_owners.SetItem(owner, rest)) : Without(owner);
+    public SecretStore Without(string owner, string name)
+    {
+        ImmutableSortedDictionary<string, Secret> remaining = Of(owner).Remove(name);
+        return remaining.IsEmpty ? Without(owner) : new SecretStore(_owners.SetItem(owner, remaining));
+    }
 
     /// <summary>
     /// Lists the encrypted OSDs that have not finished replacing their disk keys. An OSD removes its old key last.
     /// </summary>
     public IEnumerable<OsdId> GetOsdsWithOldKeys(OsdMap map) =>
-        map
-            .Encryption.EncryptedOsds.Select(static id => new OsdId(id))
-            .Where(osd =>
-                Of($"{osd}") is var keys
-                && !(keys.Count == 1 && DiskKeyName.Parse(keys.Keys.First())?.Epoch == map.Encryption.KeyEpoch)
-            );
+        map.Encryption.EncryptedOsds.Select(static id => new OsdId(id)).Where(osd => !HasOnlyCurrentKey(map, osd));
 
     internal int CountClientSecrets() =>
         _owners.Where(static o => o.Key.StartsWith("client.", StringComparison.Ordinal)).Sum(static o => o.Value.Count);
+
+    private bool HasOnlyCurrentKey(OsdMap map, OsdId osd)
+    {
+        ImmutableSortedDictionary<string, Secret> keys = Of($"{osd}");
+        if (keys.Count != 1)
+        {
+            return false;
+        }
+
+        string name = keys.Keys.First();
+        return DiskKeyName.Parse(name)?.Epoch == map.Encryption.KeyEpoch;
+    }
 }

@@ -35,8 +35,11 @@ internal sealed class CatalogEditor : CatalogView
         try
         {
             string message = change(editor);
-            (draft.Map, draft.Volumes) = (editor.Map, editor.Catalog);
-            return ChangeResult.Ok(message) with { Volume = editor.Reply.CalculateSize() > 0 ? editor.Reply : null };
+            draft.Map = editor.Map;
+            draft.Volumes = editor.Catalog;
+
+            VolumeReply? reply = editor.Reply.CalculateSize() > 0 ? editor.Reply : null;
+            return ChangeResult.Ok(message) with { Volume = reply };
         }
         catch (VolumeRefusedException refused)
         {
@@ -44,16 +47,28 @@ internal sealed class CatalogEditor : CatalogView
         }
     }
 
+    /// <summary>Runs a transaction of the monitors themselves, which has full access and no result message.</summary>
+    public static ChangeResult RunAsMonitor(Draft draft, Action<CatalogEditor> change)
+    {
+        return Run(draft, entity: "", editor =>
+        {
+            change(editor);
+            return "";
+        });
+    }
+
     public void EditMap(Func<OsdMap, OsdMap> change) => Map = change(Map);
 
     public void EditCatalog(Func<VolumeCatalog, VolumeCatalog> change) => Catalog = change(Catalog);
 
+    /// <summary>Stores a volume as it is, and returns it.</summary>
     public CatalogVolume Put(CatalogVolume volume)
     {
         Catalog = Catalog.With(volume);
         return volume;
     }
 
+    /// <summary>Stores a volume with a new version of its record, and returns the stored volume.</summary>
     /// <param name="change">Modifies a copy of the record, which already has its new version.</param>
     public CatalogVolume Update(CatalogVolume volume, Action<VolumeRecord> change)
     {
@@ -61,6 +76,20 @@ internal sealed class CatalogEditor : CatalogView
         record.Version = Catalog.Pools[volume.Pool].Version + 1;
         change(record);
         return Put(volume with { Record = record });
+    }
+
+    /// <summary>Gives the volume's record a new version, and changes nothing else.</summary>
+    public CatalogVolume IncreaseVersion(CatalogVolume volume) => Update(volume, static _ => { });
+
+    /// <summary>
+    /// Sets the size of a volume. Its snapshots keep their sizes, and a clone's parent overlap never grows.
+    /// </summary>
+    /// <param name="previousSize">The offset up to which objects may remain after a shrink, or 0.</param>
+    public CatalogVolume Resize(CatalogVolume volume, ulong size, ulong previousSize)
+    {
+        SnapshotSet snapshots = GetSnapshots(volume);
+        ulong overlap = volume.Record.Parent?.Size ?? 0;
+        return Update(volume, record => SizeHistory.Set(record, snapshots, size, previousSize, overlap));
     }
 
     public void SetLock(NamespaceState state) => Map = Map.WithNamespace(state, Draft.NextEpoch);
@@ -76,13 +105,12 @@ internal sealed class CatalogEditor : CatalogView
         foreach (NamespaceWriter writer in fenced)
         {
             NamespaceState state = GetLock(volume);
-            SetLock(
-                state with
-                {
-                    Writers = state.Writers.Remove(writer),
-                    PreviousServers = PreviousServer.UpdateAfterRelease(state, writer, isForced: true),
-                }
-            );
+            NamespaceState released = state with
+            {
+                Writers = state.Writers.Remove(writer),
+                PreviousServers = PreviousServer.UpdateAfterRelease(state, writer, isForced: true),
+            };
+            SetLock(released);
         }
 
         return fenced.Length;
@@ -90,17 +118,16 @@ internal sealed class CatalogEditor : CatalogView
 
     /// <summary>
     /// Counts an owner whose lock has just been broken as evicted, so that the caller waits for the owner's lease to
-    /// expire. The owner's tombstone has no endpoint, and records the cluster time at which the lock was broken. After
-    /// a recovery, an owner may be unknown.
+    /// expire.
     /// </summary>
     public void CountBrokenLock(CatalogVolume volume)
     {
-        bool mayHaveLease =
-            IsInGracePeriod(volume.Pool)
-            || volume.Handles.Any(h =>
-                h is { Lapsed: true, Endpoint.Length: 0 } && Draft.ClockMs - h.SinceUnixMs < VolumeHandle.LeaseMs
-            );
-        Reply.Evicted = Math.Max(Reply.Evicted, mayHaveLease ? 1u : 0);
+        // During the grace period after a recovery, the catalog may not know that a lock was broken.
+        bool mayHaveLease = IsInGracePeriod(volume.Pool) || volume.Handles.Any(IsRecentlyBrokenLock);
+        if (mayHaveLease)
+        {
+            Reply.Evicted = Math.Max(Reply.Evicted, 1);
+        }
     }
 
     /// <summary>
@@ -112,11 +139,9 @@ internal sealed class CatalogEditor : CatalogView
         VolumePublishHandler.Withdraw(this, volume);
         FenceWriters(volume, static _ => true);
         FenceReaders(volume);
-        return DropHandles(
-            Update(volume, static r => r.ValidFrom = r.Version),
-            static h => h.Snapshot == 0,
-            mayReconnect: true
-        );
+
+        volume = Update(volume, static record => record.ValidFrom = record.Version);
+        return DropHandles(volume, static h => h.Snapshot == 0, mayReconnect: true);
     }
 
     /// <summary>Drops handles, and removes the temporary snapshots that they own.</summary>
@@ -131,36 +156,53 @@ internal sealed class CatalogEditor : CatalogView
     {
         VolumeHandle[] dropped = [.. volume.Handles.Where(predicate)];
         VolumeHandle[] kept = [.. volume.Handles.Where(h => !predicate(h))];
-        IEnumerable<VolumeHandle> tombstones = dropped
-            .Where(h => mayReconnect && h is { Snapshot: 0, Endpoint.Length: > 0 })
-            .Select(static h => new VolumeHandle(h) { Lapsed = true })
-            .Concat(kept.Where(static h => h.Lapsed))
-            .GroupBy(static h => h.Entity)
-            .SelectMany(static own => own.DistinctBy(static h => h.Endpoint).Take(MaxTombstonesPerVolume));
-        volume = Put(volume with { Handles = [.. kept.Where(static h => !h.Lapsed), .. tombstones] });
+
+        List<VolumeHandle> tombstones = [];
+        if (mayReconnect)
+        {
+            IEnumerable<VolumeHandle> ofServers = dropped.Where(static h => h.Snapshot == 0 && h.Endpoint.Length > 0);
+            tombstones.AddRange(ofServers.Select(static h => new VolumeHandle(h) { Lapsed = true }));
+        }
+
+        tombstones.AddRange(kept.Where(static h => h.Lapsed));
+        IEnumerable<VolumeHandle> live = kept.Where(static h => !h.Lapsed);
+        volume = Put(volume with { Handles = [.. live, .. LimitTombstones(tombstones)] });
 
         // A catalog that is not loaded comes from a backup. Its snapshot may have been committed since, and any change
         // would make it look newer than the volume directory. Loading removes the snapshots that are still temporary.
-        bool isLoaded = Catalog.Pools[volume.Pool].IsLoaded;
-        return RemoveSnapshots(
-            volume,
-            [.. dropped.Where(h => isLoaded && h.OwnsSnapshot).Select(static h => h.Snapshot)]
-        );
+        if (!Catalog.Pools[volume.Pool].IsLoaded)
+        {
+            return volume;
+        }
+
+        ulong[] ownedSnapshots = [.. dropped.Where(static h => h.OwnsSnapshot).Select(static h => h.Snapshot)];
+        return RemoveSnapshots(volume, ownedSnapshots);
     }
 
-    public bool IsInGracePeriod(long pool, long extraMs = 0) =>
-        Catalog.Pools.GetValueOrDefault(pool)?.GraceEndsMs is > 0 and var endsMs && Draft.ClockMs < endsMs + extraMs;
+    /// <summary>
+    /// Whether the monitors are still waiting for the pool's clients to register their handles again.
+    /// </summary>
+    /// <param name="extraMs">Extends the grace period. See <see cref="PoolCatalog.GraceEndsMs"/>.</param>
+    public bool IsInGracePeriod(long pool, long extraMs = 0)
+    {
+        long endsMs = Catalog.Pools.GetValueOrDefault(pool)?.GraceEndsMs ?? 0;
+        return endsMs > 0 && Draft.ClockMs < endsMs + extraMs;
+    }
 
     /// <summary>
     /// Requires that the catalog lists every handle in the pool. Clients retry the command until it does.
     /// </summary>
-    public void RequireKnownUsers(long pool, long extraMs = 0) =>
-        VolumeRefusedException.ThrowIf(
-            IsInGracePeriod(pool, extraMs)
-                ? $"the monitors have just been recovered and are waiting for the clients of pool '{GetPoolName(pool)}'; try again shortly"
-                : null,
-            ErrorCode.VolumeCatalogLoading
-        );
+    public void RequireKnownUsers(long pool, long extraMs = 0)
+    {
+        if (IsInGracePeriod(pool, extraMs))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeCatalogLoading,
+                "the monitors have just been recovered and are waiting for the clients of "
+                    + $"pool '{GetPoolName(pool)}'; try again shortly"
+            );
+        }
+    }
 
     /// <summary>Requires that none of these handles is open, unless the caller forces the change.</summary>
     /// <param name="action">The refused action, such as "remove volume 'vms/db'".</param>
@@ -168,7 +210,12 @@ internal sealed class CatalogEditor : CatalogView
     {
         RequireKnownUsers(volume.Pool);
         VolumeHandle[] users = [.. GetUsers(volume).Where(predicate)];
-        if (users.Length > 0 && !force)
+        if (users.Length == 0)
+        {
+            return;
+        }
+
+        if (!force)
         {
             // If only jobs have the volume open, the client retries briefly, because a killed job's handle expires
             // within seconds.
@@ -178,11 +225,8 @@ internal sealed class CatalogEditor : CatalogView
             );
         }
 
-        if (users.Length > 0)
-        {
-            Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "disconnect a volume's clients");
-            Reply.Evicted += (uint)users.Length;
-        }
+        Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "disconnect a volume's clients");
+        Reply.Evicted += (uint)users.Length;
     }
 
     /// <summary>
@@ -191,67 +235,79 @@ internal sealed class CatalogEditor : CatalogView
     /// <inheritdoc cref="RequireClosed"/>
     public void RequireUnpublished(CatalogVolume volume, bool force, string action)
     {
-        if (GetPublications(volume).Any())
+        if (!GetPublications(volume).Any())
         {
-            VolumeRefusedException.ThrowIf(
-                force ? null : $"cannot {action}: {DescribePublications(volume)}",
-                ErrorCode.VolumeInUse
-            );
-            Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "unpublish volumes");
+            return;
         }
+
+        if (!force)
+        {
+            throw new VolumeRefusedException(ErrorCode.VolumeInUse, $"cannot {action}: {DescribePublications(volume)}");
+        }
+
+        Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "unpublish volumes");
+    }
+
+    /// <summary>Requires that no clone depends on any snapshot of the volume.</summary>
+    /// <inheritdoc cref="RequireClosed"/>
+    public void RequireNoClones(CatalogVolume volume, string action)
+    {
+        VolumeSnapshotKey[] snapshots =
+        [
+            .. GetSnapshots(volume).All.Select(s => new VolumeSnapshotKey(volume.Key, s.Id)),
+        ];
+        RequireNoClones(snapshots, action);
     }
 
     /// <summary>Requires that no clone depends on these snapshots.</summary>
     /// <inheritdoc cref="RequireClosed"/>
     public void RequireNoClones(
-        IEnumerable<(VolumeKey Volume, ulong Snapshot)> snapshots,
+        IReadOnlyCollection<VolumeSnapshotKey> snapshots,
         string action,
         long? exceptInPool = null
     )
     {
-        foreach (Pool pending in Catalog.GetPendingPools(Map).Where(p => p.Id != exceptInPool && snapshots.Any()))
+        if (snapshots.Count == 0)
         {
-            GetPool(pending.Id);
+            return;
         }
 
-        CatalogVolume[] clones =
-        [
-            .. snapshots.SelectMany(s => GetClones(s.Volume, s.Snapshot)).Where(c => c.Pool != exceptInPool),
-        ];
-        if (clones.Length > 0)
+        RequireAllPoolsLoaded(exceptInPool);
+        CatalogVolume[] clones = snapshots
+            .SelectMany(key => GetClones(key.Volume, key.Snapshot))
+            .Where(clone => clone.Pool != exceptInPool)
+            .ToArray();
+        if (clones.Length == 0)
         {
-            IEnumerable<string> names = clones.Select(c =>
-                GetPath(Redact(c))
-                + (
-                    c.Record.Trash is not null ? " (in the trash)"
-                    : c.Record.Parent.Size == 0 ? " (through its older snapshots)"
-                    : ""
-                )
-            );
-            throw new VolumeRefusedException(
-                ErrorCode.VolumeHasClones,
-                $"cannot {action}: cloned volumes depend on it: {FormatList(names, clones.Length)}. Flatten them with "
-                    + "'cairn volume flatten', and remove any of their snapshots that were taken before flattening"
-                    + (
-                        clones.Any(static c => c.Record.Trash is not null)
-                            ? ". Clones in the trash must first be restored, or purged with 'cairn volume trash purge'"
-                            : ""
-                    )
-            );
+            return;
         }
+
+        string names = FormatList(clones.Select(DescribeClone), clones.Length);
+        string message =
+            $"cannot {action}: cloned volumes depend on it: {names}. Flatten them with "
+            + "'cairn volume flatten', and remove any of their snapshots that were taken before flattening";
+        if (clones.Any(static clone => clone.Record.Trash is not null))
+        {
+            message += ". Clones in the trash must first be restored, or purged with 'cairn volume trash purge'";
+        }
+
+        throw new VolumeRefusedException(ErrorCode.VolumeHasClones, message);
     }
 
     /// <summary>Requires that a snapshot of the volume can be created with this name, which may be empty.</summary>
     public void RequireSnapshotName(CatalogVolume volume, string name)
     {
-        if (name.Length > 0)
+        if (name.Length == 0)
         {
-            VolumeRefusedException.ThrowIf(VolumeNames.ValidateSnapshot(name), ErrorCode.InvalidName);
-            VolumeRefusedException.ThrowIf(
-                volume.Snapshots.Values.Any(s => s.Name == name)
-                    ? $"snapshot '{GetPath(volume)}@{name}' already exists"
-                    : null,
-                ErrorCode.SnapshotExists
+            return;
+        }
+
+        VolumeRefusedException.ThrowIf(VolumeNames.ValidateSnapshot(name), ErrorCode.InvalidName);
+        if (volume.Snapshots.Values.Any(s => s.Name == name))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.SnapshotExists,
+                $"snapshot '{GetPath(volume)}@{name}' already exists"
             );
         }
     }
@@ -270,13 +326,22 @@ internal sealed class CatalogEditor : CatalogView
     /// <summary>
     /// Whether a clone, a handle or a job may need the snapshot. After a recovery, not all of them are known at once.
     /// </summary>
-    public bool IsSnapshotNeeded(CatalogVolume volume, ulong snapshot) =>
-        Catalog.GetPendingPools(Map).Any()
-        || IsInGracePeriod(volume.Pool)
-        || !Catalog.GetChildren(volume.Key, snapshot).IsEmpty
-        || volume.LiveHandles.Any(h => h.Snapshot == snapshot)
-        || (volume.Record.Job is { } job && (job.Snapshot == snapshot || job.UndoSnapshot == snapshot));
+    public bool IsSnapshotNeeded(CatalogVolume volume, ulong snapshot)
+    {
+        bool mayHaveUnknownUsers = Catalog.GetPendingPools(Map).Any() || IsInGracePeriod(volume.Pool);
+        if (mayHaveUnknownUsers)
+        {
+            return true;
+        }
 
+        return !Catalog.GetChildren(volume.Key, snapshot).IsEmpty
+            || volume.LiveHandles.Any(h => h.Snapshot == snapshot)
+            || volume.IsUsedByJob(snapshot);
+    }
+
+    /// <summary>
+    /// Removes snapshots from the map and from the catalog, without checking whether they are needed.
+    /// </summary>
     public CatalogVolume RemoveSnapshots(CatalogVolume volume, IReadOnlyCollection<ulong> snapshots)
     {
         if (snapshots.Count == 0)
@@ -285,15 +350,23 @@ internal sealed class CatalogEditor : CatalogView
         }
 
         Map = SnapshotHandler.Remove(Draft, Map, volume.Key.Namespace, snapshots);
-        return VolumeTrashHandler.ReleaseIfUnneeded(this, Prune(Put(volume.WithoutSnapshots(snapshots))));
+        volume = Put(volume.WithoutSnapshots(snapshots));
+        volume = Prune(volume);
+        return VolumeTrashHandler.ReleaseIfUnneeded(this, volume);
     }
 
     /// <summary>Drops the sizes of removed snapshots, and the parent link if only those snapshots needed it.</summary>
     public CatalogVolume Prune(CatalogVolume volume)
     {
-        (VolumeRecord pruned, SnapshotSet live) = (volume.Record.Clone(), GetSnapshots(volume));
+        SnapshotSet live = GetSnapshots(volume);
+        VolumeRecord pruned = volume.Record.Clone();
         SizeHistory.Prune(pruned, live);
-        return pruned.Equals(volume.Record) ? volume : Update(volume, r => SizeHistory.Prune(r, live));
+        if (pruned.Equals(volume.Record))
+        {
+            return volume;
+        }
+
+        return Update(volume, record => SizeHistory.Prune(record, live));
     }
 
     /// <summary>
@@ -301,14 +374,41 @@ internal sealed class CatalogEditor : CatalogView
     /// </summary>
     public void ClaimDirectory(long pool)
     {
-        if (!Map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog))
+        Pool current = Map.Pools[pool];
+        if (current.Flags.HasFlag(PoolFlags.VolumeCatalog))
         {
-            Pool claimed = Map.Pools[pool] with
-            {
-                Flags = Map.Pools[pool].Flags | PoolFlags.VolumeCatalog,
-                LastChange = Draft.NextEpoch,
-            };
-            Map = Map with { Pools = Map.Pools.SetItem(pool, claimed) };
+            return;
         }
+
+        Pool claimed = current with { Flags = current.Flags | PoolFlags.VolumeCatalog, LastChange = Draft.NextEpoch };
+        Map = Map with { Pools = Map.Pools.SetItem(pool, claimed) };
+    }
+
+    /// <summary>Keeps only the first tombstone of each endpoint, and only a limited number for each entity.</summary>
+    private static IEnumerable<VolumeHandle> LimitTombstones(IEnumerable<VolumeHandle> tombstones) =>
+        tombstones
+            .GroupBy(static h => h.Entity)
+            .SelectMany(static ofEntity => ofEntity.DistinctBy(static h => h.Endpoint).Take(MaxTombstonesPerVolume));
+
+    /// <summary>
+    /// Whether the handle is the tombstone of a lock owner whose lease may not have expired. Such a tombstone has no
+    /// endpoint, and records the cluster time at which the lock was broken.
+    /// </summary>
+    private bool IsRecentlyBrokenLock(VolumeHandle handle)
+    {
+        bool isBrokenLock = handle.Lapsed && handle.Endpoint.Length == 0;
+        return isBrokenLock && Draft.ClockMs - handle.SinceUnixMs < VolumeHandle.LeaseMs;
+    }
+
+    private string DescribeClone(CatalogVolume clone)
+    {
+        string path = GetPath(Redact(clone));
+        if (clone.Record.Trash is not null)
+        {
+            return $"{path} (in the trash)";
+        }
+
+        bool isFlattened = clone.Record.Parent.Size == 0;
+        return isFlattened ? $"{path} (through its older snapshots)" : path;
     }
 }

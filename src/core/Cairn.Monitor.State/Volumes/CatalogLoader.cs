@@ -3,6 +3,7 @@ using System.Text;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Wire;
@@ -14,6 +15,10 @@ namespace Cairn.Monitor.State.Volumes;
 /// proposes its content in parts. If the recovered map is older than the pool's first volume, it does not reserve the
 /// directory for the monitors. The leader then freezes the directory first, and does not trust its content.
 /// </summary>
+/// <remarks>
+/// A pool counts as loaded only after the last part, and a part at offset 0 discards the parts before it. If the leader
+/// fails in the middle, the next one can therefore start again from the beginning.
+/// </remarks>
 public static class CatalogLoader
 {
     private const int VolumesPerChange = 500;
@@ -77,38 +82,37 @@ public static class CatalogLoader
         byte[]? versionEntry
     )
     {
-        ulong version =
-            own is not { IsUntrusted: true }
-            && ulong.TryParse(
-                Encoding.UTF8.GetString(versionEntry ?? []),
-                CultureInfo.InvariantCulture,
-                out ulong parsed
-            )
-                ? Math.Min(parsed, MaxLoadedVersion)
-                : 0;
-        bool keep = own?.Version > version;
-        VolumeState[][] parts =
-            keep || volumes.Count == 0
-                ?
-                [
-                    [],
-                ]
-                : [.. volumes.Chunk(VolumesPerChange)];
-        return parts.Select(
-            (part, i) =>
-                new Change
-                {
-                    CatalogLoad = new CatalogLoad
-                    {
-                        Pool = pool,
-                        Offset = (uint)(i * VolumesPerChange),
-                        Volumes = { part },
-                        Last = i == parts.Length - 1,
-                        Version = version,
-                        Keep = keep,
-                    },
-                }
-        );
+        ulong version = own is { IsUntrusted: true } ? 0 : ParseVersion(versionEntry);
+        bool keep = own is not null && own.Version > version;
+        if (keep || volumes.Count == 0)
+        {
+            CatalogLoad empty = new()
+            {
+                Pool = pool,
+                Last = true,
+                Version = version,
+                Keep = keep,
+            };
+            return [new Change { CatalogLoad = empty }];
+        }
+
+        List<Change> changes = [];
+        int offset = 0;
+        foreach (VolumeState[] part in volumes.Chunk(VolumesPerChange))
+        {
+            CatalogLoad load = new()
+            {
+                Pool = pool,
+                Offset = (uint)offset,
+                Volumes = { part },
+                Last = offset + part.Length == volumes.Count,
+                Version = version,
+            };
+            changes.Add(new Change { CatalogLoad = load });
+            offset += part.Length;
+        }
+
+        return changes;
     }
 
     internal static ChangeResult Enable(Draft draft)
@@ -125,141 +129,203 @@ public static class CatalogLoader
     internal static void OnPoolCreated(Draft draft, long pool)
     {
         Enable(draft);
-        draft.Volumes = draft.Map.VolumeFences is null
-            ? draft.Volumes
-            : draft.Volumes.WithPool(pool, static p => p with { IsLoaded = true });
+        if (draft.Map.VolumeFences is not null)
+        {
+            draft.Volumes = draft.Volumes.WithPool(pool, static p => p with { IsLoaded = true });
+        }
     }
 
-    internal static ChangeResult Freeze(Draft draft, CatalogFreeze freeze) => CatalogEditor.Run(draft, "", editor =>
-        {
-            if (editor.Map.Pools.ContainsKey(freeze.Pool) && !editor.Catalog.Pools.ContainsKey(freeze.Pool))
-            {
-                editor.ClaimDirectory(freeze.Pool);
-                editor.EditCatalog(c => c.WithPool(freeze.Pool, static p => p with { IsUntrusted = true }));
-            }
+    /// <summary>Reserves the directory of a pool that has no catalog, and marks its content as untrusted.</summary>
+    internal static ChangeResult Freeze(Draft draft, CatalogFreeze freeze) =>
+        CatalogEditor.RunAsMonitor(draft, editor => FreezeDirectory(editor, freeze.Pool));
 
-            return "";
-        });
-
-    internal static ChangeResult Load(Draft draft, CatalogLoad load) => CatalogEditor.Run(draft, "", editor =>
-        {
-            PoolCatalog old = editor.Catalog.Pools.GetValueOrDefault(load.Pool, PoolCatalog.Empty);
-            bool isStale =
-                editor.Map.Pools.GetValueOrDefault(load.Pool) is not { } pool
-                || old.IsLoaded
-                || (load.Offset > 0 && load.Offset != old.Volumes.Count)
-                || (!pool.Flags.HasFlag(PoolFlags.VolumeCatalog) && HasVolumeState(editor.Map, load.Pool));
-            VolumeRefusedException.ThrowIf(
-                isStale ? "the pool has changed since its volume directory was read" : null,
-                ErrorCode.ConcurrentChange
-            );
-            if (load is { Offset: 0, Keep: false })
-            {
-                editor.EditCatalog(c =>
-                    c.WithoutPool(load.Pool).WithPool(load.Pool, p => p with { IsUntrusted = old.IsUntrusted })
-                );
-            }
-
-            foreach (VolumeState volume in load.Volumes)
-            {
-                Add(editor, CatalogVolume.FromWire(volume));
-            }
-
-            // A partial catalog has version 0, so that it never counts as newer than the directory.
-            PoolCatalog loaded = editor.Catalog.Pools[load.Pool];
-            IEnumerable<ulong> versions = loaded.Volumes.Values.Select(static v =>
-                Math.Max(v.Record.Version, v.Record.ValidFrom)
-            );
-
-            // The epoch keeps two recoveries from the same directory from using the same versions.
-            bool usesEpoch = !loaded.IsUntrusted;
-            ulong margin = MaxLostVersions * (usesEpoch ? draft.NextEpoch.Value : 1);
-            ulong version = load.Last ? margin + versions.Append(load.Version).Append(old.Version).Max() : 0;
-            loaded = loaded.WithVersion(version) with
-            {
-                IsLoaded = load.Last,
-                IsUntrusted = loaded.IsUntrusted && !load.Last,
-                GraceEndsMs = loaded.IsUntrusted || loaded.Volumes.IsEmpty ? 0 : draft.ClockMs + GraceMs,
-            };
-            editor.EditCatalog(c => c.WithPool(load.Pool, _ => loaded));
-            if (load.Last)
-            {
-                Reconcile(editor, load.Pool);
-            }
-
-            return "";
-        });
+    /// <summary>Applies one of the changes from <see cref="CreateChanges"/>.</summary>
+    internal static ChangeResult Load(Draft draft, CatalogLoad load) =>
+        CatalogEditor.RunAsMonitor(draft, editor => LoadPart(editor, load));
 
     /// <summary>
     /// Refuses the commands for the snapshots of a namespace if it is a volume, because they would bypass the catalog.
     /// </summary>
     internal static ChangeResult? RefuseCatalogBypass(Draft draft, Command command)
     {
-        IEnumerable<NamespaceName?> names = command.SnapshotCreate?.Namespaces
-            ?? (IEnumerable<NamespaceName?>)
-                [
-                    command.SnapshotRemove?.Namespace
-                        ?? command.SnapshotScheduleSet?.Namespace
-                        ?? command.SnapshotDetach?.Namespace,
-                ];
-        return names.Any(n =>
-            n is not null && VolumeNamespace.IsVolume(n.Namespace) && draft.Volumes.Pools.ContainsKey(n.Pool)
-        )
-            ? ChangeResult.Refused(
-                ErrorCode.Refused,
-                "the namespace belongs to a volume; use 'cairn volume snapshot' instead"
-            )
-            : null;
+        bool IsInCatalog(NamespaceName? name) =>
+            name is not null && VolumeNamespace.IsVolume(name.Namespace) && draft.Volumes.Pools.ContainsKey(name.Pool);
+
+        bool affectsVolume = command.ActionCase switch
+        {
+            Command.ActionOneofCase.SnapshotCreate => command.SnapshotCreate.Namespaces.Any(IsInCatalog),
+            Command.ActionOneofCase.SnapshotRemove => IsInCatalog(command.SnapshotRemove.Namespace),
+            Command.ActionOneofCase.SnapshotScheduleSet => IsInCatalog(command.SnapshotScheduleSet.Namespace),
+            Command.ActionOneofCase.SnapshotDetach => IsInCatalog(command.SnapshotDetach.Namespace),
+            _ => false,
+        };
+        if (!affectsVolume)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.Refused,
+            "the namespace belongs to a volume; use 'cairn volume snapshot' instead"
+        );
     }
 
-    private static IEnumerable<VolumeKey> GetVolumeNamespaces(OsdMap map, long pool) =>
-        map
+    /// <returns>The version of a directory, or 0 if its entry is missing or invalid.</returns>
+    private static ulong ParseVersion(byte[]? entry)
+    {
+        string text = Encoding.UTF8.GetString(entry ?? []);
+        if (!ulong.TryParse(text, CultureInfo.InvariantCulture, out ulong version))
+        {
+            return 0;
+        }
+
+        return Math.Min(version, MaxLoadedVersion);
+    }
+
+    /// <summary>Lists the volumes of a pool that have a lock, snapshots or a schedule in the map.</summary>
+    private static IEnumerable<VolumeKey> GetVolumeNamespaces(OsdMap map, long pool)
+    {
+        IEnumerable<NamespaceId> all = map
             .Namespaces.Keys.Concat(map.Snapshots.Keys)
-            .Concat(map.SnapshotSchedules.Keys)
-            .Where(n => n.Pool == pool)
-            .Distinct()
-            .Select(VolumeKey.FromNamespace)
-            .OfType<VolumeKey>();
+            .Concat(map.SnapshotSchedules.Keys);
+        IEnumerable<NamespaceId> inPool = all.Where(id => id.Pool == pool).Distinct();
+        return inPool.Select(VolumeKey.FromNamespace).OfType<VolumeKey>();
+    }
+
+    private static void FreezeDirectory(CatalogEditor editor, long pool)
+    {
+        if (editor.Map.Pools.ContainsKey(pool) && !editor.Catalog.Pools.ContainsKey(pool))
+        {
+            editor.ClaimDirectory(pool);
+            editor.EditCatalog(catalog => catalog.WithPool(pool, static p => p with { IsUntrusted = true }));
+        }
+    }
+
+    private static void LoadPart(CatalogEditor editor, CatalogLoad load)
+    {
+        PoolCatalog before = editor.Catalog.Pools.GetValueOrDefault(load.Pool, PoolCatalog.Empty);
+        if (IsStale(editor.Map, before, load))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.ConcurrentChange,
+                "the pool has changed since its volume directory was read"
+            );
+        }
+
+        if (load.Offset == 0 && !load.Keep)
+        {
+            PoolCatalog empty = PoolCatalog.Empty with { IsUntrusted = before.IsUntrusted };
+            editor.EditCatalog(catalog => catalog.WithoutPool(load.Pool).WithPool(load.Pool, _ => empty));
+        }
+
+        foreach (VolumeState volume in load.Volumes)
+        {
+            Add(editor, CatalogVolume.FromWire(volume));
+        }
+
+        // A partial catalog has version 0, so that it never counts as newer than the directory.
+        PoolCatalog loaded = editor.Catalog.Pools[load.Pool];
+        ulong version = load.Last ? ChooseVersion(editor.Draft, loaded, Math.Max(load.Version, before.Version)) : 0;
+        bool needsGracePeriod = !loaded.IsUntrusted && !loaded.Volumes.IsEmpty;
+        PoolCatalog after = loaded.WithVersion(version) with
+        {
+            IsLoaded = load.Last,
+            IsUntrusted = loaded.IsUntrusted && !load.Last,
+            GraceEndsMs = needsGracePeriod ? editor.Draft.ClockMs + GraceMs : 0,
+        };
+        editor.EditCatalog(catalog => catalog.WithPool(load.Pool, _ => after));
+
+        if (load.Last)
+        {
+            Reconcile(editor, load.Pool);
+        }
+    }
+
+    /// <summary>Whether the pool has changed since the leader read its directory.</summary>
+    private static bool IsStale(OsdMap map, PoolCatalog catalog, CatalogLoad load)
+    {
+        Pool? pool = map.Pools.GetValueOrDefault(load.Pool);
+        if (pool is null || catalog.IsLoaded)
+        {
+            return true;
+        }
+
+        bool isOutOfSequence = load.Offset > 0 && load.Offset != catalog.Volumes.Count;
+        if (isOutOfSequence)
+        {
+            return true;
+        }
+
+        // The directory of a pool that has volumes must be reserved for the monitors before it is read.
+        return !pool.Flags.HasFlag(PoolFlags.VolumeCatalog) && HasVolumeState(map, load.Pool);
+    }
 
     /// <summary>
-    /// Adds a volume with its state in the map. An interrupted rename or a forged entry may have duplicated its name.
+    /// Chooses the version of a catalog that is completely loaded. See <see cref="MaxLostVersions"/>.
     /// </summary>
+    /// <param name="knownVersion">
+    /// The version of the directory or of the monitors' own copy, whichever is higher.
+    /// </param>
+    private static ulong ChooseVersion(Draft draft, PoolCatalog loaded, ulong knownVersion)
+    {
+        ulong highest = knownVersion;
+        foreach (CatalogVolume volume in loaded.Volumes.Values)
+        {
+            highest = Math.Max(highest, volume.Record.Version);
+            highest = Math.Max(highest, volume.Record.ValidFrom);
+        }
+
+        // The epoch keeps two recoveries from the same directory from using the same versions.
+        ulong margin = loaded.IsUntrusted ? MaxLostVersions : MaxLostVersions * draft.NextEpoch.Value;
+        return highest + margin;
+    }
+
+    /// <summary>Adds a volume from the directory, and adjusts its record to its state in the map.</summary>
     private static void Add(CatalogEditor editor, CatalogVolume volume)
     {
+        PoolCatalog pool = editor.Catalog.Pools[volume.Pool];
         VolumeRecord record = volume.Record.Clone();
-        if (editor.Catalog.Pools[volume.Pool].IsUntrusted)
+        if (pool.IsUntrusted)
         {
-            (record.Version, record.ValidFrom) = (
-                Math.Min(record.Version, MaxLoadedVersion),
-                Math.Min(record.ValidFrom, MaxLoadedVersion)
-            );
+            record.Version = Math.Min(record.Version, MaxLoadedVersion);
+            record.ValidFrom = Math.Min(record.ValidFrom, MaxLoadedVersion);
             record.Fences.Clear();
             record.Former.Clear();
             record.Job?.MoveSource = null;
         }
 
-        NamespaceState state = editor.GetLock(volume);
-        if (state.Removal is { } removal)
+        NamespaceTrashInfo? removal = editor.GetLock(volume).Removal;
+        if (removal is not null)
         {
             record.Trash = new VolumeTrashInfo { RemovedUnixMs = removal.TrashedUnixMs, PurgeAtMs = removal.PurgeAtMs };
         }
-        else if (record.Trash is { } trash)
+        else if (record.Trash is not null)
         {
             // The cluster clock of rebuilt monitors may be far ahead of the clock that the purge time was based on.
-            trash.PurgeAtMs = Math.Max(
-                trash.PurgeAtMs,
-                editor.Draft.ClockMs + (long)VolumeTrashHandler.DefaultRetentionMs
-            );
+            long earliestPurgeMs = editor.Draft.ClockMs + (long)VolumeTrashHandler.DefaultRetentionMs;
+            record.Trash.PurgeAtMs = Math.Max(record.Trash.PurgeAtMs, earliestPurgeMs);
         }
 
-        while (record.Trash is null && editor.Catalog.Pools[volume.Pool].Names.ContainsKey(record.Name))
+        if (record.Trash is null)
         {
-            record.Name = record.Name.EndsWith(record.Id, StringComparison.Ordinal)
-                ? "0" + record.Name
-                : "duplicate-" + record.Id;
+            record.Name = ChooseUnusedName(pool, record);
         }
 
         editor.Put(volume with { Record = record });
+    }
+
+    /// <summary>
+    /// Returns the volume's own name, unless an interrupted rename or a forged entry has duplicated that name.
+    /// </summary>
+    private static string ChooseUnusedName(PoolCatalog pool, VolumeRecord record)
+    {
+        string name = record.Name;
+        while (pool.Names.ContainsKey(name))
+        {
+            name = name.EndsWith(record.Id, StringComparison.Ordinal) ? "0" + name : "duplicate-" + record.Id;
+        }
+
+        return name;
     }
 
     /// <summary>
@@ -269,51 +335,75 @@ public static class CatalogLoader
     {
         foreach (VolumeKey key in GetVolumeNamespaces(editor.Map, pool).ToArray())
         {
-            NamespaceState? state = editor.Map.Namespaces.GetValueOrDefault(key.Namespace);
-            if (state?.Removal is { IsBeingDeleted: true })
-            {
-                editor.EditCatalog(c => c.Find(key) is null ? c : c.Without(key));
-            }
-            else if (!VolumeNames.IsValidId(key.Id))
-            {
-                // No release has created such a volume, and no command could name it.
-                editor.SetLock(
-                    new NamespaceState(key.Namespace)
-                    {
-                        Removal = new NamespaceTrashInfo(0, editor.Draft.StampUnixMs, ""),
-                    }
-                );
-            }
-            else
-            {
-                if (editor.Catalog.Find(key) is null)
-                {
-                    Add(
-                        editor,
-                        new CatalogVolume(
-                            pool,
-                            VolumeDirectory.CreateDamagedRecord(key.Id, "its record in the volume directory is missing")
-                        )
-                    );
-                }
-
-                if (state?.Removal is not null)
-                {
-                    editor.SetLock(new NamespaceState(key.Namespace));
-                }
-            }
+            ReconcileNamespace(editor, key);
         }
 
-        IEnumerable<CatalogVolume> volumes = editor.Catalog.Pools[pool].Volumes.Values;
-        foreach (
-            CatalogVolume stored in volumes.Where(static v => !v.Snapshots.IsEmpty || v.Record.SizeHistory.Count > 0)
-        )
+        foreach (CatalogVolume volume in editor.Catalog.Pools[pool].Volumes.Values)
         {
-            bool IsObsolete(SnapshotRecord s) =>
-                !editor.GetSnapshots(stored).Contains(s.Snapshot)
-                || (s is { Temporary: true, Removed: false } && !stored.Handles.Any(h => h.Snapshot == s.Snapshot));
-            ulong[] obsolete = [.. stored.Snapshots.Values.Where(IsObsolete).Select(static s => s.Snapshot)];
-            editor.Prune(editor.RemoveSnapshots(stored, obsolete));
+            if (!volume.Snapshots.IsEmpty || volume.Record.SizeHistory.Count > 0)
+            {
+                ReconcileSnapshots(editor, volume);
+            }
         }
+    }
+
+    private static void ReconcileNamespace(CatalogEditor editor, VolumeKey key)
+    {
+        NamespaceTrashInfo? removal = editor.Map.Namespaces.GetValueOrDefault(key.Namespace)?.Removal;
+        bool isInCatalog = editor.Catalog.Find(key) is not null;
+        if (removal is { IsBeingDeleted: true })
+        {
+            if (isInCatalog)
+            {
+                editor.EditCatalog(catalog => catalog.Without(key));
+            }
+
+            return;
+        }
+
+        if (!VolumeNames.IsValidId(key.Id))
+        {
+            // No release has created a volume with such an ID, and no command could name it, so it is purged.
+            NamespaceTrashInfo purgeNow = new(PurgeAtMs: 0, editor.Draft.StampUnixMs, Label: "");
+            editor.SetLock(new NamespaceState(key.Namespace) { Removal = purgeNow });
+            return;
+        }
+
+        if (!isInCatalog)
+        {
+            VolumeRecord damaged = VolumeDirectory.CreateDamagedRecord(
+                key.Id,
+                "its record in the volume directory is missing"
+            );
+            Add(editor, new CatalogVolume(key.Pool, damaged));
+        }
+
+        // The trash is part of the catalog, so the map does not keep a removed volume that is not being purged yet.
+        if (removal is not null)
+        {
+            editor.SetLock(new NamespaceState(key.Namespace));
+        }
+    }
+
+    /// <summary>
+    /// Drops the records of snapshots that are not in the map, and removes the temporary snapshots that no handle has
+    /// open.
+    /// </summary>
+    private static void ReconcileSnapshots(CatalogEditor editor, CatalogVolume volume)
+    {
+        SnapshotSet live = editor.GetSnapshots(volume);
+        List<ulong> obsolete = [];
+        foreach (SnapshotRecord record in volume.Snapshots.Values)
+        {
+            bool needsHandle = record.Temporary && !record.Removed;
+            bool isAbandoned = needsHandle && !volume.Handles.Any(h => h.Snapshot == record.Snapshot);
+            if (isAbandoned || !live.Contains(record.Snapshot))
+            {
+                obsolete.Add(record.Snapshot);
+            }
+        }
+
+        volume = editor.RemoveSnapshots(volume, obsolete);
+        editor.Prune(volume);
     }
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using Cairn.Common;
 using Cairn.Maps;
@@ -14,6 +15,7 @@ namespace Cairn.Monitor.State.Volumes;
 internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = "")
 {
     private const int MaxListed = 10;
+    private const string RemovedReason = "the volume has been removed";
 
     private readonly MonCaps _caps = MonCaps.Parse(IsClient(entity) ? ClientCaps.Get(map, entity).Mon : "allow *");
 
@@ -25,19 +27,18 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
     public bool IsVolumeHost => _caps.Has(Role.VolumeHost);
 
-    public static string FormatList(IEnumerable<string> items, int count) =>
-        string.Join(", ", items.Take(MaxListed)) + (count > MaxListed ? $" and {count - MaxListed} more" : "");
+    /// <summary>Lists the first few of <paramref name="count"/> items, and says how many are left out.</summary>
+    public static string FormatList(IEnumerable<string> items, int count)
+    {
+        string listed = string.Join(", ", items.Take(MaxListed));
+        return count > MaxListed ? $"{listed} and {count - MaxListed} more" : listed;
+    }
 
     public static string FormatTime(long unixMs, string format) =>
         DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToString(format, CultureInfo.InvariantCulture);
 
     public static string FormatUsers(IReadOnlyCollection<VolumeHandle> users) =>
-        FormatList(
-            users.Select(static h =>
-                $"{h.Client.Host} ({h.Entity}, {h.Client.Process}, since {Timestamp.FormatUtc(h.SinceUnixMs)})"
-            ),
-            users.Count
-        );
+        FormatList(users.Select(FormatUser), users.Count);
 
     public string GetPoolName(long pool) => Map.Pools.GetValueOrDefault(pool)?.Name ?? $"pool {pool}";
 
@@ -60,18 +61,40 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     public Publication? FindPublication(CatalogVolume? volume) =>
         IsVolumeHost && volume is not null ? GetLock(volume).FindPublication(entity) : null;
 
-    public string DescribePublications(CatalogVolume volume) =>
-        $"it is published to {FormatList(GetPublications(volume).Select(static p => p.Entity), GetPublications(volume).Count())}; "
-        + $"stop using it there, or fence those hosts with 'cairn volume unpublish {GetPath(volume)}'";
+    public string DescribePublications(CatalogVolume volume)
+    {
+        string[] hosts = [.. GetPublications(volume).Select(static p => p.Entity)];
+        return $"it is published to {FormatList(hosts, hosts.Length)}; "
+            + $"stop using it there, or fence those hosts with 'cairn volume unpublish {GetPath(volume)}'";
+    }
 
-    public PoolCatalog GetPool(long pool) =>
-        !Map.Pools.ContainsKey(pool)
-            ? throw new VolumeRefusedException(ErrorCode.PoolNotFound, $"pool {pool} does not exist")
-        : Catalog.Pools.GetValueOrDefault(pool) is { IsLoaded: true } loaded ? loaded
-        : throw new VolumeRefusedException(
-            ErrorCode.VolumeCatalogLoading,
-            $"the monitors are still loading the volumes of pool '{GetPoolName(pool)}'; run 'cairn health detail' for details"
-        );
+    /// <summary>Returns the catalog of a pool, which must exist and be loaded.</summary>
+    public PoolCatalog GetPool(long pool)
+    {
+        RequireLoaded(pool);
+        return Catalog.Pools[pool];
+    }
+
+    /// <summary>Requires that a pool exists and that its catalog has been loaded.</summary>
+    public void RequireLoaded(long pool)
+    {
+        if (!Map.Pools.ContainsKey(pool))
+        {
+            throw new VolumeRefusedException(ErrorCode.PoolNotFound, $"pool {pool} does not exist");
+        }
+
+        if (!Catalog.IsLoaded(pool))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeCatalogLoading,
+                $"the monitors are still loading the volumes of pool '{GetPoolName(pool)}'; "
+                    + "run 'cairn health detail' for details"
+            );
+        }
+    }
+
+    /// <summary>Whether a pool exists, but its volumes are not known yet.</summary>
+    public bool IsLoading(long pool) => Map.Pools.ContainsKey(pool) && !Catalog.IsLoaded(pool);
 
     /// <param name="id">The volume ID, or null for the pool as a whole.</param>
     public bool Allows(VolumeAccess needed, long pool, string? id) =>
@@ -84,17 +107,22 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     /// <inheritdoc cref="Allows"/>
     public void Require(VolumeAccess needed, long pool, string? id, string action)
     {
-        if (!Allows(needed, pool, id))
+        if (Allows(needed, pool, id))
         {
-            string profile =
-                needed == VolumeAccess.Read ? "volumes-read-only"
-                : needed == VolumeAccess.Use ? "volumes"
-                : "volumes-admin";
-            throw new VolumeRefusedException(
-                ErrorCode.PermissionDenied,
-                $"{entity} is not allowed to {action}; that requires the capability 'profile {profile} pool={GetPoolName(pool)}'"
-            );
+            return;
         }
+
+        string profile = needed switch
+        {
+            VolumeAccess.Read => "volumes-read-only",
+            VolumeAccess.Use => "volumes",
+            _ => "volumes-admin",
+        };
+        throw new VolumeRefusedException(
+            ErrorCode.PermissionDenied,
+            $"{entity} is not allowed to {action}; "
+                + $"that requires the capability 'profile {profile} pool={GetPoolName(pool)}'"
+        );
     }
 
     /// <summary>
@@ -111,62 +139,66 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     )
     {
         PoolCatalog pool = GetPool(target.Pool);
-        CatalogVolume? volume = pool.Volumes.GetValueOrDefault(
-            target.Id.Length > 0 ? target.Id : pool.Names.GetValueOrDefault(target.Name, "")
-        );
+        string id = target.Id.Length > 0 ? target.Id : pool.Names.GetValueOrDefault(target.Name, "");
+        CatalogVolume? volume = pool.Volumes.GetValueOrDefault(id);
         string name = target.Name.Length > 0 ? target.Name : target.Id;
-        if (orIfPublished && IsVolumeHost && !Allows(needed, target.Pool, volume?.Record.Id))
+
+        bool needsPublication = orIfPublished && IsVolumeHost && !Allows(needed, target.Pool, volume?.Record.Id);
+        if (needsPublication)
         {
-            // To its host, an unpublished volume does not exist. A denial would make the host wait for access.
-            return FindPublication(volume) is not null
-                ? volume!
-                : throw new VolumeRefusedException(
+            // A host is answered as if an unpublished volume did not exist, because a denial would make it wait for
+            // access.
+            if (volume is null || FindPublication(volume) is null)
+            {
+                throw new VolumeRefusedException(
                     ErrorCode.VolumeNotFound,
                     $"volume '{name}' is not published to {entity}"
                 );
+            }
+
+            return volume;
         }
 
         Require(needed, target.Pool, volume?.Record.Id, action);
-        VolumeRefusedException.ThrowIf(
-            Catalog.Moves.ContainsKey(new(target.Pool, target.Id))
-                ? $"volume '{name}' has been moved to another pool"
-                : null,
-            ErrorCode.VolumeMoved
-        );
-        string problem = target.Id.Length > 0 ? "no longer exists" : "does not exist";
-        string moved =
-            FindByFormerPath($"{GetPoolName(target.Pool)}/{name}") is { Record.Trash: null } now
-            && Allows(VolumeAccess.Read, now.Pool, now.Record.Id)
-                ? $"; it has been moved to '{GetPath(now)}'"
-                : "";
-        return volume is { Record.Trash: null } || (orIfKept && volume is { Record.IsKeptForSnapshots: true })
-            ? volume
-            : throw new VolumeRefusedException(
-                ErrorCode.VolumeNotFound,
-                $"volume '{name}' {problem} in pool '{GetPoolName(target.Pool)}'{moved}"
-            );
+        if (Catalog.Moves.ContainsKey(new VolumeKey(target.Pool, target.Id)))
+        {
+            throw new VolumeRefusedException(ErrorCode.VolumeMoved, $"volume '{name}' has been moved to another pool");
+        }
+
+        if (volume is null)
+        {
+            throw CreateNotFoundError(target, name);
+        }
+
+        bool isWantedFromTrash = orIfKept && volume.Record.IsKeptForSnapshots;
+        if (volume.Record.Trash is not null && !isWantedFromTrash)
+        {
+            throw CreateNotFoundError(target, name);
+        }
+
+        return volume;
     }
 
+    /// <summary>Returns the volume that had this POOL/NAME before it was moved, or null.</summary>
     public CatalogVolume? FindByFormerPath(string path) =>
         Catalog.FormerPaths.TryGetValue(path, out var keys) ? Catalog.Find(keys.Max) : null;
 
-    /// <summary>Returns the target of the volume that a target has become through moves, or the same target.</summary>
+    /// <summary>Returns the present location of a volume that may have been moved to another pool.</summary>
     /// <param name="formerPath">See <see cref="VolumeDescribe.FormerPath"/>.</param>
     public VolumeTarget Follow(VolumeTarget target, string formerPath)
     {
-        VolumeKey key = Catalog.Follow(new(target.Pool, target.Id));
-        bool isNameUsed = Catalog.Pools.GetValueOrDefault(target.Pool)?.Names.ContainsKey(target.Name) == true;
-        key = !isNameUsed && FindByFormerPath(formerPath) is { } moved ? moved.Key : key;
+        VolumeKey key = Catalog.Follow(new VolumeKey(target.Pool, target.Id));
+        PoolCatalog pool = Catalog.Pools.GetValueOrDefault(target.Pool, PoolCatalog.Empty);
+        if (!pool.Names.ContainsKey(target.Name))
+        {
+            key = FindByFormerPath(formerPath)?.Key ?? key;
+        }
 
         // A device whose volume is not found is detached, so every pool that the volume may have moved to must be
         // known.
-        foreach (
-            Pool pending in key.Id != "" && Catalog.Find(key) is not { Record.Trash: null }
-                ? Catalog.GetPendingPools(Map)
-                : []
-        )
+        if (key.Id.Length > 0 && Catalog.Find(key)?.Record is not { Trash: null })
         {
-            GetPool(pending.Id);
+            RequireAllPoolsLoaded();
         }
 
         return new VolumeTarget(target) { Pool = key.Pool, Id = key.Id };
@@ -178,84 +210,89 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     /// <remarks>
     /// A mirror's base is found by name. Replacing it would hide changes, so that also requires write access.
     /// </remarks>
-    public bool IsBackupSnapshot(VolumeTarget target, string name) =>
-        _caps.CanBackUp(GetPoolName(target.Pool), target.Id)
-        && name.Split('-') is ["cairn", var kind, _, ..]
-        && (kind == "backup" || (kind == "mirror" && Allows(VolumeAccess.Use, target.Pool, target.Id)));
+    public bool IsBackupSnapshot(VolumeTarget target, string name)
+    {
+        if (!_caps.CanBackUp(GetPoolName(target.Pool), target.Id))
+        {
+            return false;
+        }
 
+        if (name.StartsWith("cairn-mirror-", StringComparison.Ordinal))
+        {
+            return Allows(VolumeAccess.Use, target.Pool, target.Id);
+        }
+
+        return name.StartsWith("cairn-backup-", StringComparison.Ordinal);
+    }
+
+    /// <summary>Returns the ID of a snapshot, which must exist and must not be hidden.</summary>
     /// <param name="label">The snapshot's name, or its ID in decimal.</param>
     public ulong FindSnapshot(CatalogVolume volume, string label)
     {
-        ulong id = ulong.TryParse(label, NumberStyles.None, CultureInfo.InvariantCulture, out ulong number)
-            ? number
-            : volume.Snapshots.Values.FirstOrDefault(s => label.Length > 0 && s.Name == label)?.Snapshot ?? 0;
-        return GetSnapshots(volume).Contains(id) && volume.GetSnapshot(id) is { Temporary: false, CopyOf: 0 }
-            ? id
-            : throw new VolumeRefusedException(
+        if (!ulong.TryParse(label, NumberStyles.None, CultureInfo.InvariantCulture, out ulong id))
+        {
+            SnapshotRecord? named = volume.Snapshots.Values.FirstOrDefault(s => label.Length > 0 && s.Name == label);
+            id = named?.Snapshot ?? 0;
+        }
+
+        if (!GetSnapshots(volume).Contains(id) || !VolumeSnapshotHandler.IsVisible(volume.GetSnapshot(id)))
+        {
+            throw new VolumeRefusedException(
                 ErrorCode.SnapshotNotFound,
                 $"volume '{GetPath(volume)}' has no snapshot '{label}'"
             );
+        }
+
+        return id;
     }
 
     /// <summary>Returns the open handles. A writer that has no handle is included until its lock is broken.</summary>
-    public IEnumerable<VolumeHandle> GetUsers(CatalogVolume volume) =>
-        volume.LiveHandles.Concat(
-            GetLock(volume)
-                .Writers.Where(static w => !w.HasHandle)
-                .Select(static w => new VolumeHandle
-                {
-                    Entity = w.Entity,
-                    Client = new VolumeClientInfo
-                    {
-                        Id = w.Incarnation,
-                        Host = w.Host,
-                        Process = "an unknown process",
-                    },
-                    Writable = true,
-                    Endpoint = w.Endpoint,
-                    SinceUnixMs = w.SinceUnixMs,
-                })
-        );
+    public IEnumerable<VolumeHandle> GetUsers(CatalogVolume volume)
+    {
+        IEnumerable<NamespaceWriter> withoutHandle = GetLock(volume).Writers.Where(static w => !w.HasHandle);
+        return volume.LiveHandles.Concat(withoutHandle.Select(CreatePlaceholderHandle));
+    }
 
     /// <summary>Follows the parent links of a volume.</summary>
     /// <param name="snapshot">The snapshot that is read, or 0 for the current content.</param>
-    /// <returns>
-    /// All known ancestors, the number of them that the content depends on, the reason if the content is unreadable,
-    /// and the pool of the next ancestor if that is needed but has not been loaded yet.
-    /// </returns>
-    public (List<CatalogVolume> All, int Needed, string Damage, long? PendingPool) GetAncestors(
-        CatalogVolume volume,
-        ulong snapshot = 0
-    )
+    public VolumeAncestry GetAncestors(CatalogVolume volume, ulong snapshot = 0)
     {
-        List<CatalogVolume> all = [];
+        List<CatalogVolume> ancestors = [];
         int needed = 0;
-        for (VolumeRecord record = volume.Record; record.Parent is { } link; record = all[^1].Record)
+        string ownDamage = volume.Record.Damage;
+        VolumeRecord child = volume.Record;
+        ulong childSnapshot = snapshot;
+        while (child.Parent is not null)
         {
-            bool isNeeded = needed == all.Count && SizeHistory.GetAtSnapshot(record, snapshot).ParentSize > 0;
-            CatalogVolume? parent = Catalog.Find(new VolumeKey(link.Pool, link.Id));
-            if (Map.Pools.ContainsKey(link.Pool) && Catalog.Pools.GetValueOrDefault(link.Pool)?.IsLoaded != true)
+            VolumeParent link = child.Parent;
+            bool isChildNeeded = needed == ancestors.Count;
+            bool isParentNeeded = isChildNeeded && SizeHistory.GetAtSnapshot(child, childSnapshot).ParentSize > 0;
+            if (IsLoading(link.Pool))
             {
                 // Any record of the parent comes from a backup, and may have an outdated size.
-                return (all, needed, volume.Record.Damage, isNeeded ? link.Pool : null);
+                return new VolumeAncestry(ancestors, needed, ownDamage, PendingPool: isParentNeeded ? link.Pool : null);
             }
 
-            if (
-                parent is not { Record.Damage.Length: 0 }
-                || parent.Record.ObjectSize != record.ObjectSize
-                || !GetSnapshots(parent).Contains(link.Snapshot)
-                || all.Count == VolumeRecord.MaxAncestors
-            )
+            CatalogVolume? parent = FindIntactParent(child);
+            if (parent is null || ancestors.Count == VolumeRecord.MaxAncestors)
             {
-                string missing = $"its parent snapshot in {GetPoolName(link.Pool)} is missing or corrupt";
-                return (all, needed, isNeeded ? missing : volume.Record.Damage, null);
+                string damage = isParentNeeded
+                    ? $"its parent snapshot in {GetPoolName(link.Pool)} is missing or corrupt"
+                    : ownDamage;
+                return new VolumeAncestry(ancestors, needed, damage, PendingPool: null);
             }
 
-            all.Add(parent);
-            (needed, snapshot) = (needed + (isNeeded ? 1 : 0), link.Snapshot);
+            ancestors.Add(parent);
+            if (isParentNeeded)
+            {
+                needed++;
+            }
+
+            child = parent.Record;
+            childSnapshot = link.Snapshot;
         }
 
-        return (all, needed, volume.Record.Damage, null);
+        return new VolumeAncestry(ancestors, needed, ownDamage, PendingPool: null);
     }
 
     /// <summary>
@@ -263,40 +300,40 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     /// forged parent cycle, which could otherwise never be removed.
     /// </summary>
     public IEnumerable<CatalogVolume> GetClones(VolumeKey volume, ulong snapshot) =>
-        Catalog
-            .GetChildren(volume, snapshot)
-            .Select(c => Catalog.Find(c)!)
-            .Where(c =>
-                GetAncestors(c) is { Damage.Length: 0, All: var ancestors } && !ancestors.Exists(a => a.Key == c.Key)
-            );
+        Catalog.GetChildren(volume, snapshot).Select(key => Catalog.Find(key)!).Where(IsIntactClone);
 
     /// <summary>
     /// Requires that the content can be read, and that the caller has access to it and to every ancestor that it needs.
     /// </summary>
     public void RequireReadable(CatalogVolume volume, ulong snapshot, bool isWrite = false)
     {
-        (List<CatalogVolume> ancestors, int needed, string damage, long? pendingPool) = GetAncestors(volume, snapshot);
-        if (pendingPool is { } pending)
+        VolumeAncestry ancestry = GetAncestors(volume, snapshot);
+        if (ancestry.PendingPool is not null)
         {
-            GetPool(pending);
+            RequireLoaded(ancestry.PendingPool.Value);
         }
 
-        VolumeRefusedException.ThrowIf(
-            damage.Length > 0 ? $"volume '{GetPath(volume)}' is damaged: {damage}" : null,
-            ErrorCode.VolumeDamaged
-        );
+        if (ancestry.Damage.Length > 0)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeDamaged,
+                $"volume '{GetPath(volume)}' is damaged: {ancestry.Damage}"
+            );
+        }
+
         if (isWrite)
         {
             RequirePrimary(volume);
         }
 
+        // A publication gives its host access to the volume and to the ancestors that the volume needs.
         if (snapshot == 0 && FindPublication(volume) is not null)
         {
             return;
         }
 
         RequireObjectAccess(volume, isWrite ? Access.Read | Access.Write : Access.Read);
-        foreach (CatalogVolume ancestor in ancestors.Take(needed))
+        foreach (CatalogVolume ancestor in ancestry.All.Take(ancestry.Needed))
         {
             Require(
                 VolumeAccess.Read,
@@ -308,22 +345,30 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         }
     }
 
-    public void RequirePrimary(CatalogVolume volume) =>
-        VolumeRefusedException.ThrowIf(
-            volume.Record.IsSecondary
-                ? $"volume '{GetPath(volume)}' is read-only, because it is a mirror's secondary copy; see 'cairn volume promote --help'"
-                : null,
-            ErrorCode.VolumeReadOnly
-        );
+    /// <summary>Requires that the volume is not the read-only copy of a mirrored volume.</summary>
+    public void RequirePrimary(CatalogVolume volume)
+    {
+        if (volume.Record.IsSecondary)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeReadOnly,
+                $"volume '{GetPath(volume)}' is read-only, because it is a mirror's secondary copy; "
+                    + "see 'cairn volume promote --help'"
+            );
+        }
+    }
 
     /// <summary>Requires the OSD capabilities, without which the volume's I/O would wait indefinitely.</summary>
     public void RequireObjectAccess(CatalogVolume volume, Access needed)
     {
+        if (!IsClient(entity))
+        {
+            return;
+        }
+
         string pool = GetPoolName(volume.Pool);
-        if (
-            IsClient(entity)
-            && !OsdCaps.Parse(ClientCaps.Get(Map, entity).Osd).Allows(needed, pool, volume.Key.Namespace.Name, "")
-        )
+        OsdCaps caps = OsdCaps.Parse(ClientCaps.Get(Map, entity).Osd);
+        if (!caps.Allows(needed, pool, volume.Key.Namespace.Name, ""))
         {
             string verb = needed == Access.Read ? "read" : "write";
             throw new VolumeRefusedException(
@@ -336,109 +381,269 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     /// <summary>Describes a volume's unfinished job, including the command that completes the job.</summary>
     public string DescribeJob(CatalogVolume volume)
     {
-        (VolumeJob job, string path) = (
-            volume.Record.Job ?? new VolumeJob { Kind = VolumeJobKind.Shrink },
-            GetPath(volume)
-        );
-        (string what, string advice) = job.Kind switch
-        {
-            VolumeJobKind.Import when job.MoveSource is { } source => (
-                "move",
-                (
-                    Catalog.Find(new(source.Pool, source.Id)) is { Record.Trash: null } original
-                        ? $"repeat 'cairn volume move {GetPath(original)} {GetPoolName(volume.Pool)}/{source.Name}', or "
-                        : ""
-                ) + $"remove the partial copy with 'cairn volume rm {path}'"
-            ),
-            VolumeJobKind.Import or VolumeJobKind.ImportDiff when volume.Record.IsSecondary => (
-                "synchronization",
-                "the next one repeats it; run 'cairn backup status' on the other cluster"
-            ),
-            VolumeJobKind.Import => ("import", $"repeat the import, or run 'cairn volume rm {path}'"),
-            VolumeJobKind.ImportDiff => (
-                "diff import",
-                $"repeat the import, or run 'cairn volume restore {GetPath(volume, job.UndoSnapshot)}'"
-            ),
-            VolumeJobKind.Restore => ("restore", $"run 'cairn volume restore {GetPath(volume, job.Snapshot)}'"),
-            VolumeJobKind.Shrink => ("shrink", $"run 'cairn volume resize {path} {volume.Record.Size}'"),
-            _ => ("flattening", $"run 'cairn volume flatten {path}'"),
-        };
-        return volume.LiveHandles.Where(static h => h.RunsJob).ToArray() is [_, ..] runners
-            ? $"the {what} of volume '{path}' is in progress on {FormatUsers(runners)}"
-            : $"the {what} of volume '{path}' was interrupted; {advice}";
+        string path = GetPath(volume);
+        JobText job = GetJobText(volume);
+        VolumeHandle[] runners = [.. volume.LiveHandles.Where(static h => h.RunsJob)];
+        return runners.Length > 0
+            ? $"the {job.Name} of volume '{path}' is in progress on {FormatUsers(runners)}"
+            : $"the {job.Name} of volume '{path}' was interrupted; {job.Advice}";
     }
 
-    public void RequireConsistent(CatalogVolume volume) =>
-        VolumeRefusedException.ThrowIf(
-            volume.Record.IsInconsistent ? DescribeJob(volume) : null,
-            volume.Record.Job?.Kind == VolumeJobKind.Restore ? ErrorCode.VolumeRestoring : ErrorCode.VolumeIncomplete
-        );
+    /// <summary>Requires that no unfinished import or restore has left a mixture of old and new data.</summary>
+    public void RequireConsistent(CatalogVolume volume)
+    {
+        if (!volume.Record.IsInconsistent)
+        {
+            return;
+        }
+
+        bool isRestore = volume.Record.Job.Kind == VolumeJobKind.Restore;
+        ErrorCode code = isRestore ? ErrorCode.VolumeRestoring : ErrorCode.VolumeIncomplete;
+        throw new VolumeRefusedException(code, DescribeJob(volume));
+    }
+
+    /// <summary>Requires that no objects can remain beyond the end of the volume.</summary>
+    public void RequireNoUnfinishedShrink(CatalogVolume volume)
+    {
+        if (volume.Record.PreviousSize > 0)
+        {
+            throw new VolumeRefusedException(ErrorCode.VolumeIncomplete, DescribeJob(volume));
+        }
+    }
+
+    /// <summary>Requires that a handle that was opened at this version has not been invalidated.</summary>
+    public void RequireValidHandle([NotNull] CatalogVolume? volume, ulong snapshot, ulong openedVersion, string host)
+    {
+        if (volume is null)
+        {
+            throw new VolumeRefusedException(ErrorCode.VolumeInvalidated, RemovedReason);
+        }
+
+        string? reason = GetInvalidationReason(volume, snapshot, openedVersion, host);
+        VolumeRefusedException.ThrowIf(reason, ErrorCode.VolumeInvalidated);
+    }
 
     /// <summary>Returns why a handle is permanently invalid, or null if it is valid.</summary>
-    public string? GetInvalidationReason(CatalogVolume? volume, ulong snapshot, ulong openedVersion, string host) =>
-        volume is null ? "the volume has been removed"
-        : snapshot == 0 || volume.Record.Trash is not null
-            ? volume.Record.GetInvalidationReason(openedVersion, entity, host)
-        : GetSnapshots(volume).Contains(snapshot) ? null
-        : $"the snapshot of volume '{GetPath(volume)}' has been removed";
+    public string? GetInvalidationReason(CatalogVolume? volume, ulong snapshot, ulong openedVersion, string host)
+    {
+        if (volume is null)
+        {
+            return RemovedReason;
+        }
+
+        if (snapshot == 0 || volume.Record.Trash is not null)
+        {
+            return volume.Record.GetInvalidationReason(openedVersion, entity, host);
+        }
+
+        if (!GetSnapshots(volume).Contains(snapshot))
+        {
+            return $"the snapshot of volume '{GetPath(volume)}' has been removed";
+        }
+
+        return null;
+    }
 
     /// <param name="includeSnapshot">Selects the snapshots to list, or null for none.</param>
     public VolumeDescription Describe(CatalogVolume volume, Func<SnapshotRecord, bool>? includeSnapshot = null)
     {
-        (List<CatalogVolume> ancestors, _, string damage, long? pending) = GetAncestors(volume);
-        HashSet<ulong> scheduled = includeSnapshot is null
-            ? []
-            : [.. Map.SnapshotSchedules.GetValueOrDefault(volume.Key.Namespace)?.SnapshotIds ?? []];
-        return new VolumeDescription
+        VolumeAncestry ancestry = GetAncestors(volume);
+        VolumeDescription description = new()
         {
             Pool = volume.Pool,
             Record = volume.Record,
-            Ancestors = { ancestors.Select(a => Redact(a).Record) },
-            Origin =
-                ancestors.Count > 0 ? GetPath(Redact(ancestors[0]), volume.Record.Parent.Snapshot)
-                : pending is { } pool ? $"{GetPoolName(pool)}/{volume.Record.Parent.Id}@{volume.Record.Parent.Snapshot}"
-                : "",
-            Damage = damage,
+            Ancestors = { ancestry.All.Select(ancestor => Redact(ancestor).Record) },
+            Origin = DescribeOrigin(volume, ancestry),
+            Damage = ancestry.Damage,
             Handles = { GetUsers(volume) },
             Publications = { GetPublications(volume) },
-            Snapshots =
-            {
-                from snapshot in includeSnapshot is null ? [] : GetSnapshots(volume).All
-                let record = volume.GetSnapshot(snapshot.Id)
-                where includeSnapshot!(record)
-                select new SnapshotDescription
-                {
-                    Id = snapshot.Id,
-                    Name = record.Name,
-                    CreatedUnixMs = snapshot.CreatedUnixMs,
-                    Scheduled = record.Scheduled || scheduled.Contains(snapshot.Id),
-                    Clones = (uint)Catalog.GetChildren(volume.Key, snapshot.Id).Count,
-                    DiffBase = VolumeSnapshotHandler.IsDiffBase(record),
-                    Original = record.Original,
-                },
-            },
         };
+        if (includeSnapshot is not null)
+        {
+            description.Snapshots.AddRange(DescribeSnapshots(volume, includeSnapshot));
+        }
+
+        return description;
+    }
+
+    /// <summary>Requires that the volumes of all pools are known, apart from those of the given pool.</summary>
+    protected void RequireAllPoolsLoaded(long? exceptPool = null)
+    {
+        foreach (Pool pending in Catalog.GetPendingPools(Map).Where(pool => pool.Id != exceptPool))
+        {
+            RequireLoaded(pending.Id);
+        }
     }
 
     /// <summary>Reduces a related volume that the caller may not read to its ID and geometry.</summary>
     protected CatalogVolume Redact(CatalogVolume volume)
     {
-        VolumeRecord r = volume.Record;
-        return Allows(VolumeAccess.Read, volume.Pool, r.Id)
-            ? volume
-            : new(
-                volume.Pool,
-                new VolumeRecord
-                {
-                    Id = r.Id,
-                    Name = r.Id,
-                    Size = r.Size,
-                    ObjectSize = r.ObjectSize,
-                    Parent = r.Parent,
-                    SizeHistory = { r.SizeHistory },
-                }
-            );
+        VolumeRecord record = volume.Record;
+        if (Allows(VolumeAccess.Read, volume.Pool, record.Id))
+        {
+            return volume;
+        }
+
+        VolumeRecord redacted = new()
+        {
+            Id = record.Id,
+            Name = record.Id,
+            Size = record.Size,
+            ObjectSize = record.ObjectSize,
+            Parent = record.Parent,
+            SizeHistory = { record.SizeHistory },
+        };
+        return new CatalogVolume(volume.Pool, redacted);
     }
 
     private static bool IsClient(string entity) => entity.StartsWith("client.", StringComparison.Ordinal);
+
+    private static string FormatUser(VolumeHandle handle)
+    {
+        string since = Timestamp.FormatUtc(handle.SinceUnixMs);
+        return $"{handle.Client.Host} ({handle.Entity}, {handle.Client.Process}, since {since})";
+    }
+
+    /// <summary>Describes a writer that has no handle as if it had one.</summary>
+    private static VolumeHandle CreatePlaceholderHandle(NamespaceWriter writer) =>
+        new()
+        {
+            Entity = writer.Entity,
+            Client = new VolumeClientInfo
+            {
+                Id = writer.Incarnation,
+                Host = writer.Host,
+                Process = "an unknown process",
+            },
+            Writable = true,
+            Endpoint = writer.Endpoint,
+            SinceUnixMs = writer.SinceUnixMs,
+        };
+
+    /// <summary>The error says where a moved volume is now, if the caller may read it there.</summary>
+    private VolumeRefusedException CreateNotFoundError(VolumeTarget target, string name)
+    {
+        string pool = GetPoolName(target.Pool);
+        string problem = target.Id.Length > 0 ? "no longer exists" : "does not exist";
+        string message = $"volume '{name}' {problem} in pool '{pool}'";
+
+        CatalogVolume? moved = FindByFormerPath($"{pool}/{name}");
+        if (moved is not null && moved.Record.Trash is null && Allows(VolumeAccess.Read, moved.Pool, moved.Record.Id))
+        {
+            message += $"; it has been moved to '{GetPath(moved)}'";
+        }
+
+        return new VolumeRefusedException(ErrorCode.VolumeNotFound, message);
+    }
+
+    /// <summary>Returns the parent of a clone, or null if the clone cannot read from it.</summary>
+    private CatalogVolume? FindIntactParent(VolumeRecord clone)
+    {
+        VolumeParent link = clone.Parent;
+        CatalogVolume? parent = Catalog.Find(new VolumeKey(link.Pool, link.Id));
+        if (parent is null || parent.Record.Damage.Length > 0)
+        {
+            return null;
+        }
+
+        bool matches = parent.Record.ObjectSize == clone.ObjectSize && GetSnapshots(parent).Contains(link.Snapshot);
+        return matches ? parent : null;
+    }
+
+    private bool IsIntactClone(CatalogVolume clone)
+    {
+        VolumeAncestry ancestry = GetAncestors(clone);
+        bool isOwnAncestor = ancestry.All.Exists(ancestor => ancestor.Key == clone.Key);
+        return ancestry.Damage.Length == 0 && !isOwnAncestor;
+    }
+
+    private JobText GetJobText(CatalogVolume volume)
+    {
+        // A record can show an unfinished shrink by its previous size alone, without a job.
+        VolumeJob job = volume.Record.Job ?? new VolumeJob { Kind = VolumeJobKind.Shrink };
+        if (job.Kind == VolumeJobKind.Import && job.MoveSource is not null)
+        {
+            return new JobText("move", GetMoveAdvice(volume, job.MoveSource));
+        }
+
+        bool isImport = job.Kind is VolumeJobKind.Import or VolumeJobKind.ImportDiff;
+        if (isImport && volume.Record.IsSecondary)
+        {
+            return new JobText(
+                "synchronization",
+                "the next one repeats it; run 'cairn backup status' on the other cluster"
+            );
+        }
+
+        string path = GetPath(volume);
+        return job.Kind switch
+        {
+            VolumeJobKind.Import => new("import", $"repeat the import, or run 'cairn volume rm {path}'"),
+            VolumeJobKind.ImportDiff => new(
+                "diff import",
+                $"repeat the import, or run 'cairn volume restore {GetPath(volume, job.UndoSnapshot)}'"
+            ),
+            VolumeJobKind.Restore => new("restore", $"run 'cairn volume restore {GetPath(volume, job.Snapshot)}'"),
+            VolumeJobKind.Shrink => new("shrink", $"run 'cairn volume resize {path} {volume.Record.Size}'"),
+            _ => new("flattening", $"run 'cairn volume flatten {path}'"),
+        };
+    }
+
+    private string GetMoveAdvice(CatalogVolume copy, VolumeTarget source)
+    {
+        string removeCopy = $"remove the partial copy with 'cairn volume rm {GetPath(copy)}'";
+        CatalogVolume? original = Catalog.Find(new VolumeKey(source.Pool, source.Id));
+        if (original is null || original.Record.Trash is not null)
+        {
+            return removeCopy;
+        }
+
+        string destination = $"{GetPoolName(copy.Pool)}/{source.Name}";
+        return $"repeat 'cairn volume move {GetPath(original)} {destination}', or {removeCopy}";
+    }
+
+    /// <summary>Returns the parent snapshot as POOL/VOLUME@SNAPSHOT, or an empty string if none is known.</summary>
+    private string DescribeOrigin(CatalogVolume volume, VolumeAncestry ancestry)
+    {
+        VolumeParent link = volume.Record.Parent;
+        if (ancestry.All.Count > 0)
+        {
+            return GetPath(Redact(ancestry.All[0]), link.Snapshot);
+        }
+
+        if (ancestry.PendingPool is not null)
+        {
+            return $"{GetPoolName(ancestry.PendingPool.Value)}/{link.Id}@{link.Snapshot}";
+        }
+
+        return "";
+    }
+
+    private IEnumerable<SnapshotDescription> DescribeSnapshots(CatalogVolume volume, Func<SnapshotRecord, bool> include)
+    {
+        SnapshotSchedule? schedule = Map.SnapshotSchedules.GetValueOrDefault(volume.Key.Namespace);
+        HashSet<ulong> scheduled = [.. schedule?.SnapshotIds ?? []];
+        foreach (Snapshot snapshot in GetSnapshots(volume).All)
+        {
+            SnapshotRecord record = volume.GetSnapshot(snapshot.Id);
+            if (!include(record))
+            {
+                continue;
+            }
+
+            yield return new SnapshotDescription
+            {
+                Id = snapshot.Id,
+                Name = record.Name,
+                CreatedUnixMs = snapshot.CreatedUnixMs,
+                Scheduled = record.Scheduled || scheduled.Contains(snapshot.Id),
+                Clones = (uint)Catalog.GetChildren(volume.Key, snapshot.Id).Count,
+                DiffBase = VolumeSnapshotHandler.IsDiffBase(record),
+                Original = record.Original,
+            };
+        }
+    }
+
+    /// <summary>What messages call a job, and what they advise if it was interrupted.</summary>
+    private readonly record struct JobText(string Name, string Advice);
 }

@@ -48,29 +48,39 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
             Handles = { Handles },
         };
 
+    /// <summary>Returns the record of a snapshot, or an empty record if the snapshot has no metadata.</summary>
     public SnapshotRecord GetSnapshot(ulong id) =>
         Snapshots.GetValueOrDefault(id) ?? new SnapshotRecord { Snapshot = id };
 
+    /// <summary>Whether the snapshot is the target, the base or the undo snapshot of an unfinished job.</summary>
+    public bool IsUsedByJob(ulong snapshot) =>
+        Record.Job is not null && (Record.Job.Snapshot == snapshot || Record.Job.UndoSnapshot == snapshot);
+
+    /// <param name="change">Modifies a copy of the snapshot's record.</param>
     public CatalogVolume WithSnapshot(ulong id, Action<SnapshotRecord> change)
     {
         SnapshotRecord record = GetSnapshot(id).Clone();
         change(record);
-        long added = GetBytes(record) - GetBytes(Snapshots.GetValueOrDefault(id));
+
+        long addedBytes = GetBytes(record) - GetBytes(Snapshots.GetValueOrDefault(id));
         return this with
         {
             Snapshots = Snapshots.SetItem(id, record),
             RemovedSnapshots = record.Removed ? RemovedSnapshots.Add(id) : RemovedSnapshots,
-            SnapshotBytes = SnapshotBytes + added,
+            SnapshotBytes = SnapshotBytes + addedBytes,
         };
     }
 
-    public CatalogVolume WithoutSnapshots(IReadOnlyCollection<ulong> ids) =>
-        this with
+    public CatalogVolume WithoutSnapshots(IReadOnlyCollection<ulong> ids)
+    {
+        long removedBytes = ids.Distinct().Sum(id => GetBytes(Snapshots.GetValueOrDefault(id)));
+        return this with
         {
             Snapshots = Snapshots.RemoveRange(ids),
             RemovedSnapshots = RemovedSnapshots.Except(ids),
-            SnapshotBytes = SnapshotBytes - ids.Distinct().Sum(id => GetBytes(Snapshots.GetValueOrDefault(id))),
+            SnapshotBytes = SnapshotBytes - removedBytes,
         };
+    }
 
     private static long GetBytes(SnapshotRecord? snapshot) => snapshot?.CalculateSize() ?? 0;
 }

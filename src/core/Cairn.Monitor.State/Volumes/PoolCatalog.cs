@@ -42,7 +42,8 @@ public sealed record PoolCatalog
     public ImmutableSortedDictionary<string, string> Names { get; private init; } =
         ImmutableSortedDictionary.Create<string, string>(StringComparer.Ordinal);
 
-    public ImmutableSortedSet<(long PurgeAtMs, string Id)> Trash { get; private init; } = [];
+    /// <summary>The volumes in the trash, in the order in which they will be purged.</summary>
+    public ImmutableSortedSet<CatalogTrashEntry> Trash { get; private init; } = [];
 
     /// <summary>
     /// The IDs of the volumes that have an unfinished job or a corrupt record, and are not in the trash.
@@ -50,11 +51,8 @@ public sealed record PoolCatalog
     public ImmutableSortedSet<string> Unsettled { get; private init; } =
         ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
 
-    /// <summary>
-    /// The latest changes, oldest first: each volume's ID with the version before. It is not included in Raft
-    /// snapshots.
-    /// </summary>
-    private ImmutableList<(ulong Before, string Id)> Journal { get; init; } = [];
+    /// <summary>The latest changes, oldest first. The journal is not included in Raft snapshots.</summary>
+    private ImmutableList<JournalEntry> Journal { get; init; } = [];
 
     /// <summary>
     /// Returns the entries to write to a volume directory that matches an earlier state. A null value is a removal.
@@ -62,16 +60,15 @@ public sealed record PoolCatalog
     /// <returns>Null if the journal does not reach back that far.</returns>
     public IReadOnlyDictionary<string, byte[]?>? GetDirectoryChanges(PoolCatalog saved)
     {
-        if (saved.Version > Version || saved.Version < (Journal.IsEmpty ? Version : Journal[0].Before))
+        ulong oldestKnownVersion = Journal.IsEmpty ? Version : Journal[0].VersionBefore;
+        if (saved.Version > Version || saved.Version < oldestKnownVersion)
         {
             return null;
         }
 
-        int first = Journal.FindLastIndex(change => change.Before < saved.Version) + 1;
-        string[] ids =
-        [
-            .. Journal.GetRange(first, Journal.Count - first).Select(static change => change.Id).Distinct(),
-        ];
+        int firstUnsaved = Journal.FindLastIndex(change => change.VersionBefore < saved.Version) + 1;
+        ImmutableList<JournalEntry> unsaved = Journal.GetRange(firstUnsaved, Journal.Count - firstUnsaved);
+        string[] ids = [.. unsaved.Select(static change => change.VolumeId).Distinct()];
         return Compare(saved.Encode(ids), Encode(ids));
     }
 
@@ -81,35 +78,45 @@ public sealed record PoolCatalog
     public IReadOnlyDictionary<string, byte[]?> GetDirectoryChanges(IEnumerable<KeyValuePair<string, byte[]>> stored) =>
         Compare(stored.Where(static e => e.Key != VolumeDirectory.VersionKey), Encode(Volumes.Keys));
 
+    /// <summary>Adds, replaces or removes a volume, and updates the version, the journal and the indexes.</summary>
     /// <param name="volume">The volume, or null to remove it.</param>
     internal PoolCatalog With(string id, CatalogVolume? volume)
     {
         CatalogVolume? old = Volumes.GetValueOrDefault(id);
         PoolCatalog next = this with { Volumes = volume is null ? Volumes.Remove(id) : Volumes.SetItem(id, volume) };
+
+        // The volume directory does not store handles, so a change that affects only them needs no new version.
         if (ReferenceEquals(old?.Record, volume?.Record) && ReferenceEquals(old?.Snapshots, volume?.Snapshots))
         {
             return next;
         }
 
-        (VolumeRecord? before, VolumeRecord? after) = (old?.Record, volume?.Record);
-        var names = before is { Trash: null } ? Names.Remove(before.Name) : Names;
-        var trash = before?.Trash is { } removed ? Trash.Remove((removed.PurgeAtMs, id)) : Trash;
+        ImmutableList<JournalEntry> journal = Journal.Count < MaxJournalEntries ? Journal : Journal.RemoveAt(0);
         return next with
         {
             Version = Version + 1,
             Bytes = Bytes + (volume?.Bytes ?? 0) - (old?.Bytes ?? 0),
-            Journal = (Journal.Count < MaxJournalEntries ? Journal : Journal.RemoveAt(0)).Add((Version, id)),
-            Names = after is { Trash: null } ? names.Add(after.Name, id) : names,
-            Trash = after?.Trash is { } added ? trash.Add((added.PurgeAtMs, id)) : trash,
-            Unsettled = after is { Trash: null } and ({ Job: not null } or { Damage.Length: > 0 })
-                ? Unsettled.Add(id)
-                : Unsettled.Remove(id),
+            Journal = journal.Add(new JournalEntry(Version, id)),
+            Names = UpdateNames(id, old?.Record, volume?.Record),
+            Trash = UpdateTrash(id, old?.Record, volume?.Record),
+            Unsettled = IsUnsettled(volume?.Record) ? Unsettled.Add(id) : Unsettled.Remove(id),
         };
     }
 
     /// <summary>Sets the version after volumes have been loaded, which the journal does not describe.</summary>
     internal PoolCatalog WithVersion(ulong version) => this with { Version = version, Journal = [] };
 
+    private static bool IsUnsettled(VolumeRecord? record)
+    {
+        if (record is null || record.Trash is not null)
+        {
+            return false;
+        }
+
+        return record.Job is not null || record.Damage.Length > 0;
+    }
+
+    /// <summary>Returns the entries that are new or changed, and a null value for each that was removed.</summary>
     private static SortedDictionary<string, byte[]?> Compare(
         IEnumerable<KeyValuePair<string, byte[]>> before,
         IEnumerable<KeyValuePair<string, byte[]>> after
@@ -119,7 +126,8 @@ public sealed record PoolCatalog
         SortedDictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
         foreach ((string key, byte[] value) in after)
         {
-            if (!stale.Remove(key, out byte[]? old) || !old.AsSpan().SequenceEqual(value))
+            bool existed = stale.Remove(key, out byte[]? old);
+            if (!existed || !old.AsSpan().SequenceEqual(value))
             {
                 changes[key] = value;
             }
@@ -133,8 +141,43 @@ public sealed record PoolCatalog
         return changes;
     }
 
+    private ImmutableSortedDictionary<string, string> UpdateNames(string id, VolumeRecord? before, VolumeRecord? after)
+    {
+        ImmutableSortedDictionary<string, string> names = Names;
+        if (before is { Trash: null })
+        {
+            names = names.Remove(before.Name);
+        }
+
+        if (after is { Trash: null })
+        {
+            names = names.Add(after.Name, id);
+        }
+
+        return names;
+    }
+
+    private ImmutableSortedSet<CatalogTrashEntry> UpdateTrash(string id, VolumeRecord? before, VolumeRecord? after)
+    {
+        ImmutableSortedSet<CatalogTrashEntry> trash = Trash;
+        if (before?.Trash is not null)
+        {
+            trash = trash.Remove(new CatalogTrashEntry(before.Trash.PurgeAtMs, id));
+        }
+
+        if (after?.Trash is not null)
+        {
+            trash = trash.Add(new CatalogTrashEntry(after.Trash.PurgeAtMs, id));
+        }
+
+        return trash;
+    }
+
+    /// <summary>Returns the entries of the volume directory for those of these volumes that exist.</summary>
     private IEnumerable<KeyValuePair<string, byte[]>> Encode(IEnumerable<string> ids) =>
         ids.Select(id => Volumes.GetValueOrDefault(id))
             .OfType<CatalogVolume>()
             .SelectMany(static v => VolumeDirectory.Encode(v.Record, v.Snapshots.Values));
+
+    private readonly record struct JournalEntry(ulong VersionBefore, string VolumeId);
 }

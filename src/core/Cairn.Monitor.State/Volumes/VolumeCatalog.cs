@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Wire;
 
@@ -21,14 +22,11 @@ public sealed record VolumeCatalog
         ImmutableSortedDictionary<long, PoolCatalog>.Empty;
 
     /// <summary>The clones that depend on each snapshot.</summary>
-    public ImmutableSortedDictionary<(VolumeKey Volume, ulong Snapshot), ImmutableSortedSet<VolumeKey>> Children
-    {
-        get;
-        private init;
-    } = ImmutableSortedDictionary<(VolumeKey, ulong), ImmutableSortedSet<VolumeKey>>.Empty;
+    public ImmutableSortedDictionary<VolumeSnapshotKey, ImmutableSortedSet<VolumeKey>> Children { get; private init; } =
+        ImmutableSortedDictionary<VolumeSnapshotKey, ImmutableSortedSet<VolumeKey>>.Empty;
 
     /// <summary>The snapshots that were removed but kept for their clones, and no longer have any.</summary>
-    public ImmutableSortedSet<(VolumeKey Volume, ulong Snapshot)> Released { get; private init; } = [];
+    public ImmutableSortedSet<VolumeSnapshotKey> Released { get; private init; } = [];
 
     /// <summary>The volumes that each process has open.</summary>
     public ImmutableSortedDictionary<VolumeSession, ImmutableSortedSet<VolumeKey>> Sessions { get; private init; } =
@@ -60,30 +58,53 @@ public sealed record VolumeCatalog
 
     public CatalogVolume? Find(VolumeKey key) => Pools.GetValueOrDefault(key.Pool)?.Volumes.GetValueOrDefault(key.Id);
 
+    /// <returns>The volume, or null if the namespace does not belong to a volume in the catalog.</returns>
+    public CatalogVolume? FindByNamespace(NamespaceId id) => VolumeKey.FromNamespace(id) is { } key ? Find(key) : null;
+
+    /// <summary>Whether the volumes of a pool are known.</summary>
+    public bool IsLoaded(long pool) => Pools.GetValueOrDefault(pool) is { IsLoaded: true };
+
     /// <summary>Returns the present key of a volume, which is the same one unless the volume has been moved.</summary>
-    public VolumeKey Follow(VolumeKey key) =>
-        Moves.GetValueOrDefault(key)?.MaxBy(k => Find(k)!.Record.Former.Count) ?? key;
+    public VolumeKey Follow(VolumeKey key)
+    {
+        if (!Moves.TryGetValue(key, out ImmutableSortedSet<VolumeKey>? successors))
+        {
+            return key;
+        }
+
+        // Each move adds a former location to the record, so the newest record lists the most.
+        return successors.MaxBy(successor => Find(successor)!.Record.Former.Count);
+    }
 
     public ImmutableSortedSet<VolumeKey> GetChildren(VolumeKey volume, ulong snapshot) =>
-        Children.GetValueOrDefault((volume, snapshot), []);
+        Children.GetValueOrDefault(new VolumeSnapshotKey(volume, snapshot), []);
 
     /// <summary>Returns the pools whose volumes are not known yet. Any snapshot may have clones in them.</summary>
-    public IEnumerable<Pool> GetPendingPools(OsdMap map) =>
-        map.Pools.Values.Where(p => Pools.GetValueOrDefault(p.Id)?.IsLoaded != true);
+    public IEnumerable<Pool> GetPendingPools(OsdMap map) => map.Pools.Values.Where(pool => !IsLoaded(pool.Id));
 
-    internal static VolumeCatalog FromWire(MonitorSnapshot snapshot) =>
-        snapshot.Catalogs.Aggregate(
-            snapshot.Volumes.Aggregate(Empty, static (catalog, volume) => catalog.With(CatalogVolume.FromWire(volume))),
-            static (catalog, pool) =>
-                catalog.WithPool(pool.Pool, p =>
-                    p.WithVersion(pool.Version) with
-                    {
-                        IsLoaded = pool.Loaded,
-                        IsUntrusted = pool.Migrating,
-                        GraceEndsMs = pool.GraceEndsMs,
-                    }
-                )
-        );
+    internal static VolumeCatalog FromWire(MonitorSnapshot snapshot)
+    {
+        VolumeCatalog catalog = Empty;
+        foreach (VolumeState volume in snapshot.Volumes)
+        {
+            catalog = catalog.With(CatalogVolume.FromWire(volume));
+        }
+
+        // Adding a volume increases the version of its pool, so the saved versions are restored afterward.
+        foreach (PoolCatalogState saved in snapshot.Catalogs)
+        {
+            PoolCatalog pool = catalog.Pools.GetValueOrDefault(saved.Pool, PoolCatalog.Empty);
+            PoolCatalog restored = pool.WithVersion(saved.Version) with
+            {
+                IsLoaded = saved.Loaded,
+                IsUntrusted = saved.Migrating,
+                GraceEndsMs = saved.GraceEndsMs,
+            };
+            catalog = catalog.WithPool(saved.Pool, _ => restored);
+        }
+
+        return catalog;
+    }
 
     internal void WriteTo(MonitorSnapshot snapshot)
     {
@@ -107,32 +128,51 @@ public sealed record VolumeCatalog
 
     internal VolumeCatalog Without(VolumeKey key) => Replace(key, null);
 
-    internal VolumeCatalog WithPool(long pool, Func<PoolCatalog, PoolCatalog> change) =>
-        this with
-        {
-            Pools = Pools.SetItem(pool, change(Pools.GetValueOrDefault(pool, PoolCatalog.Empty))),
-        };
+    /// <param name="change">Takes the pool's catalog, or an empty one if the pool has none.</param>
+    internal VolumeCatalog WithPool(long pool, Func<PoolCatalog, PoolCatalog> change)
+    {
+        PoolCatalog changed = change(Pools.GetValueOrDefault(pool, PoolCatalog.Empty));
+        return this with { Pools = Pools.SetItem(pool, changed) };
+    }
 
-    internal VolumeCatalog WithoutPool(long pool) =>
-        Pools
-            .GetValueOrDefault(pool, PoolCatalog.Empty)
-            .Volumes.Values.Aggregate(this with { Pools = Pools.Remove(pool) }, static (catalog, v) =>
-                catalog.Reindex(v, null).IndexReleased(v, null)
-            );
+    internal VolumeCatalog WithoutPool(long pool)
+    {
+        PoolCatalog removed = Pools.GetValueOrDefault(pool, PoolCatalog.Empty);
+        VolumeCatalog next = this with { Pools = Pools.Remove(pool) };
+        foreach (CatalogVolume volume in removed.Volumes.Values)
+        {
+            next = next.Reindex(before: volume, after: null);
+            next = next.IndexReleased(before: volume, after: null);
+        }
+
+        return next;
+    }
 
     /// <summary>
     /// Marks every pool for comparison with its volume directory, which may be newer than a restored monitor. Each pool
     /// that the monitors own gets an entry, without which its directory would not be trusted.
     /// </summary>
-    internal VolumeCatalog Unload(OsdMap map) =>
-        Pools
-            .Keys.Union(map.Pools.Keys)
-            .Aggregate(this, (catalog, pool) =>
-                map.Pools.GetValueOrDefault(pool)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true
-                    ? catalog.WithPool(pool, static p => p with { IsLoaded = false, IsUntrusted = false })
-                    : catalog.WithoutPool(pool)
-            );
+    internal VolumeCatalog Unload(OsdMap map)
+    {
+        VolumeCatalog next = this;
+        foreach (long id in Pools.Keys.Union(map.Pools.Keys))
+        {
+            Pool? pool = map.Pools.GetValueOrDefault(id);
+            bool isOwnedByMonitors = pool is not null && pool.Flags.HasFlag(PoolFlags.VolumeCatalog);
+            if (isOwnedByMonitors)
+            {
+                next = next.WithPool(id, static p => p with { IsLoaded = false, IsUntrusted = false });
+            }
+            else
+            {
+                next = next.WithoutPool(id);
+            }
+        }
 
+        return next;
+    }
+
+    /// <summary>Adds a volume to the entry of an index, or removes it. An empty entry is dropped.</summary>
     private static ImmutableSortedDictionary<T, ImmutableSortedSet<VolumeKey>> UpdateIndex<T>(
         ImmutableSortedDictionary<T, ImmutableSortedSet<VolumeKey>> index,
         T key,
@@ -146,37 +186,53 @@ public sealed record VolumeCatalog
         return set.IsEmpty ? index.Remove(key) : index.SetItem(key, set);
     }
 
-    private static ImmutableSortedDictionary<string, int> Count(
+    /// <summary>Increments or decrements a count. A count of zero is dropped.</summary>
+    private static ImmutableSortedDictionary<string, int> UpdateCount(
         ImmutableSortedDictionary<string, int> counts,
         string key,
         bool isAdded
-    ) =>
-        counts.GetValueOrDefault(key) + (isAdded ? 1 : -1) is > 0 and var count
-            ? counts.SetItem(key, count)
-            : counts.Remove(key);
+    )
+    {
+        int count = counts.GetValueOrDefault(key) + (isAdded ? 1 : -1);
+        return count > 0 ? counts.SetItem(key, count) : counts.Remove(key);
+    }
 
-    private VolumeCatalog Replace(VolumeKey key, CatalogVolume? volume) =>
-        Reindex(Find(key), volume).WithPool(key.Pool, p => p.With(key.Id, volume)).IndexReleased(Find(key), volume);
+    /// <summary>Returns the handles that are only in the first sequence. They are compared by reference.</summary>
+    private static VolumeHandle[] Subtract(IEnumerable<VolumeHandle> first, IEnumerable<VolumeHandle> second) =>
+        [.. first.Except<VolumeHandle>(second, ReferenceEqualityComparer.Instance)];
 
-    /// <summary>Reevaluates the snapshots that a change may have affected. The change has already been made.</summary>
+    /// <param name="after">The volume, or null to remove it.</param>
+    private VolumeCatalog Replace(VolumeKey key, CatalogVolume? after)
+    {
+        CatalogVolume? before = Find(key);
+        VolumeCatalog next = Reindex(before, after);
+        next = next.WithPool(key.Pool, pool => pool.With(key.Id, after));
+        return next.IndexReleased(before, after);
+    }
+
+    /// <summary>
+    /// Updates <see cref="Released"/> for the snapshots that the change of a volume may have affected: its own, and the
+    /// one that it was cloned from. The change has already been made.
+    /// </summary>
     private VolumeCatalog IndexReleased(CatalogVolume? before, CatalogVolume? after)
     {
-        ImmutableSortedSet<(VolumeKey, ulong)> released = Released;
-        bool hasSameSnapshots = ReferenceEquals(before?.Snapshots, after?.Snapshots);
+        ImmutableSortedSet<VolumeSnapshotKey> released = Released;
+        void Reevaluate(VolumeSnapshotKey key) => released = IsReleased(key) ? released.Add(key) : released.Remove(key);
+
+        bool haveSnapshotsChanged = !ReferenceEquals(before?.Snapshots, after?.Snapshots);
         foreach (CatalogVolume volume in new[] { before, after }.OfType<CatalogVolume>())
         {
-            IEnumerable<(VolumeKey, ulong)> own = volume
-                .RemovedSnapshots.TakeWhile(_ => !hasSameSnapshots)
-                .Select(s => (volume.Key, s));
-            foreach (
-                (VolumeKey key, ulong snapshot) in volume.Record.Parent is { } link
-                    ? own.Append((new VolumeKey(link.Pool, link.Id), link.Snapshot))
-                    : own
-            )
+            if (haveSnapshotsChanged)
             {
-                bool isReleased =
-                    Find(key)?.RemovedSnapshots.Contains(snapshot) == true && GetChildren(key, snapshot).IsEmpty;
-                released = isReleased ? released.Add((key, snapshot)) : released.Remove((key, snapshot));
+                foreach (ulong snapshot in volume.RemovedSnapshots)
+                {
+                    Reevaluate(new VolumeSnapshotKey(volume.Key, snapshot));
+                }
+            }
+
+            if (volume.Record.Parent is not null)
+            {
+                Reevaluate(VolumeSnapshotKey.Of(volume.Record.Parent));
             }
         }
 
@@ -186,81 +242,147 @@ public sealed record VolumeCatalog
         };
     }
 
+    private bool IsReleased(VolumeSnapshotKey key)
+    {
+        CatalogVolume? volume = Find(key.Volume);
+        bool isRemoved = volume is not null && volume.RemovedSnapshots.Contains(key.Snapshot);
+        return isRemoved && GetChildren(key.Volume, key.Snapshot).IsEmpty;
+    }
+
     /// <summary>
-    /// Updates the indexes only for what has changed, because a volume may have thousands of handles.
+    /// Updates all indexes except <see cref="Released"/> for a volume that is added, changed or removed.
     /// </summary>
     private VolumeCatalog Reindex(CatalogVolume? before, CatalogVolume? after)
     {
-        VolumeKey key = (before ?? after)?.Key ?? default;
-        (ImmutableArray<VolumeHandle> old, ImmutableArray<VolumeHandle> now) = (
-            before?.Handles ?? [],
-            after?.Handles ?? []
-        );
-        int same = old.AsSpan().CommonPrefixLength(now.AsSpan(), ReferenceEqualityComparer.Instance);
-        IEnumerable<VolumeHandle> Except(ImmutableArray<VolumeHandle> first, ImmutableArray<VolumeHandle> second) =>
-            first.Skip(same).Except<VolumeHandle>(second.Skip(same), ReferenceEqualityComparer.Instance);
+        VolumeCatalog next = this;
+        if (before is not null)
+        {
+            next = next.IndexRecord(before, isAdded: false);
+        }
 
-        // A removed handle may have shared its session or export name with one that remains.
-        VolumeHandle[] removed = [.. Except(old, now)];
+        if (after is not null)
+        {
+            next = next.IndexRecord(after, isAdded: true);
+        }
+
+        VolumeKey key = (before ?? after)?.Key ?? default;
+        return next.ReindexHandles(key, before?.Handles ?? [], after?.Handles ?? []);
+    }
+
+    /// <summary>
+    /// Updates the indexes only for the handles that have changed, because a volume may have thousands.
+    /// </summary>
+    private VolumeCatalog ReindexHandles(
+        VolumeKey volume,
+        ImmutableArray<VolumeHandle> before,
+        ImmutableArray<VolumeHandle> after
+    )
+    {
+        int unchanged = before.AsSpan().CommonPrefixLength(after.AsSpan(), ReferenceEqualityComparer.Instance);
+        VolumeHandle[] removed = Subtract(before.Skip(unchanged), after.Skip(unchanged));
+        VolumeHandle[] added = Subtract(after.Skip(unchanged), before.Skip(unchanged));
+
+        VolumeCatalog next = this;
+        foreach (VolumeHandle handle in removed)
+        {
+            next = next.CountHandle(handle, isAdded: false).IndexHandle(volume, handle, isAdded: false);
+        }
+
+        foreach (VolumeHandle handle in added)
+        {
+            next = next.CountHandle(handle, isAdded: true).IndexHandle(volume, handle, isAdded: true);
+        }
+
+        return removed.Length == 0 ? next : next.RestoreSharedEntries(volume, removed, remaining: after);
+    }
+
+    /// <summary>
+    /// A removed handle may have shared its session or export name with one that remains. This adds the volume to those
+    /// index entries again.
+    /// </summary>
+    private VolumeCatalog RestoreSharedEntries(
+        VolumeKey volume,
+        VolumeHandle[] removed,
+        ImmutableArray<VolumeHandle> remaining
+    )
+    {
         HashSet<VolumeSession> sessions = [.. removed.Select(VolumeSession.Of)];
         HashSet<string> exports = [.. removed.Select(static h => h.ExportName).Where(static name => name.Length > 0)];
-        VolumeCatalog next = IndexRecord(before, isAdded: false).IndexRecord(after, isAdded: true);
-        next = removed.Aggregate(next, (catalog, h) =>
-            catalog.CountHandle(h, isAdded: false).IndexHandle(key, h, isAdded: false)
-        );
-        next = Except(now, old)
-            .Aggregate(next, (catalog, h) => catalog.CountHandle(h, isAdded: true).IndexHandle(key, h, isAdded: true));
-        foreach (VolumeHandle handle in removed.Length > 0 ? now : [])
+
+        VolumeCatalog next = this;
+        foreach (VolumeHandle handle in remaining)
         {
-            bool keepsSession = !handle.Lapsed && sessions.Remove(VolumeSession.Of(handle));
-            next =
-                exports.Remove(handle.ExportName) || keepsSession ? next.IndexHandle(key, handle, isAdded: true) : next;
+            bool restoresExport = exports.Remove(handle.ExportName);
+            bool restoresSession = false;
+            if (!handle.Lapsed)
+            {
+                restoresSession = sessions.Remove(VolumeSession.Of(handle));
+            }
+
+            if (restoresExport || restoresSession)
+            {
+                next = next.IndexHandle(volume, handle, isAdded: true);
+            }
         }
 
         return next;
     }
 
-    private VolumeCatalog IndexRecord(CatalogVolume? volume, bool isAdded) =>
-        (volume?.Record.Former ?? []).Aggregate(IndexParent(volume, isAdded), (catalog, former) =>
-            catalog with
-            {
-                Moves = UpdateIndex(catalog.Moves, new VolumeKey(former.Pool, former.Id), volume!.Key, isAdded),
-                FormerPaths =
-                    former.Path == ""
-                        ? catalog.FormerPaths
-                        : UpdateIndex(catalog.FormerPaths, former.Path, volume.Key, isAdded),
-            }
-        );
-
-    private VolumeCatalog IndexParent(CatalogVolume? volume, bool isAdded) =>
-        volume?.Record.Parent is { } parent
-            ? this with
-            {
-                Children = UpdateIndex(
-                    Children,
-                    (new VolumeKey(parent.Pool, parent.Id), parent.Snapshot),
-                    volume.Key,
-                    isAdded
-                ),
-            }
-            : this;
-
-    private VolumeCatalog IndexHandle(VolumeKey volume, VolumeHandle handle, bool isAdded) =>
-        this with
+    /// <summary>Adds or removes the index entries for a volume's parent and for its former locations.</summary>
+    private VolumeCatalog IndexRecord(CatalogVolume volume, bool isAdded)
+    {
+        VolumeCatalog next = this;
+        if (volume.Record.Parent is not null)
         {
-            Sessions = handle.Lapsed ? Sessions : UpdateIndex(Sessions, VolumeSession.Of(handle), volume, isAdded),
-            Exports =
-                handle.ExportName.Length == 0 ? Exports : UpdateIndex(Exports, handle.ExportName, volume, isAdded),
-        };
+            VolumeSnapshotKey parent = VolumeSnapshotKey.Of(volume.Record.Parent);
+            next = next with { Children = UpdateIndex(next.Children, parent, volume.Key, isAdded) };
+        }
 
-    private VolumeCatalog CountHandle(VolumeHandle handle, bool isAdded) =>
-        handle.Lapsed
-            ? this with
+        foreach (FormerVolume former in volume.Record.Former)
+        {
+            var formerKey = new VolumeKey(former.Pool, former.Id);
+            next = next with { Moves = UpdateIndex(next.Moves, formerKey, volume.Key, isAdded) };
+            if (former.Path.Length > 0)
             {
-                TombstoneCounts = Count(TombstoneCounts, handle.Entity, isAdded),
+                next = next with { FormerPaths = UpdateIndex(next.FormerPaths, former.Path, volume.Key, isAdded) };
             }
-            : this with
-            {
-                HandleCounts = Count(HandleCounts, handle.Entity, isAdded),
-            };
+        }
+
+        return next;
+    }
+
+    /// <summary>Adds or removes the index entries for a handle's session and export name.</summary>
+    private VolumeCatalog IndexHandle(VolumeKey volume, VolumeHandle handle, bool isAdded)
+    {
+        var sessions = Sessions;
+        if (!handle.Lapsed)
+        {
+            sessions = UpdateIndex(sessions, VolumeSession.Of(handle), volume, isAdded);
+        }
+
+        var exports = Exports;
+        if (handle.ExportName.Length > 0)
+        {
+            exports = UpdateIndex(exports, handle.ExportName, volume, isAdded);
+        }
+
+        return this with
+        {
+            Sessions = sessions,
+            Exports = exports,
+        };
+    }
+
+    private VolumeCatalog CountHandle(VolumeHandle handle, bool isAdded)
+    {
+        if (handle.Lapsed)
+        {
+            return this with { TombstoneCounts = UpdateCount(TombstoneCounts, handle.Entity, isAdded) };
+        }
+
+        return this with
+        {
+            HandleCounts = UpdateCount(HandleCounts, handle.Entity, isAdded),
+        };
+    }
 }

@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
@@ -15,36 +16,43 @@ internal static partial class VolumeGrantResolver
     {
         if (draft.Map.VolumeFences is null)
         {
-            return CatalogProfile().IsMatch($"{caps.Mon},{caps.Osd}")
-                ? ChangeResult.Invalid(
+            bool needsCatalog = CatalogProfile().IsMatch($"{caps.Mon},{caps.Osd}");
+            if (needsCatalog)
+            {
+                return ChangeResult.Invalid(
                     ErrorCode.VolumeCatalogLoading,
                     "to use this volume profile, create a pool first"
-                )
-                : null;
+                );
+            }
+
+            return null;
         }
 
         CatalogView view = new(draft.Map, draft.Volumes);
-        string AddIds(string text) =>
-            UnresolvedGrant()
-                .Replace(text, match =>
-                {
-                    (string pool, string name) = (
-                        match.Groups[1].Value.Trim('"', '\''),
-                        match.Groups[2].Value.Trim('"', '\'')
-                    );
-                    long poolId = draft.Map.FindPool(pool)?.Id
-                        ?? throw new VolumeRefusedException(ErrorCode.PoolNotFound, $"pool '{pool}' does not exist");
-                    return $"{match.Value} id={view.Find(new VolumeTarget { Pool = poolId, Name = name }, VolumeAccess.Read, "").Record.Id}";
-                });
         try
         {
-            caps = new ClientCaps(AddIds(caps.Mon), AddIds(caps.Osd));
+            string mon = UnresolvedGrant().Replace(caps.Mon, grant => AppendVolumeId(view, grant));
+            string osd = UnresolvedGrant().Replace(caps.Osd, grant => AppendVolumeId(view, grant));
+            caps = new ClientCaps(mon, osd);
             return null;
         }
         catch (VolumeRefusedException refused)
         {
             return refused.Result;
         }
+    }
+
+    /// <summary>Turns "pool=POOL volume=NAME" into "pool=POOL volume=NAME id=ID".</summary>
+    private static string AppendVolumeId(CatalogView view, Match grant)
+    {
+        string poolName = grant.Groups[1].Value.Trim('"', '\'');
+        string volumeName = grant.Groups[2].Value.Trim('"', '\'');
+        Pool pool = view.Map.FindPool(poolName)
+            ?? throw new VolumeRefusedException(ErrorCode.PoolNotFound, $"pool '{poolName}' does not exist");
+
+        VolumeTarget target = new() { Pool = pool.Id, Name = volumeName };
+        CatalogVolume volume = view.Find(target, VolumeAccess.Read, action: "");
+        return $"{grant.Value} id={volume.Record.Id}";
     }
 
     [GeneratedRegex(@"profile\s+volumes(-|\s+pool=[^\s,;]+\s+volume=)")]

@@ -1,8 +1,8 @@
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
-using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -18,37 +18,9 @@ internal static class VolumeJobHandler
     public static string Begin(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
+        RequireCanBegin(editor, volume, command.BeginJob);
+
         VolumeJob job = new() { Kind = command.BeginJob.Kind, StartedUnixMs = editor.Draft.StampUnixMs };
-        VolumeRefusedException.ThrowIf(
-            volume.Record.Damage.Length > 0
-                ? $"volume '{editor.GetPath(volume)}' is damaged: {volume.Record.Damage}"
-                : null,
-            ErrorCode.VolumeDamaged
-        );
-        editor.RequireObjectAccess(volume, Access.Read | Access.Write);
-        VolumeCommandHandler.RequireSizeHistoryCapacity(editor, volume);
-
-        if (command.BeginJob.MirrorId != "")
-        {
-            VolumeRefusedException.ThrowIf(
-                volume.Record.Mirror is { Role: VolumeMirrorRole.Standby } mirror
-                && mirror.Id == command.BeginJob.MirrorId
-                    ? null
-                    : $"volume '{editor.GetPath(volume)}' is no longer a standby",
-                ErrorCode.ConcurrentChange
-            );
-        }
-        else if (job.Kind is VolumeJobKind.ImportDiff or VolumeJobKind.Shrink)
-        {
-            editor.RequirePrimary(volume);
-        }
-
-        // Undoing an interrupted job is allowed in a full pool: it may need no space.
-        if (job.Kind is VolumeJobKind.Restore or VolumeJobKind.ImportDiff && !volume.Record.IsInconsistent)
-        {
-            RequireQuota(editor, volume);
-        }
-
         volume = job.Kind switch
         {
             VolumeJobKind.Restore => BeginRestore(editor, command, volume, job),
@@ -58,9 +30,12 @@ internal static class VolumeJobHandler
             _ => throw new VolumeRefusedException(ErrorCode.InvalidArgument, $"invalid job kind {job.Kind}"),
         };
         Start(editor, command, volume, job);
-        return $"started: {editor.DescribeJob(editor.Catalog.Find(volume.Key)!)}";
+
+        CatalogVolume started = editor.Catalog.Find(volume.Key)!;
+        return $"started: {editor.DescribeJob(started)}";
     }
 
+    /// <summary>Begins the import into a volume that the same command has just created.</summary>
     public static void BeginImport(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
     {
         VolumeJob job = new()
@@ -71,9 +46,12 @@ internal static class VolumeJobHandler
         };
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         editor.RequireSnapshotName(volume, job.NewSnapshot);
-        editor.RequireSnapshotCapacity(job.NewSnapshot.Length > 0 ? [volume.Pool] : []);
-        RequireQuota(editor, volume);
+        if (job.NewSnapshot.Length > 0)
+        {
+            editor.RequireSnapshotCapacity([volume.Pool]);
+        }
 
+        RequireQuota(editor, volume);
         Start(editor, command, volume, job);
     }
 
@@ -86,40 +64,28 @@ internal static class VolumeJobHandler
             "change this volume",
             orIfPublished: finish.Kind == VolumeJobKind.Flatten
         );
-        VolumeRefusedException.ThrowIf(
-            editor.GetInvalidationReason(volume, 0, finish.OpenedVersion, command.Client.Host),
-            ErrorCode.VolumeInvalidated
-        );
+        editor.RequireValidHandle(volume, snapshot: 0, finish.OpenedVersion, command.Client.Host);
 
         // A writer that took over in the meantime may have changed what the job has already processed.
         NamespaceState state = editor.GetLock(volume);
         NamespaceWriter? writer = state.FindWriter(editor.Entity, command.Client.Id);
-        VolumeRefusedException.ThrowIf(
-            writer?.Since.Value != finish.LockEpoch
-                ? $"volume '{editor.GetPath(volume)}' has been taken over by another process"
-                : null,
-            ErrorCode.VolumeFenced
-        );
-        VolumeJob? job =
-            volume.Record.Job is { MoveSource: null } recorded && recorded.Kind == finish.Kind ? recorded : null;
-        VolumeRefusedException.ThrowIf(
-            job is null && (finish.Kind != VolumeJobKind.Flatten || volume.Record.IsInconsistent)
-                ? "the volume has no such job"
-                : null
-        );
+        if (writer is null || writer.Since.Value != finish.LockEpoch)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeFenced,
+                $"volume '{editor.GetPath(volume)}' has been taken over by another process"
+            );
+        }
 
+        VolumeJob? job = FindJobToFinish(volume.Record, finish.Kind);
+        SnapshotSet snapshots = editor.GetSnapshots(volume);
         volume = editor.Update(volume, record =>
         {
-            bool isFlatten = finish.Kind == VolumeJobKind.Flatten;
-            ulong size = finish.Kind == VolumeJobKind.ImportDiff ? job!.Size : record.Size;
-            SizeHistory.Set(
-                record,
-                editor.GetSnapshots(volume),
-                size,
-                isFlatten ? record.PreviousSize : 0,
-                isFlatten ? 0 : record.Parent?.Size ?? 0
-            );
-            record.Job = job is null ? record.Job : null;
+            SetFinalSizes(record, snapshots, finish.Kind);
+            if (job is not null)
+            {
+                record.Job = null;
+            }
         });
 
         // After a flatten, a missing object no longer means that the data is in the parent.
@@ -130,22 +96,98 @@ internal static class VolumeJobHandler
             volume = CompleteSnapshots(editor, volume, job);
         }
 
+        // A handle that was opened for the job ends with it. A writer that flattened in the background keeps its lock.
         if (volume.Handles.Any(h => h.RunsJob && VolumeOpenHandler.IsSame(editor, command, h)))
         {
-            editor.SetLock(state with { Writers = state.Writers.Remove(writer!) });
+            editor.SetLock(state with { Writers = state.Writers.Remove(writer) });
             editor.DropHandles(volume, h => VolumeOpenHandler.IsSame(editor, command, h));
         }
 
         return $"completed the operation on volume '{editor.GetPath(volume)}'";
     }
 
-    private static void Start(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, VolumeJob job) =>
-        VolumeOpenHandler.Register(
-            editor,
-            command,
-            editor.Update(volume, r => r.Job = job),
-            new VolumeHandle { Writable = true, RunsJob = true }
-        );
+    /// <summary>Requires that no job is unfinished, except for a flatten, which can simply be dropped.</summary>
+    public static void RequireSettled(CatalogEditor editor, CatalogVolume volume)
+    {
+        editor.RequireConsistent(volume);
+        editor.RequireNoUnfinishedShrink(volume);
+    }
+
+    /// <summary>
+    /// Invalidates all handles on the volume's current content. Unless the command is forced, the volume must be
+    /// unpublished and closed.
+    /// </summary>
+    /// <param name="verb">What the command does to the volume, such as "restore", for a refusal.</param>
+    public static CatalogVolume TakeOver(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, string verb)
+    {
+        string action = $"{verb} volume '{editor.GetPath(volume)}'";
+        editor.RequireUnpublished(volume, command.Force, action);
+        editor.RequireClosed(volume, static h => h.Snapshot == 0, command.Force, action);
+        return editor.Invalidate(volume);
+    }
+
+    /// <summary>Checks the preconditions that the kinds of job have in common.</summary>
+    private static void RequireCanBegin(CatalogEditor editor, CatalogVolume volume, VolumeBeginJob begin)
+    {
+        if (volume.Record.Damage.Length > 0)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeDamaged,
+                $"volume '{editor.GetPath(volume)}' is damaged: {volume.Record.Damage}"
+            );
+        }
+
+        editor.RequireObjectAccess(volume, Access.Read | Access.Write);
+        VolumeUpdateHandler.RequireSizeHistoryCapacity(editor, volume);
+
+        if (begin.MirrorId.Length > 0)
+        {
+            RequireStandby(editor, volume, begin.MirrorId);
+        }
+        else if (begin.Kind is VolumeJobKind.ImportDiff or VolumeJobKind.Shrink)
+        {
+            editor.RequirePrimary(volume);
+        }
+
+        // Undoing an interrupted job is allowed in a full pool, because it may need no space.
+        bool writesData = begin.Kind is VolumeJobKind.Restore or VolumeJobKind.ImportDiff;
+        if (writesData && !volume.Record.IsInconsistent)
+        {
+            RequireQuota(editor, volume);
+        }
+    }
+
+    private static void RequireStandby(CatalogView view, CatalogVolume volume, string mirrorId)
+    {
+        VolumeMirrorState? mirror = volume.Record.Mirror;
+        if (mirror is null || mirror.Role != VolumeMirrorRole.Standby || mirror.Id != mirrorId)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.ConcurrentChange,
+                $"volume '{view.GetPath(volume)}' is no longer a standby"
+            );
+        }
+    }
+
+    /// <summary>In a full pool, the job would block while the volume is unavailable.</summary>
+    private static void RequireQuota(CatalogEditor editor, CatalogVolume volume)
+    {
+        if (editor.Map.Pools[volume.Pool].Flags.HasFlag(PoolFlags.Full))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.QuotaExceeded,
+                $"pool '{editor.GetPoolName(volume.Pool)}' has reached its quota; "
+                    + "raise the quota or free some space first"
+            );
+        }
+    }
+
+    /// <summary>Records the job, and opens the handle that runs it.</summary>
+    private static void Start(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, VolumeJob job)
+    {
+        volume = editor.Update(volume, record => record.Job = job);
+        VolumeOpenHandler.Register(editor, command, volume, new VolumeHandle { Writable = true, RunsJob = true });
+    }
 
     private static CatalogVolume BeginRestore(
         CatalogEditor editor,
@@ -154,21 +196,24 @@ internal static class VolumeJobHandler
         VolumeJob job
     )
     {
-        VolumeRecord record = volume.Record;
-        job.UndoSnapshot = record.IsInconsistent ? record.Job.UndoSnapshot : 0;
-        job.Snapshot = editor.FindSnapshot(
-            volume,
-            command.Snapshot.Length > 0 ? command.Snapshot : $"{job.UndoSnapshot}"
-        );
+        // After an interrupted job, the last consistent content is in that job's undo snapshot.
+        VolumeRecord before = volume.Record;
+        job.UndoSnapshot = before.IsInconsistent ? before.Job.UndoSnapshot : 0;
+
+        // A restore that names no snapshot undoes the interrupted job.
+        string label = command.Snapshot.Length > 0 ? command.Snapshot : $"{job.UndoSnapshot}";
+        job.Snapshot = editor.FindSnapshot(volume, label);
+
         volume = TakeOver(editor, command, volume, "restore");
-        if (!record.IsInconsistent)
+        if (!before.IsInconsistent)
         {
-            (volume, job.UndoSnapshot) = AddUndoSnapshot(editor, volume, VolumeDirectory.BeforeRestorePrefix);
+            volume = AddUndoSnapshot(editor, volume, job, VolumeDirectory.BeforeRestorePrefix);
         }
 
-        SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(record, job.Snapshot);
+        SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(before, job.Snapshot);
+        SnapshotSet snapshots = editor.GetSnapshots(volume);
         return editor.Update(volume, r =>
-            SizeHistory.Set(r, editor.GetSnapshots(volume), sizes.Size, sizes.PreviousSize, sizes.ParentSize)
+            SizeHistory.Set(r, snapshots, sizes.Size, sizes.PreviousSize, sizes.ParentSize)
         );
     }
 
@@ -182,22 +227,21 @@ internal static class VolumeJobHandler
         VolumeJob job
     )
     {
-        (job.Size, job.NewSnapshot) = (command.BeginJob.Size, command.BeginJob.NewSnapshot);
-        VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(job.Size));
-        job.Size = VolumeNames.AlignSize(job.Size);
+        VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(command.BeginJob.Size));
+        job.Size = VolumeNames.AlignSize(command.BeginJob.Size);
+        job.NewSnapshot = command.BeginJob.NewSnapshot;
         job.Snapshot = command.Snapshot.Length > 0 ? editor.FindSnapshot(volume, command.Snapshot) : 0;
+
         editor.RequireSnapshotName(volume, job.NewSnapshot);
         RequireSettled(editor, volume);
-        editor.RequireReadable(volume, 0);
+        editor.RequireReadable(volume, snapshot: 0);
         editor.RequireReadable(volume, job.Snapshot);
-        (volume, job.UndoSnapshot) = AddUndoSnapshot(
-            editor,
-            TakeOver(editor, command, volume, "import a diff into"),
-            BeforeImportPrefix
-        );
-        return editor.Update(volume, r =>
-            SizeHistory.Set(r, editor.GetSnapshots(volume), Math.Max(r.Size, job.Size), 0, r.Parent?.Size ?? 0)
-        );
+
+        volume = TakeOver(editor, command, volume, "import a diff into");
+        volume = AddUndoSnapshot(editor, volume, job, BeforeImportPrefix);
+
+        // If the diff makes the volume smaller, the new size is set only when the job completes.
+        return editor.Resize(volume, Math.Max(volume.Record.Size, job.Size), previousSize: 0);
     }
 
     private static CatalogVolume BeginShrink(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
@@ -205,67 +249,83 @@ internal static class VolumeJobHandler
         VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(command.BeginJob.Size));
         editor.RequireConsistent(volume);
         volume = TakeOver(editor, command, volume, "shrink");
-        return editor.Update(volume, r =>
-            SizeHistory.Set(
-                r,
-                editor.GetSnapshots(volume),
-                Math.Min(r.Size, VolumeNames.AlignSize(command.BeginJob.Size)),
-                Math.Max(r.Size, r.PreviousSize),
-                r.Parent?.Size ?? 0
-            )
-        );
+
+        ulong size = Math.Min(volume.Record.Size, VolumeNames.AlignSize(command.BeginJob.Size));
+        ulong previousSize = Math.Max(volume.Record.Size, volume.Record.PreviousSize);
+        return editor.Resize(volume, size, previousSize);
     }
 
     private static CatalogVolume BeginFlatten(CatalogEditor editor, CatalogVolume volume)
     {
         RequireSettled(editor, volume);
-        editor.RequireReadable(volume, 0);
+        editor.RequireReadable(volume, snapshot: 0);
+
         NamespaceState state = editor.GetLock(volume);
         VolumeHandle[] writers =
         [
-            .. editor
-                .GetUsers(volume)
-                .Where(h => h.RunsJob || (h.Writable && state.FindWriter(h.Entity, h.Client.Id) is not null)),
+            .. editor.GetUsers(volume).Where(h => h.RunsJob || VolumeLockHandler.IsOwner(state, h)),
         ];
-        VolumeRefusedException.ThrowIf(
-            writers.Length == 0
-                ? null
-                : $"cannot flatten volume '{editor.GetPath(volume)}': it is open for writing on "
-                    + $"{CatalogView.FormatUsers(writers)}; that client will flatten it in the background",
-            writers.All(static h => h.RunsJob) ? ErrorCode.VolumeBusy : ErrorCode.VolumeInUse
-        );
+        if (writers.Length > 0)
+        {
+            throw new VolumeRefusedException(
+                writers.All(static h => h.RunsJob) ? ErrorCode.VolumeBusy : ErrorCode.VolumeInUse,
+                $"cannot flatten volume '{editor.GetPath(volume)}': it is open for writing on "
+                    + $"{CatalogView.FormatUsers(writers)}; that client will flatten it in the background"
+            );
+        }
+
         return volume;
     }
 
-    /// <summary>Requires that no job is unfinished, except for a flatten, which can simply be dropped.</summary>
-    public static void RequireSettled(CatalogEditor editor, CatalogVolume volume)
-    {
-        editor.RequireConsistent(volume);
-        VolumeRefusedException.ThrowIf(
-            volume.Record.PreviousSize > 0 ? editor.DescribeJob(volume) : null,
-            ErrorCode.VolumeIncomplete
-        );
-    }
-
-    public static CatalogVolume TakeOver(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, string verb)
-    {
-        string action = $"{verb} volume '{editor.GetPath(volume)}'";
-        editor.RequireUnpublished(volume, command.Force, action);
-        editor.RequireClosed(volume, static h => h.Snapshot == 0, command.Force, action);
-        return editor.Invalidate(volume);
-    }
-
-    private static (CatalogVolume Volume, ulong Snapshot) AddUndoSnapshot(
+    /// <summary>Creates a named snapshot of the current content, and sets it as the job's undo snapshot.</summary>
+    private static CatalogVolume AddUndoSnapshot(
         CatalogEditor editor,
         CatalogVolume volume,
+        VolumeJob job,
         string prefix
     )
     {
         editor.RequireSnapshotCapacity([volume.Pool]);
-        ulong id = editor.AddSnapshot([volume]);
+        job.UndoSnapshot = editor.AddSnapshot([volume]);
+
         string name = prefix + CatalogView.FormatTime(editor.Draft.StampUnixMs, "yyyy-MM-dd'T'HH.mm.ss.fff'Z'");
-        name = volume.Snapshots.Values.Any(s => s.Name == name) ? $"{name}-{id}" : name;
-        return (editor.Put(volume.WithSnapshot(id, s => s.Name = name)), id);
+        if (volume.Snapshots.Values.Any(s => s.Name == name))
+        {
+            name = $"{name}-{job.UndoSnapshot}";
+        }
+
+        return editor.Put(volume.WithSnapshot(job.UndoSnapshot, s => s.Name = name));
+    }
+
+    /// <summary>Returns the recorded job of this kind. The import of a move cannot be completed as a job.</summary>
+    /// <returns>Null if a writer has flattened the volume in the background, for which no job is recorded.</returns>
+    private static VolumeJob? FindJobToFinish(VolumeRecord record, VolumeJobKind kind)
+    {
+        VolumeJob? job = record.Job;
+        if (job is not null && job.Kind == kind && job.MoveSource is null)
+        {
+            return job;
+        }
+
+        if (kind == VolumeJobKind.Flatten && !record.IsInconsistent)
+        {
+            return null;
+        }
+
+        throw new VolumeRefusedException(ErrorCode.InvalidArgument, "the volume has no such job");
+    }
+
+    /// <summary>Sets the sizes that the volume has after its job. The job must still be in the record.</summary>
+    private static void SetFinalSizes(VolumeRecord record, SnapshotSet snapshots, VolumeJobKind kind)
+    {
+        if (kind == VolumeJobKind.Flatten)
+        {
+            SizeHistory.Set(record, snapshots, record.Size, record.PreviousSize, overlap: 0);
+            return;
+        }
+
+        ulong size = kind == VolumeJobKind.ImportDiff ? record.Job.Size : record.Size;
+        SizeHistory.Set(record, snapshots, size, previousSize: 0, overlap: record.Parent?.Size ?? 0);
     }
 
     /// <summary>Creates a diff's end snapshot, and removes the undo snapshot of a completed or undone import.</summary>
@@ -274,24 +334,19 @@ internal static class VolumeJobHandler
         editor.Reply.Snapshot = job.UndoSnapshot;
         if (job.NewSnapshot.Length > 0)
         {
-            editor.Reply.Snapshot = editor.AddSnapshot([volume]);
-            volume = editor.Put(volume.WithSnapshot(editor.Reply.Snapshot, s => s.Name = job.NewSnapshot));
+            ulong endSnapshot = editor.AddSnapshot([volume]);
+            volume = editor.Put(volume.WithSnapshot(endSnapshot, s => s.Name = job.NewSnapshot));
+            editor.Reply.Snapshot = endSnapshot;
         }
 
-        bool isObsolete =
-            (job.Kind == VolumeJobKind.ImportDiff || job.Snapshot == job.UndoSnapshot)
-            && volume.GetSnapshot(job.UndoSnapshot).Name.StartsWith(BeforeImportPrefix, StringComparison.Ordinal);
-        return isObsolete && !editor.IsSnapshotNeeded(volume, job.UndoSnapshot)
-            ? editor.RemoveSnapshots(volume, [job.UndoSnapshot])
-            : volume;
-    }
+        string undoName = volume.GetSnapshot(job.UndoSnapshot).Name;
+        bool isFromImport = undoName.StartsWith(BeforeImportPrefix, StringComparison.Ordinal);
+        bool isCompletedOrUndone = job.Kind == VolumeJobKind.ImportDiff || job.Snapshot == job.UndoSnapshot;
+        if (isFromImport && isCompletedOrUndone && !editor.IsSnapshotNeeded(volume, job.UndoSnapshot))
+        {
+            volume = editor.RemoveSnapshots(volume, [job.UndoSnapshot]);
+        }
 
-    /// <summary>In a full pool, the job would block while the volume is unavailable.</summary>
-    private static void RequireQuota(CatalogEditor editor, CatalogVolume volume) =>
-        VolumeRefusedException.ThrowIf(
-            editor.Map.Pools[volume.Pool].Flags.HasFlag(PoolFlags.Full)
-                ? $"pool '{editor.GetPoolName(volume.Pool)}' has reached its quota; raise the quota or free some space first"
-                : null,
-            ErrorCode.QuotaExceeded
-        );
+        return volume;
+    }
 }

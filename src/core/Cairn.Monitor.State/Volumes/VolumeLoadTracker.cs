@@ -16,56 +16,90 @@ internal sealed class VolumeLoadTracker
 
     private const ulong MaxIntervalMs = 60_000;
 
-    private readonly SortedDictionary<VolumeKey, (ClientLoad Total, List<HandleRate> Rates)> _volumes = [];
+    private const double MicrosecondsPerSecond = 1e6;
+    private const double MsPerSecond = 1000;
 
+    private readonly SortedDictionary<VolumeKey, TrackedVolume> _volumes = [];
+
+    /// <summary>
+    /// Records a handle's I/O since its last report. The new rate replaces the handle's previous one.
+    /// </summary>
     public void Record(VolumeKey volume, VolumeSession session, ulong handle, VolumeLoad? load, long nowMs)
     {
-        if (!_volumes.TryGetValue(volume, out var entry))
+        if (!_volumes.TryGetValue(volume, out TrackedVolume? tracked))
         {
-            _volumes.Add(volume, entry = (new(), []));
+            tracked = new TrackedVolume();
+            _volumes.Add(volume, tracked);
         }
 
-        entry.Rates.RemoveAll(rate => (rate.Session, rate.Handle) == (session, handle) || rate.UntilMs < nowMs);
-        if (load is { Reads: { } reads, Writes: { } writes })
+        tracked.Rates.RemoveAll(rate => rate.IsOf(session, handle) || rate.UntilMs < nowMs);
+        if (load?.Reads is null || load.Writes is null)
         {
-            ClientLoad sums = new()
+            return;
+        }
+
+        ClientLoad sums = new()
+        {
+            ReadOps = load.Reads.Ops,
+            ReadBytes = load.Reads.Bytes,
+            ReadSeconds = load.Reads.LatencyUs / MicrosecondsPerSecond,
+            WriteOps = load.Writes.Ops,
+            WriteBytes = load.Writes.Bytes,
+            WriteSeconds = load.Writes.LatencyUs / MicrosecondsPerSecond,
+        };
+        tracked.Total.Add(sums);
+
+        double intervalsPerSecond = MsPerSecond / Math.Max(load.IntervalMs, 1);
+        ClientLoad perSecond = new ClientLoad().Add(sums, factor: intervalsPerSecond);
+        long untilMs = nowMs + (long)Math.Min(load.IntervalMs, MaxIntervalMs) + GraceMs;
+        tracked.Rates.Add(new HandleRate(session, handle, perSecond, untilMs));
+    }
+
+    /// <summary>Forgets the volumes that no longer have an open handle.</summary>
+    public void RemoveClosed(VolumeCatalog catalog)
+    {
+        foreach (VolumeKey key in _volumes.Keys.ToArray())
+        {
+            CatalogVolume? volume = catalog.Find(key);
+            if (volume is null || !volume.LiveHandles.Any())
             {
-                ReadOps = reads.Ops,
-                ReadBytes = reads.Bytes,
-                ReadSeconds = reads.LatencyUs / 1e6,
-                WriteOps = writes.Ops,
-                WriteBytes = writes.Bytes,
-                WriteSeconds = writes.LatencyUs / 1e6,
-            };
-            entry.Total.Add(sums);
-            long untilMs = nowMs + (long)Math.Min(load.IntervalMs, MaxIntervalMs) + GraceMs;
-            entry.Rates.Add(
-                new(session, handle, new ClientLoad().Add(sums, 1000.0 / Math.Max(load.IntervalMs, 1)), untilMs)
-            );
+                _volumes.Remove(key);
+            }
         }
     }
 
-    public void RemoveClosed(VolumeCatalog catalog) =>
-        _volumes
-            .Keys.Where(key => catalog.Find(key)?.LiveHandles.Any() != true)
-            .ToList()
-            .ForEach(key => _volumes.Remove(key));
+    public IReadOnlyList<VolumeLoadReport> GetReports(CatalogView view, long nowMs)
+    {
+        List<VolumeLoadReport> reports = [];
+        foreach ((VolumeKey key, TrackedVolume tracked) in _volumes)
+        {
+            CatalogVolume? volume = view.Catalog.Find(key);
+            if (volume is null || volume.Record.Trash is not null)
+            {
+                continue;
+            }
 
-    public IReadOnlyList<VolumeLoadReport> GetReports(CatalogView view, long nowMs) =>
-        [
-            .. from entry in _volumes
-            let volume = view.Catalog.Find(entry.Key)
-            where volume is { Record.Trash: null }
-            select new VolumeLoadReport(
-                view.GetPoolName(entry.Key.Pool),
-                volume.Record.Name,
-                entry.Value.Total.Clone(),
-                ClientLoadAggregator.Sum(
-                    entry.Value.Rates.Where(r => r.UntilMs >= nowMs).Select(static r => r.Rate),
-                    entry.Key.Pool
-                )
-            ),
-        ];
+            IEnumerable<ClientLoad> currentRates = tracked
+                .Rates.Where(r => r.UntilMs >= nowMs)
+                .Select(static r => r.Rate);
+            ClientLoad rate = ClientLoadAggregator.Sum(currentRates, key.Pool);
+            string pool = view.GetPoolName(key.Pool);
+            reports.Add(new VolumeLoadReport(pool, volume.Record.Name, tracked.Total.Clone(), rate));
+        }
 
-    private sealed record HandleRate(VolumeSession Session, ulong Handle, ClientLoad Rate, long UntilMs);
+        return reports;
+    }
+
+    private sealed class TrackedVolume
+    {
+        public ClientLoad Total { get; } = new();
+
+        /// <summary>The latest rate of each handle.</summary>
+        public List<HandleRate> Rates { get; } = [];
+    }
+
+    private sealed record HandleRate(VolumeSession Session, ulong Handle, ClientLoad Rate, long UntilMs)
+    {
+        public bool IsOf(VolumeSession session, ulong handle) => Session == session && Handle == handle;
+    }
 }

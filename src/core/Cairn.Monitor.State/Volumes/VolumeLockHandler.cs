@@ -3,6 +3,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
+using Publication = Cairn.Maps.Wire.Publication;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -14,21 +15,30 @@ internal static class VolumeLockHandler
     /// <returns>
     /// The refusal if the volume has been moved or is about to be, or null. Clients retry at its new location.
     /// </returns>
-    public static ChangeResult? CheckMove(Draft draft, NamespaceId id) =>
-        VolumeKey.FromNamespace(id) is { } key
-        && (draft.Volumes.Moves.ContainsKey(key) || draft.Volumes.Find(key)?.Pace is { Paused: true })
-            ? ChangeResult.Refused(ErrorCode.VolumeMoved, "the volume is being moved to another pool")
-            : null;
+    public static ChangeResult? CheckMove(Draft draft, NamespaceId id)
+    {
+        if (VolumeKey.FromNamespace(id) is not { } key)
+        {
+            return null;
+        }
+
+        bool wasMoved = draft.Volumes.Moves.ContainsKey(key);
+        bool isPausedForMove = draft.Volumes.Find(key)?.Pace is { Paused: true };
+        if (wasMoved || isPausedForMove)
+        {
+            return ChangeResult.Refused(ErrorCode.VolumeMoved, "the volume is being moved to another pool");
+        }
+
+        return null;
+    }
 
     /// <returns>
     /// The refusal, or null if the caller may write, or if the namespace is not a volume in the catalog.
     /// </returns>
     public static ChangeResult? CheckAcquire(Draft draft, NamespaceAcquire command)
     {
-        if (
-            VolumeKey.FromNamespace(new NamespaceId(command.Pool, command.Namespace)) is not { } key
-            || !draft.Volumes.Pools.ContainsKey(key.Pool)
-        )
+        var id = new NamespaceId(command.Pool, command.Namespace);
+        if (VolumeKey.FromNamespace(id) is not { } key || !draft.Volumes.Pools.ContainsKey(key.Pool))
         {
             return null;
         }
@@ -40,84 +50,28 @@ internal static class VolumeLockHandler
 
         ChangeResult result = CatalogEditor.Run(draft, command.Entity, editor =>
         {
-            CatalogVolume? volume = editor.GetPool(key.Pool).Volumes.GetValueOrDefault(key.Id);
-            VolumeRefusedException.ThrowIf(
-                editor.GetInvalidationReason(volume, 0, command.OpenedVersion, command.Host),
-                ErrorCode.VolumeInvalidated
-            );
-
-            // The caller's access was checked before the command entered the log, and the volume may have been
-            // unpublished since.
-            if (editor.IsVolumeHost && editor.FindPublication(volume!) is not { ReadOnly: false })
-            {
-                editor.Require(VolumeAccess.Use, key.Pool, key.Id, "write to this volume");
-            }
-
-            VolumeRefusedException.ThrowIf(
-                editor.GetPublications(volume!).Any()
-                && editor.FindPublication(volume!) is null
-                && !command.PreservesContent
-                    ? $"cannot write to volume '{editor.GetPath(volume!)}': {editor.DescribePublications(volume!)}"
-                    : null,
-                ErrorCode.VolumeInUse
-            );
-
-            if ((command.PreservesContent || volume!.Record.StrictLock) && !editor.GetLock(volume!).Writers.IsEmpty)
-            {
-                // The owner of a strict lock may be silent for as long as it could without the recovery.
-                editor.RequireKnownUsers(
-                    key.Pool,
-                    command.PreservesContent ? 0 : VolumeService.SessionTimeoutMs - CatalogLoader.GraceMs
-                );
-            }
-
-            // A flatten job never takes the lock from a live writer, because that writer flattens the volume in the
-            // background.
-            VolumeHandle[] owners = [.. FindLiveOwners(editor, volume!, command)];
-            VolumeRefusedException.ThrowIf(
-                owners.Length == 0 ? null
-                    : command.PreservesContent
-                        ? $"volume '{editor.GetPath(volume!)}' is open for writing on {CatalogView.FormatUsers(owners)}"
-                    : volume!.Record.StrictLock && !owners.All(static h => h.RunsJob)
-                        ? $"volume '{editor.GetPath(volume)}' has a strict lock, which is held by {CatalogView.FormatUsers(owners)}; stop that "
-                            + $"client, or run 'cairn volume break-lock {editor.GetPath(volume)}'"
-                    : null,
-                ErrorCode.VolumeInUse
-            );
+            RequireCanAcquire(editor, key, command);
             return "";
         });
         return result.Status == CommandStatus.Ok ? null : result;
     }
 
+    /// <summary>Fences all writers of a volume or, if the command names a host, all handles of that host.</summary>
     public static string BreakLock(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "break the lock of this volume");
-        (string host, string path, NamespaceState state) = (
-            command.BreakLock.Host,
-            editor.GetPath(volume),
-            editor.GetLock(volume)
-        );
         editor.Reply.Id = volume.Record.Id;
-        if (host.Length > 0)
+        if (command.BreakLock.Host.Length > 0)
         {
-            return FenceHost(editor, volume, host);
+            return FenceHost(editor, volume, command.BreakLock.Host);
         }
 
+        string path = editor.GetPath(volume);
+        NamespaceState state = editor.GetLock(volume);
         VolumeOpenHandler.ForgetExportName(editor, volume, path, static _ => true);
         if (state.Writers.IsEmpty)
         {
-            // Only the caller can judge whether the clients of former servers know what has been written since.
-            editor.DropHandles(volume, static h => h is { Lapsed: true, Endpoint.Length: > 0 });
-            if (!state.IsEmpty)
-            {
-                editor.SetLock(
-                    state with
-                    {
-                        PreviousServers = state.PreviousServers.RemoveAll(static s => s.IsTakenOver),
-                    }
-                );
-            }
-
+            ForgetFormerServers(editor, volume, state);
             return $"volume '{path}' was not locked; fenced clients can write again once they have been restarted";
         }
 
@@ -134,12 +88,107 @@ internal static class VolumeLockHandler
         ulong oldestRemaining = volume
             .LiveHandles.Where(h => h.Snapshot == 0 && !entities.Contains(h.Entity))
             .Select(static h => h.OpenedVersion)
-            .Append(ulong.MaxValue)
+            .DefaultIfEmpty(ulong.MaxValue)
             .Min();
-        volume = entities.Aggregate(volume, (v, host) =>
-            AddFence(editor, v, host, Math.Min(oldestRemaining, GetValidFromAfterFence(v, host)))
-        );
+        foreach (string entity in entities)
+        {
+            // The handles of other hosts must stay valid, even if the list of fences is full.
+            ulong validFrom = Math.Min(oldestRemaining, GetValidFromAfterFence(volume, entity));
+            volume = AddFence(editor, volume, entity, validFrom);
+        }
+
         Evict(editor, volume, h => entities.Contains(h.Entity), w => entities.Contains(w.Entity));
+    }
+
+    /// <summary>Whether the handle is writable, and its process holds the lock.</summary>
+    public static bool IsOwner(NamespaceState state, VolumeHandle handle) =>
+        handle.Writable && state.FindWriter(handle.Entity, handle.Client.Id) is not null;
+
+    private static void RequireCanAcquire(CatalogEditor editor, VolumeKey key, NamespaceAcquire command)
+    {
+        CatalogVolume? volume = editor.GetPool(key.Pool).Volumes.GetValueOrDefault(key.Id);
+        editor.RequireValidHandle(volume, snapshot: 0, command.OpenedVersion, command.Host);
+
+        // The caller's access was checked before the command entered the log, and the volume may have been unpublished
+        // since.
+        Publication? publication = editor.FindPublication(volume);
+        if (editor.IsVolumeHost && publication is not { ReadOnly: false })
+        {
+            editor.Require(VolumeAccess.Use, key.Pool, key.Id, "write to this volume");
+        }
+
+        bool isPublishedToOthers = publication is null && editor.GetPublications(volume).Any();
+        if (isPublishedToOthers && !command.PreservesContent)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeInUse,
+                $"cannot write to volume '{editor.GetPath(volume)}': {editor.DescribePublications(volume)}"
+            );
+        }
+
+        bool isLocked = !editor.GetLock(volume).Writers.IsEmpty;
+        if (!isLocked)
+        {
+            return;
+        }
+
+        if (command.PreservesContent)
+        {
+            RequireNoLiveOwner(editor, volume, command);
+        }
+        else if (volume.Record.StrictLock)
+        {
+            RequireStrictLockAvailable(editor, volume, command);
+        }
+    }
+
+    /// <summary>
+    /// A flatten job never takes the lock from a live writer, because that writer flattens the volume in the
+    /// background.
+    /// </summary>
+    private static void RequireNoLiveOwner(CatalogEditor editor, CatalogVolume volume, NamespaceAcquire command)
+    {
+        editor.RequireKnownUsers(volume.Pool);
+
+        VolumeHandle[] owners = FindLiveOwners(editor, volume, command);
+        if (owners.Length > 0)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeInUse,
+                $"volume '{editor.GetPath(volume)}' is open for writing on {CatalogView.FormatUsers(owners)}"
+            );
+        }
+    }
+
+    /// <summary>A strict lock can be taken from a job, but not from any other live writer.</summary>
+    private static void RequireStrictLockAvailable(CatalogEditor editor, CatalogVolume volume, NamespaceAcquire command)
+    {
+        // After a monitor recovery, the owner of a strict lock has a full session timeout to register its handle again.
+        editor.RequireKnownUsers(volume.Pool, extraMs: VolumeService.SessionTimeoutMs - CatalogLoader.GraceMs);
+
+        VolumeHandle[] owners = FindLiveOwners(editor, volume, command);
+        if (owners.Any(static h => !h.RunsJob))
+        {
+            string path = editor.GetPath(volume);
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeInUse,
+                $"volume '{path}' has a strict lock, which is held by {CatalogView.FormatUsers(owners)}; "
+                    + $"stop that client, or run 'cairn volume break-lock {path}'"
+            );
+        }
+    }
+
+    /// <summary>
+    /// Allows the clients of former servers to reconnect. Only the caller can judge whether those clients know what has
+    /// been written since.
+    /// </summary>
+    private static void ForgetFormerServers(CatalogEditor editor, CatalogVolume volume, NamespaceState state)
+    {
+        editor.DropHandles(volume, static h => h.Lapsed && h.Endpoint.Length > 0);
+        if (!state.IsEmpty)
+        {
+            editor.SetLock(state with { PreviousServers = state.PreviousServers.RemoveAll(static s => s.IsTakenOver) });
+        }
     }
 
     /// <summary>Fences writers and drops handles, and makes the caller wait for their leases.</summary>
@@ -162,43 +211,61 @@ internal static class VolumeLockHandler
     {
         editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "fence a host");
         string path = editor.GetPath(volume);
-        bool IsOnHost(VolumeHandle handle) =>
-            (handle.Snapshot == 0 || handle.OwnsSnapshot) && (handle.Client.Host == host || handle.Entity == host);
+
+        bool IsToBeFenced(VolumeHandle handle)
+        {
+            bool isOnHost = handle.Client.Host == host || handle.Entity == host;
+            return isOnHost && (handle.Snapshot == 0 || handle.OwnsSnapshot);
+        }
 
         ulong validFrom = GetValidFromAfterFence(volume, host);
-        VolumeHandle[] bystanders =
-        [
-            .. volume.LiveHandles.Where(h => h.Snapshot == 0 && h.OpenedVersion < validFrom && !IsOnHost(h)),
-        ];
-        VolumeRefusedException.ThrowIf(
-            bystanders.Length == 0
-                ? null
-                : $"cannot fence {host} from volume '{path}': {MaxFences} other hosts have been fenced since it was opened on "
-                    + $"{CatalogView.FormatUsers(bystanders)}; close and reopen it there first",
-            ErrorCode.LimitExceeded
-        );
+        VolumeHandle[] bystanders = volume
+            .LiveHandles.Where(h => h.Snapshot == 0 && h.OpenedVersion < validFrom && !IsToBeFenced(h))
+            .ToArray();
+        if (bystanders.Length > 0)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"cannot fence {host} from volume '{path}': {MaxFences} other hosts have been fenced "
+                    + $"since it was opened on {CatalogView.FormatUsers(bystanders)}; close and reopen it there first"
+            );
+        }
 
-        Evict(editor, AddFence(editor, volume, host, validFrom), IsOnHost, w => w.Host == host || w.Entity == host);
+        volume = AddFence(editor, volume, host, validFrom);
+        Evict(editor, volume, IsToBeFenced, w => w.Host == host || w.Entity == host);
         return $"fenced {host} from volume '{path}' ({editor.Reply.Evicted} open handle(s))";
     }
 
     /// <summary>
-    /// If the list is full, its oldest fence is dropped and applied to all hosts, so that its handles stay invalid.
+    /// Returns the <see cref="VolumeRecord.ValidFrom"/> that the volume needs after a host is fenced. If the list of
+    /// fences is full, its oldest fence is dropped and applied to all hosts, so that its handles stay invalid.
     /// </summary>
-    private static ulong GetValidFromAfterFence(CatalogVolume volume, string host) =>
-        Math.Max(
-            volume.Record.ValidFrom,
-            volume.Record.Fences.Where(f => f.Host != host).Reverse().ElementAtOrDefault(MaxFences - 1)?.Version ?? 0
-        );
-
-    private static CatalogVolume AddFence(CatalogEditor editor, CatalogVolume volume, string host, ulong validFrom) =>
-        editor.Update(volume, record =>
+    private static ulong GetValidFromAfterFence(CatalogVolume volume, string host)
+    {
+        HostFence[] others = [.. volume.Record.Fences.Where(fence => fence.Host != host)];
+        if (others.Length < MaxFences)
         {
-            HostFence[] kept = [.. record.Fences.Where(f => f.Host != host).TakeLast(MaxFences - 1)];
+            return volume.Record.ValidFrom;
+        }
+
+        HostFence dropped = others[^MaxFences];
+        return Math.Max(volume.Record.ValidFrom, dropped.Version);
+    }
+
+    /// <summary>
+    /// Invalidates the handles that a host has opened so far. The fence replaces any earlier one of that host.
+    /// </summary>
+    private static CatalogVolume AddFence(CatalogEditor editor, CatalogVolume volume, string host, ulong validFrom)
+    {
+        return editor.Update(volume, record =>
+        {
+            HostFence[] kept = [.. record.Fences.Where(fence => fence.Host != host).TakeLast(MaxFences - 1)];
             record.ValidFrom = validFrom;
             record.Fences.Clear();
-            record.Fences.AddRange([.. kept, new HostFence { Host = host, Version = record.Version }]);
+            record.Fences.AddRange(kept);
+            record.Fences.Add(new HostFence { Host = host, Version = record.Version });
         });
+    }
 
     /// <summary>
     /// Drops handles. If one owned the lock, adds a tombstone for <see cref="CatalogEditor.CountBrokenLock"/>.
@@ -225,24 +292,31 @@ internal static class VolumeLockHandler
         }
     }
 
-    private static bool IsOwner(NamespaceState state, VolumeHandle handle) =>
-        handle.Writable && state.FindWriter(handle.Entity, handle.Client.Id) is not null;
-
     /// <summary>
     /// Returns the handles of the writers that the caller would displace, excluding the caller's dead predecessor at
     /// the same endpoint.
     /// </summary>
-    private static IEnumerable<VolumeHandle> FindLiveOwners(
-        CatalogView view,
-        CatalogVolume volume,
-        NamespaceAcquire command
-    ) =>
-        view.GetUsers(volume)
-            .Where(h =>
-                h.Writable
-                && view.GetLock(volume).FindWriter(h.Entity, h.Client.Id) is { } writer
-                && !writer.Matches(command.Entity, command.Incarnation)
-                && !writer.HasEndpoint(command.Endpoint)
-                && !(command.KeepWriters && writer.IsShared)
-            );
+    private static VolumeHandle[] FindLiveOwners(CatalogView view, CatalogVolume volume, NamespaceAcquire command)
+    {
+        NamespaceState state = view.GetLock(volume);
+        List<VolumeHandle> owners = [];
+        foreach (VolumeHandle handle in view.GetUsers(volume))
+        {
+            NamespaceWriter? writer = state.FindWriter(handle.Entity, handle.Client.Id);
+            if (!handle.Writable || writer is null)
+            {
+                continue;
+            }
+
+            bool isCaller = writer.Matches(command.Entity, command.Incarnation);
+            bool isPredecessor = writer.HasEndpoint(command.Endpoint);
+            bool sharesLock = command.KeepWriters && writer.IsShared;
+            if (!isCaller && !isPredecessor && !sharesLock)
+            {
+                owners.Add(handle);
+            }
+        }
+
+        return [.. owners];
+    }
 }

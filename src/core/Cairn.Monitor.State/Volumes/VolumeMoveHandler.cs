@@ -3,7 +3,6 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
-using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -21,245 +20,309 @@ internal static class VolumeMoveHandler
     /// </summary>
     private const ulong RetentionMs = 60_000;
 
+    /// <summary>
+    /// Opens or replaces the handle with which the mover throttles or pauses the clients of the source.
+    /// </summary>
     public static string Pace(CatalogEditor editor, VolumeCommand command)
     {
-        (CatalogVolume source, VolumeMovePace pace) = (
-            FindSource(editor, command.Volumes[0], command.Volumes[1].Pool),
-            command.MovePace
-        );
+        VolumeMovePace requested = command.MovePace;
+        VolumeTarget destination = command.Volumes[1];
+        CatalogVolume source = FindSource(editor, command.Volumes[0], destination.Pool);
         source = editor.DropHandles(source, h => VolumeOpenHandler.IsSame(editor, command, h));
-        VolumeRefusedException.ThrowIf(
-            source.Pace is null ? null : $"volume '{editor.GetPath(source)}' is already being moved",
-            ErrorCode.VolumeBusy
-        );
-        VolumeRefusedException.ThrowIf(
-            Math.Max(pace.OperationsPerSecond, pace.BytesPerSecond) > long.MaxValue
-                ? "I/O limits must not be negative"
-                : null
-        );
-        if (pace.Paused)
+        if (source.Pace is not null)
         {
-            RequireMovable(editor, source, command.Volumes[1].Pool, h => !IsOwnCopySource(editor, command, h));
-            VolumeCommandHandler.RequireUnusedName(editor, command.Volumes[1].Pool, command.Volumes[1].Name);
-            NamespaceState state = editor.GetLock(source);
-            editor.SetLock(
-                state with
-                {
-                    Writers = [.. state.Writers.Select(static w => w with { Since = NamespaceWriter.Suspended })],
-                }
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeBusy,
+                $"volume '{editor.GetPath(source)}' is already being moved"
             );
-            editor.FenceReaders(source);
         }
 
-        pace = new()
+        VolumeCommandHandler.RequireValidLimits(requested.OperationsPerSecond, requested.BytesPerSecond);
+        if (requested.Paused)
         {
-            Paused = pace.Paused,
-            OperationsPerSecond = pace.OperationsPerSecond,
-            BytesPerSecond = pace.BytesPerSecond,
+            RequireMovable(editor, source, destination.Pool, h => !IsOwnCopySource(editor, command, h));
+            VolumeCreateHandler.RequireUnusedName(editor, destination.Pool, destination.Name);
+            SuspendClients(editor, source);
+        }
+
+        // Only the known fields are copied, so that unknown fields in the caller's message do not enter the catalog.
+        VolumeMovePace pace = new()
+        {
+            Paused = requested.Paused,
+            OperationsPerSecond = requested.OperationsPerSecond,
+            BytesPerSecond = requested.BytesPerSecond,
         };
         VolumeOpenHandler.Register(editor, command, source, new VolumeHandle { RunsJob = true, Pace = pace });
         return "";
     }
 
+    /// <summary>Creates the copy as an import under a temporary name.</summary>
     public static string Begin(CatalogEditor editor, VolumeCommand command, string id)
     {
-        (long pool, string name) = (command.Volumes[0].Pool, command.Volumes[0].Name);
+        long pool = command.Volumes[0].Pool;
+        string name = command.Volumes[0].Name;
         CatalogVolume source = FindSource(editor, command.Volumes[1], pool);
         RequireMovable(editor, source, pool, openSnapshots: static _ => false);
-        editor.RequireReadable(source, 0);
-        VolumeCommandHandler.RequireUnusedName(editor, pool, name);
+        editor.RequireReadable(source, snapshot: 0);
+        VolumeCreateHandler.RequireUnusedName(editor, pool, name);
 
-        // These include the certificates of NBD clients, and the hosts to which a virtual machine may migrate.
-        // The backup service is given access afterward, if a policy needs that.
-        IEnumerable<string> clients = editor.Map.Auth.Keys.Where(client =>
-            !command.Force && client != ClientCaps.BackupService
-        );
-        RequireAccess(editor, source, pool, clients, ", or use --force if they do not need it");
+        if (!command.Force)
+        {
+            // Clients that do not have the volume open are checked too. They include the certificates of NBD clients,
+            // and the hosts to which a virtual machine may migrate. The backup service is given access afterward, if a
+            // policy needs that.
+            IEnumerable<string> clients = editor.Map.Auth.Keys.Where(static client =>
+                client != ClientCaps.BackupService
+            );
+            RequireAccess(editor, source, pool, clients, advice: ", or use --force if they do not need it");
+        }
 
+        VolumeTarget temporary = new() { Pool = pool, Name = $"moving-{source.Record.Id}" };
+        VolumeCreate create = new()
+        {
+            Size = source.Record.Size,
+            ObjectSize = source.Record.ObjectSize,
+            Import = new VolumeBeginJob(),
+        };
         VolumeCommand import = new()
         {
-            Volumes =
-            {
-                new VolumeTarget { Pool = pool, Name = $"moving-{source.Record.Id}" },
-            },
+            Volumes = { temporary },
             Client = command.Client,
             Handle = command.Handle,
-            Create = new VolumeCreate
-            {
-                Size = source.Record.Size,
-                ObjectSize = source.Record.ObjectSize,
-                Import = new(),
-            },
+            Create = create,
         };
-        VolumeCommandHandler.Create(editor, import, import.Create, id);
+        VolumeCreateHandler.Create(editor, import, create, id);
+
+        CatalogVolume copy = editor.Catalog.Find(new VolumeKey(pool, id))!;
         VolumeTarget replaced = new()
         {
             Pool = source.Pool,
             Id = source.Key.Id,
             Name = name,
         };
-        editor.Update(editor.Catalog.Find(new(pool, id))!, r => r.Job.MoveSource = replaced);
+        editor.Update(copy, record => record.Job.MoveSource = replaced);
         return $"started to move volume '{editor.GetPath(source)}'";
     }
 
+    /// <summary>Grows the copy, and records if it now has the content of a snapshot of the source.</summary>
     public static string Step(CatalogEditor editor, VolumeCommand command)
     {
         (CatalogVolume copy, CatalogVolume source) = FindMove(editor, command);
-        (ulong size, ulong original) = (Math.Max(command.MoveStep.Size, copy.Record.Size), command.MoveStep.Snapshot);
+        ulong size = Math.Max(command.MoveStep.Size, copy.Record.Size);
         VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(size));
-        copy = editor.Update(copy, r => r.Size = VolumeNames.AlignSize(size));
-        if (editor.GetSnapshots(source).All.Where(s => s.Id == original).ToArray() is [var snapshot])
+        copy = editor.Update(copy, record => record.Size = VolumeNames.AlignSize(size));
+
+        SnapshotSet originals = editor.GetSnapshots(source);
+        if (originals.Contains(command.MoveStep.Snapshot))
         {
-            editor.RequireSnapshotCapacity([copy.Pool]);
-            SnapshotSet earlier = editor.GetSnapshots(copy);
-            ulong id = editor.AddSnapshot([copy]);
-            SnapshotSet backdated = earlier.With(snapshot with { Id = id });
-            editor.EditMap(map => map with { Snapshots = map.Snapshots.SetItem(copy.Key.Namespace, backdated) });
-            editor.Put(copy.WithSnapshot(id, s => s.CopyOf = original));
+            Snapshot original = originals.All.First(s => s.Id == command.MoveStep.Snapshot);
+            CopySnapshot(editor, copy, original);
         }
 
         return "";
     }
 
+    /// <summary>
+    /// Replaces the paused source by the copy, which takes over its record, snapshots, handles, lock and schedule.
+    /// </summary>
     public static string Commit(CatalogEditor editor, VolumeCommand command)
     {
         (CatalogVolume copy, CatalogVolume source) = FindMove(editor, command);
-        (string path, string name) = (editor.GetPath(source), copy.Record.Job.MoveSource.Name);
-        VolumeRefusedException.ThrowIf(
-            editor.GetLock(copy).FindWriter(editor.Entity, command.Client.Id)?.Since.Value
-            == command.MoveCommit.LockEpoch
-                ? null
-                : $"the lock of volume '{editor.GetPath(copy)}' has been broken",
-            ErrorCode.VolumeFenced
+        SnapshotCopy[] snapshots = MatchSnapshots(editor, source, copy);
+        RequireCanCommit(editor, command, source, copy, snapshots);
+
+        string oldPath = editor.GetPath(source);
+        string newName = copy.Record.Job.MoveSource.Name;
+        VolumeCreateHandler.ClaimName(editor, copy.Pool, newName);
+
+        // Claiming the name has changed the source's record if the source had that name before an earlier move.
+        source = editor.Catalog.Find(source.Key)!;
+        source = editor.DropHandles(source, static h => h.Pace is not null || h.Snapshot != 0);
+        ulong[] unusedCopies = [.. copy.Snapshots.Keys.Except(snapshots.Select(static s => s.Copy))];
+        editor.RemoveSnapshots(copy, unusedCopies);
+
+        // The handles keep the versions at which they were opened, so the version of the new pool must not be lower.
+        ulong version = Math.Max(editor.Catalog.Pools[source.Pool].Version, editor.Catalog.Pools[copy.Pool].Version);
+        editor.EditCatalog(catalog => catalog.WithPool(copy.Pool, p => p with { Version = version }));
+
+        CopyLock(editor, source, copy);
+        MoveSchedule(editor, source.Key.Namespace, copy.Key.Namespace, snapshots);
+
+        // The handles and the former locations now belong to the moved volume.
+        CatalogVolume remains = editor.Update(source with { Handles = [] }, static record => record.Former.Clear());
+        VolumeTrashHandler.MoveToTrash(editor, remains, RetentionMs);
+
+        FormerVolume former = new()
+        {
+            Pool = source.Pool,
+            Id = source.Key.Id,
+            Path = oldPath,
+        };
+        CatalogVolume moved = CreateMoved(source, copy.Key, snapshots);
+        moved = editor.Update(moved, record =>
+        {
+            record.Name = newName;
+            record.Former.Add(former);
+            SizeHistory.Prune(record, editor.GetSnapshots(copy));
+        });
+        editor.Reply.Id = moved.Key.Id;
+        return $"moved volume '{oldPath}' to '{editor.GetPath(moved)}'";
+    }
+
+    /// <summary>
+    /// Makes all I/O wait. The writers keep the lock, but must acquire it again before they can write.
+    /// </summary>
+    private static void SuspendClients(CatalogEditor editor, CatalogVolume source)
+    {
+        NamespaceState state = editor.GetLock(source);
+        IEnumerable<NamespaceWriter> suspended = state.Writers.Select(static w =>
+            w with
+            {
+                Since = NamespaceWriter.Suspended,
+            }
         );
-        RequireMovable(editor, source, copy.Pool, h => !IsOwnCopySource(editor, command, h));
+        editor.SetLock(state with { Writers = [.. suspended] });
+        editor.FenceReaders(source);
+    }
+
+    /// <summary>Creates a hidden snapshot of the copy that has the creation time of the original.</summary>
+    private static void CopySnapshot(CatalogEditor editor, CatalogVolume copy, Snapshot original)
+    {
+        editor.RequireSnapshotCapacity([copy.Pool]);
+        SnapshotSet earlier = editor.GetSnapshots(copy);
+        ulong id = editor.AddSnapshot([copy]);
+
+        SnapshotSet backdated = earlier.With(original with { Id = id });
+        editor.EditMap(map => map with { Snapshots = map.Snapshots.SetItem(copy.Key.Namespace, backdated) });
+        editor.Put(copy.WithSnapshot(id, s => s.CopyOf = original.Id));
+    }
+
+    /// <summary>Pairs each snapshot of the source, except for the temporary ones, with its copy.</summary>
+    private static SnapshotCopy[] MatchSnapshots(CatalogView view, CatalogVolume source, CatalogVolume copy)
+    {
         ILookup<ulong, ulong> copies = copy.Snapshots.Values.ToLookup(static s => s.CopyOf, static s => s.Snapshot);
-        (ulong Old, ulong New)[] snapshots =
-        [
-            .. editor
-                .GetSnapshots(source)
-                .All.Where(s => !source.GetSnapshot(s.Id).Temporary)
-                .Select(s => (s.Id, copies[s.Id].FirstOrDefault())),
-        ];
+        return view.GetSnapshots(source)
+            .All.Where(s => !source.GetSnapshot(s.Id).Temporary)
+            .Select(s => new SnapshotCopy(s.Id, copies[s.Id].FirstOrDefault()))
+            .ToArray();
+    }
+
+    /// <summary>
+    /// Requires that the caller still has the copy locked and the source paused, and has copied every snapshot.
+    /// </summary>
+    private static void RequireCanCommit(
+        CatalogEditor editor,
+        VolumeCommand command,
+        CatalogVolume source,
+        CatalogVolume copy,
+        SnapshotCopy[] snapshots
+    )
+    {
+        NamespaceWriter? writer = editor.GetLock(copy).FindWriter(editor.Entity, command.Client.Id);
+        if (writer is null || writer.Since.Value != command.MoveCommit.LockEpoch)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeFenced,
+                $"the lock of volume '{editor.GetPath(copy)}' has been broken"
+            );
+        }
+
+        RequireMovable(editor, source, copy.Pool, h => !IsOwnCopySource(editor, command, h));
+
         bool isPaused = source.LiveHandles.Any(h => h.Pace is { Paused: true } && IsOwn(editor, command, h));
-        VolumeRefusedException.ThrowIf(
-            isPaused && snapshots.All(static s => s.New != 0) ? null : $"volume '{path}' has just changed",
-            ErrorCode.ConcurrentChange
-        );
+        bool hasAllSnapshots = snapshots.All(static s => s.Copy != 0);
+        if (!isPaused || !hasAllSnapshots)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.ConcurrentChange,
+                $"volume '{editor.GetPath(source)}' has just changed"
+            );
+        }
+    }
 
-        VolumeCommandHandler.ClaimName(editor, copy.Pool, name);
-        source = editor.DropHandles(editor.Catalog.Find(source.Key)!, static h =>
-            h.Pace is not null || h.Snapshot != 0
-        );
-        editor.RemoveSnapshots(copy, [.. copy.Snapshots.Keys.Except(snapshots.Select(static s => s.New))]);
-
-        // The handles keep their versions, so the new pool's must not be lower.
-        ulong version = editor.Catalog.Pools[source.Pool].Version;
-        editor.EditCatalog(c => c.WithPool(copy.Pool, p => p with { Version = Math.Max(p.Version, version) }));
+    private static void CopyLock(CatalogEditor editor, CatalogVolume source, CatalogVolume copy)
+    {
         NamespaceState state = editor.GetLock(source);
         editor.SetLock(
             new NamespaceState(copy.Key.Namespace) { Writers = state.Writers, PreviousServers = state.PreviousServers }
         );
-        MoveSchedule(editor, source.Key.Namespace, copy.Key.Namespace, snapshots);
-        VolumeTrashHandler.MoveToTrash(
-            editor,
-            editor.Update(source with { Handles = [] }, static r => r.Former.Clear()),
-            RetentionMs
-        );
-        CatalogVolume moved = editor.Update(CreateMoved(source, copy.Key, snapshots), record =>
-        {
-            record.Name = name;
-            record.Former.Add(
-                new FormerVolume
-                {
-                    Pool = source.Pool,
-                    Id = source.Key.Id,
-                    Path = path,
-                }
-            );
-            SizeHistory.Prune(record, editor.GetSnapshots(copy));
-        });
-        editor.Reply.Id = moved.Key.Id;
-        return $"moved volume '{path}' to '{editor.GetPath(moved)}'";
     }
 
-    private static CatalogVolume CreateMoved(CatalogVolume source, VolumeKey key, (ulong Old, ulong New)[] snapshots)
+    /// <summary>
+    /// Returns the source with the key of the copy, with the IDs of the copied snapshots, and without a parent.
+    /// </summary>
+    private static CatalogVolume CreateMoved(CatalogVolume source, VolumeKey key, SnapshotCopy[] snapshots)
     {
         VolumeRecord record = new(source.Record) { Id = key.Id, Parent = null };
+
+        // The first former location is never dropped, because it identifies the volume permanently.
         if (record.Former.Count >= MaxFormer)
         {
             record.Former.RemoveAt(1);
         }
 
         record.SizeHistory.Clear();
-        record.SizeHistory.AddRange(
-            snapshots.Select(s => new SizeHistoryEntry
+        VolumeState moved = new()
+        {
+            Pool = key.Pool,
+            Record = record,
+            Handles = { source.Handles },
+        };
+        foreach (SnapshotCopy snapshot in snapshots)
+        {
+            ulong size = SizeHistory.GetAtSnapshot(source.Record, snapshot.Source).Size;
+            record.SizeHistory.Add(new SizeHistoryEntry { UpTo = snapshot.Copy, Size = size });
+
+            if (source.Snapshots.TryGetValue(snapshot.Source, out SnapshotRecord? old))
             {
-                UpTo = s.New,
-                Size = SizeHistory.GetAtSnapshot(source.Record, s.Old).Size,
-            })
-        );
-        return CatalogVolume.FromWire(
-            new VolumeState
-            {
-                Pool = key.Pool,
-                Record = record,
-                Handles = { source.Handles },
-                Snapshots =
-                {
-                    from ids in snapshots
-                    let old = source.Snapshots.GetValueOrDefault(ids.Old)
-                    where old is not null
-                    let isFirstMove = old is { Original: 0, Name.Length: > 0 }
-                    select new SnapshotRecord(old)
-                    {
-                        Snapshot = ids.New,
-                        Original = isFirstMove ? ids.Old : old.Original,
-                    },
-                },
+                // A named snapshot remembers the ID with which it was created.
+                bool isFirstMove = old.Original == 0 && old.Name.Length > 0;
+                ulong original = isFirstMove ? snapshot.Source : old.Original;
+                moved.Snapshots.Add(new SnapshotRecord(old) { Snapshot = snapshot.Copy, Original = original });
             }
-        );
+        }
+
+        return CatalogVolume.FromWire(moved);
     }
 
-    private static void MoveSchedule(
-        CatalogEditor editor,
-        NamespaceId from,
-        NamespaceId to,
-        (ulong Old, ulong New)[] snapshots
-    )
+    private static void MoveSchedule(CatalogEditor editor, NamespaceId from, NamespaceId to, SnapshotCopy[] snapshots)
     {
-        editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.Remove(to) });
-        if (editor.Map.SnapshotSchedules.GetValueOrDefault(from) is { } old)
+        var schedules = editor.Map.SnapshotSchedules.Remove(to);
+        if (schedules.TryGetValue(from, out SnapshotSchedule? old))
         {
-            SnapshotSchedule schedule = old with
+            IEnumerable<SnapshotCopy> scheduled = snapshots.Where(s => old.SnapshotIds.Contains(s.Source));
+            SnapshotSchedule moved = old with
             {
                 Id = to,
-                SnapshotIds =
-                [
-                    .. snapshots.Where(s => old.SnapshotIds.Contains(s.Old)).Select(static s => s.New).Order(),
-                ],
+                SnapshotIds = [.. scheduled.Select(static s => s.Copy).Order()],
             };
-            editor.EditMap(map =>
-                map with
-                {
-                    SnapshotSchedules = map.SnapshotSchedules.Remove(from).Add(to, schedule),
-                }
-            );
+            schedules = schedules.Remove(from).Add(to, moved);
         }
+
+        editor.EditMap(map => map with { SnapshotSchedules = schedules });
     }
 
-    /// <summary>A move bypasses the trash in one pool, and sets limits and a schedule in the other.</summary>
+    /// <summary>
+    /// Finds the volume to move. The caller must be allowed to manage both pools, because a move bypasses the trash in
+    /// one, and sets limits and a schedule in the other.
+    /// </summary>
     private static CatalogVolume FindSource(CatalogEditor editor, VolumeTarget target, long destination)
     {
-        editor.GetPool(destination);
-        editor.Require(VolumeAccess.Manage, target.Pool, null, "move volumes");
-        editor.Require(VolumeAccess.Manage, destination, null, "move volumes");
-        VolumeRefusedException.ThrowIf(
-            target.Pool == destination ? "the volume is already in that pool; use 'cairn volume rename'" : null
-        );
+        editor.RequireLoaded(destination);
+        editor.Require(VolumeAccess.Manage, target.Pool, id: null, "move volumes");
+        editor.Require(VolumeAccess.Manage, destination, id: null, "move volumes");
+        if (target.Pool == destination)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.InvalidArgument,
+                "the volume is already in that pool; use 'cairn volume rename'"
+            );
+        }
+
         return editor.Find(target, VolumeAccess.Manage, "move volumes");
     }
 
+    /// <summary>Finds the copy that the command names, and the volume that the copy is to replace.</summary>
     private static (CatalogVolume Copy, CatalogVolume Source) FindMove(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume copy = editor.Find(command.Volumes[0], VolumeAccess.Manage, "move volumes");
@@ -268,9 +331,11 @@ internal static class VolumeMoveHandler
         return (copy, FindSource(editor, source, copy.Pool));
     }
 
+    /// <summary>Whether the handle belongs to the process that sent the command.</summary>
     private static bool IsOwn(CatalogView view, VolumeCommand command, VolumeHandle handle) =>
         VolumeSession.Of(handle) == new VolumeSession(view.Entity, command.Client.Id);
 
+    /// <summary>Whether the handle is on a temporary snapshot from which the mover copies.</summary>
     private static bool IsOwnCopySource(CatalogView view, VolumeCommand command, VolumeHandle handle) =>
         handle.OwnsSnapshot && IsOwn(view, command, handle);
 
@@ -286,29 +351,38 @@ internal static class VolumeMoveHandler
     {
         string action = $"move volume '{editor.GetPath(source)}'";
         editor.RequireKnownUsers(source.Pool);
-        VolumeRefusedException.ThrowIf(
-            source.Record.Job is null ? null : editor.DescribeJob(source),
-            ErrorCode.VolumeIncomplete
-        );
-        editor.RequireNoClones([.. editor.GetSnapshots(source).All.Select(s => (source.Key, s.Id))], action);
+        if (source.Record.Job is not null)
+        {
+            throw new VolumeRefusedException(ErrorCode.VolumeIncomplete, editor.DescribeJob(source));
+        }
+
+        editor.RequireNoClones(source, action);
         editor.RequireUnpublished(source, force: false, action);
-        VolumeRefusedException.ThrowIf(
-            editor.Map.Pools[pool].Flags.HasFlag(PoolFlags.Full)
-                ? $"cannot {action}: pool '{editor.GetPoolName(pool)}' is full"
-                : null,
-            ErrorCode.QuotaExceeded
-        );
-        VolumeHandle[] users = [.. editor.GetUsers(source).Where(static h => h.Snapshot == 0)];
-        VolumeHandle[] readers = [.. source.LiveHandles.Where(h => h.Snapshot != 0 && openSnapshots(h))];
-        VolumeRefusedException.ThrowIf(
-            readers.Length > 0
-                ? $"cannot {action}: a snapshot of it is open on {CatalogView.FormatUsers(readers)}"
-                : null,
-            ErrorCode.VolumeInUse
-        );
-        RequireAccess(editor, source, pool, users.Select(static h => h.Entity), "");
+        if (editor.Map.Pools[pool].Flags.HasFlag(PoolFlags.Full))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.QuotaExceeded,
+                $"cannot {action}: pool '{editor.GetPoolName(pool)}' is full"
+            );
+        }
+
+        VolumeHandle[] snapshotReaders = [.. source.LiveHandles.Where(h => h.Snapshot != 0 && openSnapshots(h))];
+        if (snapshotReaders.Length > 0)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeInUse,
+                $"cannot {action}: a snapshot of it is open on {CatalogView.FormatUsers(snapshotReaders)}"
+            );
+        }
+
+        IEnumerable<VolumeHandle> users = editor.GetUsers(source).Where(static h => h.Snapshot == 0);
+        RequireAccess(editor, source, pool, users.Select(static h => h.Entity), advice: "");
     }
 
+    /// <summary>
+    /// Requires that none of these clients has less access to the volume after it is moved to the pool.
+    /// </summary>
+    /// <param name="advice">The text to append to the refusal.</param>
     private static void RequireAccess(
         CatalogEditor editor,
         CatalogVolume source,
@@ -317,30 +391,50 @@ internal static class VolumeMoveHandler
         string advice
     )
     {
-        (string from, string to) = (editor.GetPoolName(source.Pool), editor.GetPoolName(pool));
-        bool LosesAccess(string client)
+        string[] losing = [.. clients.Distinct().Where(client => LosesAccess(editor, client, source, pool))];
+        if (losing.Length == 0)
         {
-            ClientCaps caps = ClientCaps.Get(editor.Map, client);
-            (MonCaps mon, OsdCaps osd) = (MonCaps.Parse(caps.Mon), OsdCaps.Parse(caps.Osd));
-            return new[] { (VolumeAccess.Read, Access.Read), (VolumeAccess.Use, Access.Write) }.Any(level =>
-                osd.Allows(level.Item2, from, source.Key.Namespace.Name, "")
-                && (
-                    !osd.Allows(level.Item2, to, VolumeNamespace.Prefix, "")
-                    || (
-                        mon.GetVolumeAccess(from, source.Key.Id) >= level.Item1
-                        && mon.GetVolumeAccess(to, null) < level.Item1
-                    )
-                )
-            );
+            return;
         }
 
-        string[] losing = [.. clients.Distinct().Where(LosesAccess)];
-        VolumeRefusedException.ThrowIf(
-            losing.Length == 0
-                ? null
-                : $"cannot move volume '{editor.GetPath(source)}': {CatalogView.FormatList(losing, losing.Length)} would lose access; "
-                    + $"grant access to pool '{to}' with 'cairn host grant' or 'cairn auth caps'{advice}",
-            ErrorCode.VolumeInUse
+        string names = CatalogView.FormatList(losing, losing.Length);
+        string poolName = editor.GetPoolName(pool);
+        throw new VolumeRefusedException(
+            ErrorCode.VolumeInUse,
+            $"cannot move volume '{editor.GetPath(source)}': {names} would lose access; "
+                + $"grant access to pool '{poolName}' with 'cairn host grant' or 'cairn auth caps'{advice}"
         );
     }
+
+    /// <summary>Whether a client that can read or write the source could not do so in the destination pool.</summary>
+    private static bool LosesAccess(CatalogView view, string client, CatalogVolume source, long destination)
+    {
+        string from = view.GetPoolName(source.Pool);
+        string to = view.GetPoolName(destination);
+        ClientCaps caps = ClientCaps.Get(view.Map, client);
+        MonCaps mon = MonCaps.Parse(caps.Mon);
+        OsdCaps osd = OsdCaps.Parse(caps.Osd);
+
+        bool Loses(VolumeAccess onMonitors, Access onOsds)
+        {
+            if (!osd.Allows(onOsds, from, source.Key.Namespace.Name, ""))
+            {
+                return false;
+            }
+
+            if (!osd.Allows(onOsds, to, VolumeNamespace.Prefix, ""))
+            {
+                return true;
+            }
+
+            return mon.GetVolumeAccess(from, source.Key.Id) >= onMonitors && mon.GetVolumeAccess(to, null) < onMonitors;
+        }
+
+        return Loses(VolumeAccess.Read, Access.Read) || Loses(VolumeAccess.Use, Access.Write);
+    }
+
+    /// <summary>
+    /// The IDs of a snapshot of the source and of its copy. The latter is 0 if it has not been copied.
+    /// </summary>
+    private readonly record struct SnapshotCopy(ulong Source, ulong Copy);
 }

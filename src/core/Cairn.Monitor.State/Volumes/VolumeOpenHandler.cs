@@ -33,6 +33,11 @@ internal static class VolumeOpenHandler
             orIfPublished: command.Snapshot.Length == 0
         );
         ulong snapshot = command.Snapshot.Length > 0 ? editor.FindSnapshot(volume, command.Snapshot) : 0;
+        if (snapshot == 0 && volume.Pace is { Paused: true })
+        {
+            throw new VolumeRefusedException(ErrorCode.VolumeBusy, $"volume '{editor.GetPath(volume)}' is being moved");
+        }
+
         VolumeHandle handle = new()
         {
             Snapshot = snapshot,
@@ -40,19 +45,11 @@ internal static class VolumeOpenHandler
             Endpoint = open.Endpoint,
             ExportName = open.ExportName,
         };
-        VolumeRefusedException.ThrowIf(
-            snapshot == 0 && volume.Pace is { Paused: true }
-                ? $"volume '{editor.GetPath(volume)}' is being moved"
-                : null,
-            ErrorCode.VolumeBusy
-        );
-        if (open.HasOpenedVersion)
+        bool isRegisteringAgain = open.HasOpenedVersion;
+        if (isRegisteringAgain)
         {
-            VolumeRefusedException.ThrowIf(
-                editor.GetInvalidationReason(volume, snapshot, open.OpenedVersion, command.Client.Host),
-                ErrorCode.VolumeInvalidated
-            );
-            handle.RunsJob = open is { RunsJob: true, Writable: true } && volume.Record.Job is not null;
+            editor.RequireValidHandle(volume, snapshot, open.OpenedVersion, command.Client.Host);
+            handle.RunsJob = open.RunsJob && open.Writable && volume.Record.Job is not null;
             AdoptLock(editor, volume, command.Client.Id);
         }
         else
@@ -62,48 +59,26 @@ internal static class VolumeOpenHandler
                 editor.RequireConsistent(volume);
             }
 
-            editor.RequireReadable(volume, snapshot, handle.Writable);
+            editor.RequireReadable(volume, snapshot, isWrite: handle.Writable);
         }
 
-        // Only one server can listen at an endpoint, so its earlier processes are dead.
-        bool WasServedHere(VolumeHandle other) =>
-            open.Endpoint.Length > 0
-            && other.Endpoint == open.Endpoint
-            && other.Entity == editor.Entity
-            && (other.Lapsed || other.Client.Id != command.Client.Id);
-        bool IsPredecessor(VolumeHandle other) => WasServedHere(other) && other.Snapshot == snapshot;
-        bool isNameReused = !open.HasOpenedVersion && ForgetExportName(editor, volume, open.ExportName, WasServedHere);
-        string? stale = isNameReused
-            ? $"this server previously exported a different volume as '{open.ExportName}'"
-            : volume
-                .Handles.Where(IsPredecessor)
-                .Select(h => editor.GetInvalidationReason(volume, snapshot, h.OpenedVersion, h.Client.Host))
-                .FirstOrDefault(static reason => reason is not null);
-        VolumeRefusedException.ThrowIf(
-            stale is null || !open.Resuming
-                ? null
-                : $"{stale}; restart this client, and if the error persists, run 'cairn volume break-lock {editor.GetPath(volume)}'",
-            ErrorCode.VolumeInvalidated
-        );
-        volume = editor.DropHandles(volume, h => IsPredecessor(h) || IsSame(editor, command, h));
-        VolumeRefusedException.ThrowIf(
-            open.Endpoint.Length > 0 && editor.Catalog.TombstoneCounts.GetValueOrDefault(editor.Entity) >= MaxTombstones
-                ? $"the servers of {editor.Entity} have left {MaxTombstones} volumes without closing them; "
-                    + "run 'cairn volume break-lock' on those that are no longer used"
-                : null,
-            ErrorCode.LimitExceeded
-        );
-        Register(editor, command, volume, handle, open.HasOpenedVersion ? open.OpenedVersion : null);
+        volume = DropReplacedHandles(editor, command, volume, snapshot);
+        if (open.Endpoint.Length > 0)
+        {
+            RequireTombstoneCapacity(editor);
+        }
+
+        Register(editor, command, volume, handle, isRegisteringAgain ? open.OpenedVersion : null);
         return "";
     }
 
     public static string Close(CatalogEditor editor, VolumeCommand command)
     {
-        foreach (
-            VolumeKey key in command.Volumes.Select(t => editor.Catalog.Follow(new VolumeKey(t.Pool, t.Id))).Distinct()
-        )
+        IEnumerable<VolumeKey> keys = command.Volumes.Select(t => editor.Catalog.Follow(new VolumeKey(t.Pool, t.Id)));
+        foreach (VolumeKey key in keys.Distinct())
         {
-            if (editor.Catalog.Find(key) is { } volume && volume.Handles.Any(h => IsSame(editor, command, h)))
+            CatalogVolume? volume = editor.Catalog.Find(key);
+            if (volume is not null && volume.Handles.Any(h => IsSame(editor, command, h)))
             {
                 editor.DropHandles(volume, h => IsSame(editor, command, h));
             }
@@ -112,20 +87,23 @@ internal static class VolumeOpenHandler
         return "";
     }
 
-    public static ChangeResult Expire(Draft draft, HandlesExpired expired) => CatalogEditor.Run(draft, "", editor =>
+    /// <summary>
+    /// Drops the handles of a process that has stopped sending heartbeats, or only those that run jobs.
+    /// </summary>
+    public static ChangeResult Expire(Draft draft, HandlesExpired expired)
+    {
+        VolumeSession session = new(expired.Entity, expired.Client);
+        bool IsExpired(VolumeHandle handle) =>
+            VolumeSession.Of(handle) == session && (handle.RunsJob || !expired.JobsOnly);
+
+        return CatalogEditor.RunAsMonitor(draft, editor =>
         {
-            VolumeSession session = new(expired.Entity, expired.Client);
             foreach (VolumeKey key in editor.Catalog.Sessions.GetValueOrDefault(session, []))
             {
-                editor.DropHandles(
-                    editor.Catalog.Find(key)!,
-                    h => VolumeSession.Of(h) == session && (h.RunsJob || !expired.JobsOnly),
-                    mayReconnect: true
-                );
+                editor.DropHandles(editor.Catalog.Find(key)!, IsExpired, mayReconnect: true);
             }
-
-            return "";
         });
+    }
 
     /// <summary>Removes an export name from the handles of the volumes that had it before this one.</summary>
     /// <returns>Whether any of the selected handles had it.</returns>
@@ -137,25 +115,21 @@ internal static class VolumeOpenHandler
     )
     {
         bool Matches(VolumeHandle handle) => handle.ExportName == name && predicate(handle);
-        CatalogVolume[] others =
-        [
-            .. editor
-                .Catalog.Exports.GetValueOrDefault(name, [])
-                .Remove(volume.Key)
-                .Select(key => editor.Catalog.Find(key)!)
-                .Where(v => v.Handles.Any(Matches)),
-        ];
-        foreach (CatalogVolume other in others)
+        VolumeHandle Forget(VolumeHandle handle) =>
+            Matches(handle) ? new VolumeHandle(handle) { ExportName = "" } : handle;
+
+        bool wasUsed = false;
+        foreach (VolumeKey key in editor.Catalog.Exports.GetValueOrDefault(name, []))
         {
-            editor.Put(
-                other with
-                {
-                    Handles = [.. other.Handles.Select(h => Matches(h) ? new VolumeHandle(h) { ExportName = "" } : h)],
-                }
-            );
+            CatalogVolume other = editor.Catalog.Find(key)!;
+            if (key != volume.Key && other.Handles.Any(Matches))
+            {
+                editor.Put(other with { Handles = [.. other.Handles.Select(Forget)] });
+                wasUsed = true;
+            }
         }
 
-        return others.Length > 0;
+        return wasUsed;
     }
 
     /// <summary>Whether this is the handle that the command refers to.</summary>
@@ -163,6 +137,7 @@ internal static class VolumeOpenHandler
         handle.Number == command.Handle && handle.Client.Id == command.Client.Id && handle.Entity == view.Entity;
 
     /// <summary>Completes a handle with the caller's identity, adds it to the volume, and fills in the reply.</summary>
+    /// <param name="openedVersion">The version at which the handle was first opened, or null if it is new.</param>
     public static CatalogVolume Register(
         CatalogEditor editor,
         VolumeCommand command,
@@ -171,13 +146,7 @@ internal static class VolumeOpenHandler
         ulong? openedVersion = null
     )
     {
-        VolumeRefusedException.ThrowIf(
-            editor.Catalog.HandleCounts.GetValueOrDefault(editor.Entity) >= MaxHandles
-            || volume.LiveHandles.Count(h => h.Entity == editor.Entity) >= MaxHandlesPerVolume
-                ? $"{editor.Entity} has too many open handles (maximum {MaxHandles} in total and {MaxHandlesPerVolume} per volume)"
-                : null,
-            ErrorCode.LimitExceeded
-        );
+        RequireHandleCapacity(editor, volume);
 
         // Whatever this client writes is a user's data, which must not be taken for the remains of an interrupted mkfs.
         if (handle.Writable && volume.Record.Formatting && editor.FindPublication(volume) is null)
@@ -192,19 +161,109 @@ internal static class VolumeOpenHandler
             Id = command.Client.Id,
             Host = command.Client.Host,
             Process = command.Client.Process,
+            FollowsMoves = command.Client.FollowsMoves,
         };
-        handle.Client.FollowsMoves = command.Client.FollowsMoves;
-        (handle.Entity, handle.Number) = (editor.Entity, command.Handle);
-        (handle.SinceUnixMs, handle.OpenedVersion) = (editor.Draft.StampUnixMs, openedVersion ?? volume.Record.Version);
+        handle.Entity = editor.Entity;
+        handle.Number = command.Handle;
+        handle.SinceUnixMs = editor.Draft.StampUnixMs;
+        handle.OpenedVersion = openedVersion ?? volume.Record.Version;
 
         // The next epoch may include a later command of this entry that invalidates the handle, so only the previous
         // one is verified.
-        (editor.Reply.VerifiedEpoch, editor.Reply.OpenedVersion) = (
-            editor.Draft.PreviousMap.Epoch.Value,
-            handle.OpenedVersion
-        );
-        (editor.Reply.Id, editor.Reply.Snapshot) = (volume.Record.Id, handle.Snapshot);
+        editor.Reply.VerifiedEpoch = editor.Draft.PreviousMap.Epoch.Value;
+        editor.Reply.OpenedVersion = handle.OpenedVersion;
+        editor.Reply.Id = volume.Record.Id;
+        editor.Reply.Snapshot = handle.Snapshot;
         return editor.Put(volume with { Handles = volume.Handles.Add(handle) });
+    }
+
+    /// <summary>
+    /// Drops the handles that a new one replaces: an earlier registration of the same handle, and those of earlier
+    /// servers at its endpoint. A client that resumes is refused if what it had open through such a server is stale.
+    /// </summary>
+    private static CatalogVolume DropReplacedHandles(
+        CatalogEditor editor,
+        VolumeCommand command,
+        CatalogVolume volume,
+        ulong snapshot
+    )
+    {
+        VolumeOpen open = command.Open;
+        bool IsPredecessor(VolumeHandle other) => other.Snapshot == snapshot && WasServedHere(editor, command, other);
+
+        bool isNameReused = false;
+        if (!open.HasOpenedVersion)
+        {
+            isNameReused = ForgetExportName(editor, volume, open.ExportName, h => WasServedHere(editor, command, h));
+        }
+
+        if (open.Resuming)
+        {
+            if (isNameReused)
+            {
+                string reason = $"this server previously exported a different volume as '{open.ExportName}'";
+                throw CreateStaleClientError(editor, volume, reason);
+            }
+
+            foreach (VolumeHandle old in volume.Handles.Where(IsPredecessor))
+            {
+                string? reason = editor.GetInvalidationReason(volume, snapshot, old.OpenedVersion, old.Client.Host);
+                if (reason is not null)
+                {
+                    throw CreateStaleClientError(editor, volume, reason);
+                }
+            }
+        }
+
+        return editor.DropHandles(volume, h => IsPredecessor(h) || IsSame(editor, command, h));
+    }
+
+    /// <summary>
+    /// Whether the handle is a tombstone at the caller's endpoint, or belongs to another process there. Only one server
+    /// can listen at an endpoint, so such a process is dead.
+    /// </summary>
+    private static bool WasServedHere(CatalogView view, VolumeCommand command, VolumeHandle handle)
+    {
+        string endpoint = command.Open.Endpoint;
+        bool isSameServer = endpoint.Length > 0 && handle.Endpoint == endpoint && handle.Entity == view.Entity;
+        return isSameServer && (handle.Lapsed || handle.Client.Id != command.Client.Id);
+    }
+
+    private static VolumeRefusedException CreateStaleClientError(
+        CatalogView view,
+        CatalogVolume volume,
+        string reason
+    ) =>
+        new(
+            ErrorCode.VolumeInvalidated,
+            $"{reason}; restart this client, and if the error persists, "
+                + $"run 'cairn volume break-lock {view.GetPath(volume)}'"
+        );
+
+    private static void RequireTombstoneCapacity(CatalogView view)
+    {
+        if (view.Catalog.TombstoneCounts.GetValueOrDefault(view.Entity) >= MaxTombstones)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"the servers of {view.Entity} have left {MaxTombstones} volumes without closing them; "
+                    + "run 'cairn volume break-lock' on those that are no longer used"
+            );
+        }
+    }
+
+    private static void RequireHandleCapacity(CatalogView view, CatalogVolume volume)
+    {
+        int total = view.Catalog.HandleCounts.GetValueOrDefault(view.Entity);
+        int onVolume = volume.LiveHandles.Count(h => h.Entity == view.Entity);
+        if (total >= MaxHandles || onVolume >= MaxHandlesPerVolume)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"{view.Entity} has too many open handles "
+                    + $"(maximum {MaxHandles} in total and {MaxHandlesPerVolume} per volume)"
+            );
+        }
     }
 
     /// <summary>
@@ -213,7 +272,8 @@ internal static class VolumeOpenHandler
     private static void AdoptLock(CatalogEditor editor, CatalogVolume volume, ulong client)
     {
         NamespaceState state = editor.GetLock(volume);
-        if (state.FindWriter(editor.Entity, client) is { HasHandle: false } writer)
+        NamespaceWriter? writer = state.FindWriter(editor.Entity, client);
+        if (writer is { HasHandle: false })
         {
             editor.SetLock(state with { Writers = state.Writers.Replace(writer, writer with { HasHandle = true }) });
         }

@@ -2,7 +2,6 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Maps.Wire;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Namespaces;
 
 namespace Cairn.Monitor.State.Volumes;
@@ -19,90 +18,55 @@ internal static class VolumePublishHandler
     public static string Publish(CatalogEditor editor, VolumeCommand command)
     {
         VolumePublish publish = command.Publish;
-        CatalogVolume volume = Advance(editor, command, publish.Version);
-        (string path, NamespaceState state, string host) = (
-            editor.GetPath(volume),
-            editor.GetLock(volume),
-            publish.Entity
-        );
-        ClientCaps caps = ClientCaps.Get(editor.Map, host);
-        VolumeRefusedException.ThrowIf(
-            MonCaps.Parse(caps.Mon).Has(Role.VolumeHost) && OsdCaps.Parse(caps.Osd).IsVolumeHost
-                ? null
-                : $"'{host}' is not a client that has 'profile volume-host' among both its mon and its osd capabilities",
-            ErrorCode.ClientNotFound
-        );
-        if (state.FindPublication(host) is { } existing)
+        string host = publish.Entity;
+        CatalogVolume volume = FindAndIncreaseVersion(editor, command, publish.Version);
+        string path = editor.GetPath(volume);
+        RequireVolumeHost(editor, host);
+
+        NamespaceState state = editor.GetLock(volume);
+        Publication? existing = state.FindPublication(host);
+        if (existing is not null)
         {
-            VolumeRefusedException.ThrowIf(
-                (existing.ReadOnly, existing.Shared) == (publish.ReadOnly, publish.Shared)
-                    ? null
-                    : $"volume '{path}' is already published to {host} in another mode",
-                ErrorCode.VolumeExists
-            );
+            if (existing.ReadOnly != publish.ReadOnly || existing.Shared != publish.Shared)
+            {
+                throw new VolumeRefusedException(
+                    ErrorCode.VolumeExists,
+                    $"volume '{path}' is already published to {host} in another mode"
+                );
+            }
+
             return $"volume '{path}' is already published to {host}";
         }
 
-        Publication[] others = [.. editor.GetPublications(volume)];
-        VolumeRefusedException.ThrowIf(
-            others.Any(p => !p.Shared || !publish.Shared)
-                ? $"cannot publish volume '{path}': {editor.DescribePublications(volume)}"
-                : null,
-            ErrorCode.VolumeInUse
-        );
-        VolumeHandle[] writers =
-        [
-            .. editor
-                .GetUsers(volume)
-                .Where(h =>
-                    h.Writable
-                    && state.FindWriter(h.Entity, h.Client.Id) is not null
-                    && state.FindPublication(h.Entity) is null
-                ),
-        ];
-        VolumeRefusedException.ThrowIf(
-            writers.Length > 0
-                ? $"cannot publish volume '{path}': it is open for writing on {CatalogView.FormatUsers(writers)}"
-                : null,
-            ErrorCode.VolumeInUse
-        );
+        RequireNoConflictingUse(editor, volume, publish);
         editor.RequireConsistent(volume);
-        editor.RequireReadable(volume, 0, isWrite: !publish.ReadOnly);
-
-        (List<CatalogVolume> ancestors, int needed, _, _) = editor.GetAncestors(volume);
-        Publication added = new()
+        editor.RequireReadable(volume, snapshot: 0, isWrite: !publish.ReadOnly);
+        if (editor.GetPublications(volume).Count() >= MaxHosts)
         {
-            Entity = host,
-            ReadOnly = publish.ReadOnly,
-            Shared = publish.Shared,
-        };
-        added.Ancestors.AddRange(
-            ancestors
-                .Prepend(volume)
-                .Take(needed)
-                .Select(static v => v.Record.Parent)
-                .Select(static link => new PublishedAncestor
-                {
-                    Pool = link.Pool,
-                    Name = VolumeNamespace.GetName(link.Id),
-                    Snapshot = link.Snapshot,
-                })
-        );
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"volume '{path}' is already published to {MaxHosts} hosts"
+            );
+        }
+
+        Publication added = CreatePublication(editor, volume, publish);
         NamespaceState next = state with { Publications = state.Publications.Add(added) };
-        VolumeRefusedException.ThrowIf(
-            others.Length >= MaxHosts ? $"volume '{path}' is already published to {MaxHosts} hosts"
-                : MapBudget.AllowsLockChange(editor.Map, state, next) ? null
-                : $"too many volumes in pool '{editor.GetPoolName(volume.Pool)}' are published or locked",
-            ErrorCode.LimitExceeded
-        );
+        if (!MapBudget.AllowsLockChange(editor.Map, state, next))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"too many volumes in pool '{editor.GetPoolName(volume.Pool)}' are published or locked"
+            );
+        }
+
         editor.SetLock(next);
-        CountClones(editor, added, +1);
+        UpdateCloneCounts(editor, added, change: +1);
         return $"published volume '{path}' to {host}";
     }
 
     public static string Unpublish(CatalogEditor editor, VolumeCommand command)
     {
-        CatalogVolume volume = Advance(editor, command, command.Unpublish.Version);
+        CatalogVolume volume = FindAndIncreaseVersion(editor, command, command.Unpublish.Version);
         string[] hosts = Withdraw(editor, volume, command.Unpublish.Entity);
         if (hosts.Length == 0)
         {
@@ -118,15 +82,15 @@ internal static class VolumePublishHandler
     /// <returns>The hosts that have lost access.</returns>
     public static string[] Withdraw(CatalogEditor editor, CatalogVolume volume, string entity = "")
     {
-        Publication[] withdrawn =
-        [
-            .. editor.GetPublications(volume).Where(p => entity.Length == 0 || p.Entity == entity),
-        ];
+        Publication[] withdrawn = editor
+            .GetPublications(volume)
+            .Where(p => entity.Length == 0 || p.Entity == entity)
+            .ToArray();
         foreach (Publication publication in withdrawn)
         {
             NamespaceState state = editor.GetLock(volume);
             editor.SetLock(state with { Publications = state.Publications.Remove(publication) });
-            CountClones(editor, publication, -1);
+            UpdateCloneCounts(editor, publication, change: -1);
         }
 
         return [.. withdrawn.Select(static p => p.Entity)];
@@ -135,27 +99,33 @@ internal static class VolumePublishHandler
     /// <summary>
     /// Takes all volumes from a client that is being removed, because a later client with its name would inherit them.
     /// </summary>
+    /// <returns>The text to append to the result message, which may be empty.</returns>
     public static string UnpublishAll(CatalogEditor editor, string entity)
     {
-        NamespaceState[] GetStates() =>
-            [.. editor.Map.Namespaces.Values.Where(s => s.Publications.Any(p => p.Entity == entity))];
-        int count = GetStates().Count(s => s.FindPublication(entity) is not null);
-        foreach (NamespaceState state in GetStates())
+        NamespaceState[] published = FindPublishedNamespaces(editor, entity);
+        int count = published.Count(state => state.FindPublication(entity) is not null);
+        foreach (NamespaceState state in published)
         {
-            if (
-                VolumeKey.FromNamespace(state.Id) is { } key
-                && editor.Catalog.Find(key) is { } volume
-                && Withdraw(editor, volume, entity) is { Length: > 0 } hosts
-            )
+            CatalogVolume? volume = editor.Catalog.FindByNamespace(state.Id);
+            if (volume is null)
             {
-                VolumeLockHandler.FenceUnpublished(editor, editor.Update(volume, static _ => { }), hosts);
+                continue;
+            }
+
+            string[] hosts = Withdraw(editor, volume, entity);
+            if (hosts.Length > 0)
+            {
+                volume = editor.IncreaseVersion(volume);
+                VolumeLockHandler.FenceUnpublished(editor, volume, hosts);
             }
         }
 
-        // These are in pools whose catalog has not been loaded yet.
-        Array.ForEach(GetStates(), s =>
-            editor.SetLock(s with { Publications = s.Publications.RemoveAll(p => p.Entity == entity) })
-        );
+        // The remaining publications are in pools whose catalog has not been loaded yet.
+        foreach (NamespaceState state in FindPublishedNamespaces(editor, entity))
+        {
+            editor.SetLock(state with { Publications = state.Publications.RemoveAll(p => p.Entity == entity) });
+        }
+
         return count > 0 ? $", and unpublished {count} volume(s) from it" : "";
     }
 
@@ -176,20 +146,105 @@ internal static class VolumePublishHandler
         return "";
     }
 
-    /// <inheritdoc cref="VolumePublish.Version"/>
-    private static CatalogVolume Advance(CatalogEditor editor, VolumeCommand command, ulong version)
+    /// <summary>
+    /// Finds the volume, which must still have the version that the caller has seen, and increases that version. A
+    /// delayed command therefore cannot undo a later one.
+    /// </summary>
+    private static CatalogVolume FindAndIncreaseVersion(CatalogEditor editor, VolumeCommand command, ulong seenVersion)
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Manage, "publish or unpublish volumes");
-        VolumeRefusedException.ThrowIf(
-            volume.Record.Version == version ? null : $"volume '{editor.GetPath(volume)}' has just changed",
-            ErrorCode.ConcurrentChange
-        );
+        if (volume.Record.Version != seenVersion)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.ConcurrentChange,
+                $"volume '{editor.GetPath(volume)}' has just changed"
+            );
+        }
+
         editor.Reply.Id = volume.Record.Id;
-        return editor.Update(volume, static _ => { });
+        return editor.IncreaseVersion(volume);
     }
 
-    /// <summary>A snapshot has one entry for each host, however many of its clones are published there.</summary>
-    private static void CountClones(CatalogEditor editor, Publication clone, int change)
+    /// <summary>Returns the namespaces in which a host has access to the volume or to one of its snapshots.</summary>
+    private static NamespaceState[] FindPublishedNamespaces(CatalogView view, string entity) =>
+        [.. view.Map.Namespaces.Values.Where(state => state.Publications.Any(p => p.Entity == entity))];
+
+    private static void RequireVolumeHost(CatalogView view, string host)
+    {
+        ClientCaps caps = ClientCaps.Get(view.Map, host);
+        bool isVolumeHost = MonCaps.Parse(caps.Mon).Has(Role.VolumeHost) && OsdCaps.Parse(caps.Osd).IsVolumeHost;
+        if (!isVolumeHost)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.ClientNotFound,
+                $"'{host}' is not a client that has 'profile volume-host' among both its mon and its osd capabilities"
+            );
+        }
+    }
+
+    /// <summary>
+    /// Requires that the volume is published to several hosts only if all of them share it, and that only those hosts
+    /// are writing to it.
+    /// </summary>
+    private static void RequireNoConflictingUse(CatalogView view, CatalogVolume volume, VolumePublish publish)
+    {
+        string path = view.GetPath(volume);
+        if (view.GetPublications(volume).Any(other => !other.Shared || !publish.Shared))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeInUse,
+                $"cannot publish volume '{path}': {view.DescribePublications(volume)}"
+            );
+        }
+
+        NamespaceState state = view.GetLock(volume);
+        VolumeHandle[] writers = view.GetUsers(volume)
+            .Where(h => VolumeLockHandler.IsOwner(state, h) && state.FindPublication(h.Entity) is null)
+            .ToArray();
+        if (writers.Length > 0)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeInUse,
+                $"cannot publish volume '{path}': it is open for writing on {CatalogView.FormatUsers(writers)}"
+            );
+        }
+    }
+
+    /// <summary>
+    /// The publication of a clone also lists the snapshots of the ancestors that the clone reads from.
+    /// </summary>
+    private static Publication CreatePublication(CatalogView view, CatalogVolume volume, VolumePublish publish)
+    {
+        Publication publication = new()
+        {
+            Entity = publish.Entity,
+            ReadOnly = publish.ReadOnly,
+            Shared = publish.Shared,
+        };
+
+        VolumeAncestry ancestry = view.GetAncestors(volume);
+        CatalogVolume child = volume;
+        foreach (CatalogVolume parent in ancestry.All.Take(ancestry.Needed))
+        {
+            VolumeParent link = child.Record.Parent;
+            PublishedAncestor ancestor = new()
+            {
+                Pool = link.Pool,
+                Name = VolumeNamespace.GetName(link.Id),
+                Snapshot = link.Snapshot,
+            };
+            publication.Ancestors.Add(ancestor);
+            child = parent;
+        }
+
+        return publication;
+    }
+
+    /// <summary>
+    /// Updates a host's access to the snapshots that a published clone depends on. A snapshot has one entry for each
+    /// host, which counts the clones that are published there.
+    /// </summary>
+    private static void UpdateCloneCounts(CatalogEditor editor, Publication clone, int change)
     {
         foreach (PublishedAncestor ancestor in clone.Ancestors)
         {
@@ -197,27 +252,26 @@ internal static class VolumePublishHandler
             NamespaceState state = editor.Map.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id);
             Publication? old = state.FindPublication(clone.Entity, ancestor.Snapshot);
             uint clones = (uint)Math.Max(0, (old?.Clones ?? 0) + change);
-            Publication[] counted =
-                clones == 0
-                    ? []
-                    :
-                    [
-                        new()
-                        {
-                            Entity = clone.Entity,
-                            Snapshot = ancestor.Snapshot,
-                            Clones = clones,
-                        },
-                    ];
-            if (old is not null || clones > 0) // The ancestor may have been purged after the clone was flattened.
+
+            // The ancestor may have been purged after the clone was flattened, and then has no entry to remove.
+            if (old is null && clones == 0)
             {
-                editor.SetLock(
-                    state with
-                    {
-                        Publications = [.. state.Publications.Where(p => !ReferenceEquals(p, old)), .. counted],
-                    }
-                );
+                continue;
             }
+
+            var publications = state.Publications.RemoveAll(p => ReferenceEquals(p, old));
+            if (clones > 0)
+            {
+                Publication counted = new()
+                {
+                    Entity = clone.Entity,
+                    Snapshot = ancestor.Snapshot,
+                    Clones = clones,
+                };
+                publications = publications.Add(counted);
+            }
+
+            editor.SetLock(state with { Publications = publications });
         }
     }
 }

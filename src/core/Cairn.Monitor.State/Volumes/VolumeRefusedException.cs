@@ -17,6 +17,7 @@ internal sealed class VolumeRefusedException(ErrorCode code, string message) : E
             _ => ChangeResult.Refused(code, Message),
         };
 
+    /// <summary>Refuses the command if a validation has found an error.</summary>
     /// <param name="error">The reason for the refusal, or null to continue.</param>
     public static void ThrowIf(string? error, ErrorCode code = ErrorCode.InvalidArgument)
     {

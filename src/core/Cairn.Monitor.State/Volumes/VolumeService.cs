@@ -29,52 +29,36 @@ public sealed class VolumeService
     internal const int MaxReplyBytes = 32 << 20;
 
     /// <summary>
-    /// If this monitor was suspended or was not the leader for this long, missing heartbeats do not imply dead clients.
-    /// </summary>
-    private const long MaxTickGapMs = 3_000;
-
-    /// <summary>
     /// A page of a listing ends once it reaches this size. Labels and ancestors can make a single entry very large.
     /// </summary>
     private const int PageBytes = 256 << 10;
 
-    /// <summary>
-    /// Bounds the volumes on which one entity's handles expire in one entry, during which no other command is applied.
-    /// </summary>
-    private const int MaxExpiriesPerTick = 200;
-
-    private const int MaxReasonLength = 300;
-    private const int MaxHeartbeatBytes = 1 << 20;
-
-    private readonly SortedDictionary<VolumeSession, (long SeenMs, Dictionary<VolumeKey, string> Waits)> _sessions = [];
-
+    private readonly VolumeSessionTracker _sessions = new();
     private readonly VolumeLoadTracker _loads = new();
+    private readonly VolumeHeartbeatHandler _heartbeats;
 
-    /// <summary>The numbers of the handles that ran jobs at the last evaluation.</summary>
-    private ILookup<VolumeSession, ulong> _jobs = Array.Empty<ulong>().ToLookup(static _ => default(VolumeSession));
-
-    private long _lastTickMs = long.MinValue / 2;
+    public VolumeService() => _heartbeats = new VolumeHeartbeatHandler(_sessions, _loads);
 
     /// <summary>Whether the leader answers the command by itself.</summary>
     public static bool IsQuery(VolumeCommand command) =>
-        command is { List: not null } or { Describe: not null } or { Heartbeat: not null };
+        command.List is not null || command.Describe is not null || command.Heartbeat is not null;
 
     /// <summary>Whether the answer to a query must reflect every command that has been completed.</summary>
-    public static bool NeedsReadBarrier(VolumeCommand command) => command.Heartbeat is not { Confirm: false };
+    public static bool NeedsReadBarrier(VolumeCommand command) =>
+        command.Heartbeat is null || command.Heartbeat.Confirm;
 
     /// <returns>The refusal, or null if the client's map is part of these monitors' history.</returns>
     public static CommandResult? CheckHistory(MonitorState state, VolumeCommand command)
     {
-        bool isLost =
-            command.KnownEpoch > state.Epoch.Value
-            || (
-                command.KnownDigest != 0
-                && state.Digests.Find(new Maps.Epoch(command.KnownEpoch)) is not 0 and var digest
-                && digest != command.KnownDigest
-            );
+        if (IsInHistory(state, command.KnownEpoch, command.KnownDigest))
+        {
+            return null;
+        }
+
         string message =
-            $"this client's map (epoch {command.KnownEpoch}) is missing from the monitors' map history; run 'cairn health'";
-        return isLost ? ChangeResult.Refused(ErrorCode.HistoryDiverged, message).ToWire() : null;
+            $"this client's map (epoch {command.KnownEpoch}) is missing from the monitors' map history; "
+            + "run 'cairn health'";
+        return ChangeResult.Refused(ErrorCode.HistoryDiverged, message).ToWire();
     }
 
     /// <summary>
@@ -82,44 +66,52 @@ public sealed class VolumeService
     /// </summary>
     public static CommandResult Complete(MonitorState state, string entity, VolumeCommand command, CommandResult result)
     {
-        if (result is not { Status: CommandStatus.Ok, Volume: { } reply })
+        VolumeReply? reply = result.Volume;
+        if (result.Status != CommandStatus.Ok || reply is null)
         {
             return result;
         }
 
-        // The result may be the cached one of another command with the same ID, so it does not prove access to these
-        // targets.
-        CatalogView view = new(state.Map!, state.Volumes, entity);
-        IEnumerable<VolumeKey> keys = command.SnapshotCommit is not null
+        bool isSnapshotCommit = command.SnapshotCommit is not null;
+        IEnumerable<VolumeKey> keys = isSnapshotCommit
             ? command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id)).Distinct()
             : command.Volumes.Take(1).Select(t => new VolumeKey(t.Pool, reply.Id));
-        result = result.Clone();
+        Func<SnapshotRecord, bool>? includeSnapshot = reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot;
+
+        CatalogView view = new(state.Map!, state.Volumes, entity);
+        CommandResult completed = result.Clone();
         long bytes = 0;
-        foreach (
-            CatalogVolume volume in keys.Select(state.Volumes.Find)
-                .OfType<CatalogVolume>()
-                .Where(v => view.Allows(VolumeAccess.Read, v.Pool, v.Record.Id) || view.FindPublication(v) is not null)
-                .TakeWhile(_ => bytes < MaxReplyBytes)
-        )
+        foreach (VolumeKey key in keys)
         {
-            VolumeDescription description = view.Describe(
-                volume,
-                reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot
-            );
-            if (command.SnapshotCommit is not null)
+            // The result may be the cached one of another command with the same ID, so it does not prove access to
+            // these targets.
+            CatalogVolume? volume = state.Volumes.Find(key);
+            if (volume is null || !CanRead(view, volume))
             {
-                // The command has checked that the records fit into a reply, so only a replayed ID can reach the limit.
+                continue;
+            }
+
+            VolumeDescription description = view.Describe(volume, includeSnapshot);
+            if (isSnapshotCommit)
+            {
+                // The command has checked that the records alone fit into a reply, so only a replayed command ID can
+                // reach the limit.
                 description.Ancestors.Clear();
                 description.Handles.Clear();
             }
 
-            result.Volume.Volumes.Add(description);
+            completed.Volume.Volumes.Add(description);
             bytes += description.CalculateSize();
+            if (bytes >= MaxReplyBytes)
+            {
+                break;
+            }
         }
 
-        return result;
+        return completed;
     }
 
+    /// <summary>Answers a command for which <see cref="IsQuery"/> is true.</summary>
     public CommandResult Answer(MonitorState state, string entity, VolumeCommand command, long nowMs)
     {
         ChangeResult result;
@@ -127,23 +119,12 @@ public sealed class VolumeService
         {
             VolumeRefusedException.ThrowIf(VolumeCommandHandler.Validate(command));
             CatalogView view = new(state.Map!, state.Volumes, entity);
-            bool snapshots = command.Describe is { Snapshots: true };
-            VolumeDescription DescribeTarget(VolumeTarget target) =>
-                Describe(
-                    view,
-                    view.Find(
-                        command.Describe.FollowMoves ? view.Follow(target, command.Describe.FormerPath) : target,
-                        VolumeAccess.Read,
-                        "read this volume",
-                        orIfPublished: !snapshots,
-                        orIfKept: snapshots
-                    ),
-                    snapshots ? static s => s is { Temporary: false, CopyOf: 0 } : null
-                );
-            VolumeReply reply =
-                command.Heartbeat is not null ? AnswerHeartbeat(view, command, nowMs)
-                : command.List is not null ? List(view, command.Volumes[0].Pool, command.List)
-                : new VolumeReply { Volumes = { LimitReply(command.Volumes.Select(DescribeTarget)) } };
+            VolumeReply reply = command.ActionCase switch
+            {
+                VolumeCommand.ActionOneofCase.Heartbeat => _heartbeats.Answer(view, command, nowMs),
+                VolumeCommand.ActionOneofCase.List => List(view, command.Volumes[0].Pool, command.List),
+                _ => DescribeTargets(view, command),
+            };
             result = ChangeResult.Ok() with { Volume = reply };
         }
         catch (VolumeRefusedException refused)
@@ -167,18 +148,21 @@ public sealed class VolumeService
     )
     {
         VolumeSession session = new(entity, command.Client?.Id ?? 0);
-        if (
-            state.Volumes.Sessions.TryGetValue(session, out var volumes)
-            && (entity == ClientCaps.Administrator || state.Map!.Auth.ContainsKey(entity))
-        )
+        if (!state.Volumes.Sessions.TryGetValue(session, out var volumes))
         {
-            _sessions[session] = (nowMs, volumes.ToDictionary(static key => key, _ => reason));
+            return;
+        }
+
+        bool clientExists = entity == ClientCaps.Administrator || state.Map!.Auth.ContainsKey(entity);
+        if (clientExists)
+        {
+            Dictionary<VolumeKey, string> waitReasons = volumes.ToDictionary(static key => key, _ => reason);
+            _sessions.RecordHeartbeat(session, waitReasons, nowMs);
         }
     }
 
     /// <summary>Returns the volumes whose I/O is blocked, with the process and the reason.</summary>
-    public IReadOnlyList<(VolumeKey Volume, string Reason)> GetBlockedVolumes() =>
-        [.. _sessions.SelectMany(static s => s.Value.Waits.Select(w => (w.Key, $"{s.Key.Entity}: {w.Value}")))];
+    public IReadOnlyList<(VolumeKey Volume, string Reason)> GetBlockedVolumes() => _sessions.GetBlockedVolumes();
 
     public IReadOnlyList<VolumeLoadReport> GetLoads(MonitorState state, long nowMs) =>
         _loads.GetReports(new CatalogView(state.Map!, state.Volumes), nowMs);
@@ -186,203 +170,200 @@ public sealed class VolumeService
     /// <summary>Returns the changes that are due. The leader calls this at least once per second.</summary>
     public IReadOnlyList<Change> Evaluate(MonitorState state, long nowMs)
     {
-        bool hasGap = nowMs - _lastTickMs > MaxTickGapMs;
-        _lastTickMs = nowMs;
         _loads.RemoveClosed(state.Volumes);
-        foreach (
-            VolumeSession ended in _sessions.Keys.Where(s => hasGap || !state.Volumes.Sessions.ContainsKey(s)).ToArray()
-        )
+
+        List<Change> changes = [];
+        if (CatalogLoader.CanEnable(state.Map!, state.ActiveFeatureLevel, state.GetOsdRecord))
         {
-            _sessions.Remove(ended);
+            changes.Add(new Change { CatalogEnable = new CatalogEnable() });
         }
 
-        ILookup<VolumeSession, ulong> previousJobs = _jobs;
-        _jobs = state
-            .Volumes.Pools.Values.SelectMany(static p => p.Unsettled.SelectMany(id => p.Volumes[id].LiveHandles))
-            .Where(static h => h.RunsJob)
-            .ToLookup(VolumeSession.Of, static h => h.Number);
-        List<Change> changes = CatalogLoader.CanEnable(state.Map!, state.ActiveFeatureLevel, state.GetOsdRecord)
-            ? [new Change { CatalogEnable = new CatalogEnable() }]
-            : [];
-        Dictionary<string, int> expiring = [];
-        foreach ((VolumeSession session, var volumes) in state.Volumes.Sessions)
+        foreach (HandlesExpired expired in _sessions.Tick(state.Volumes, nowMs))
         {
-            // Starting a job is a sign of life. A process whose earlier handles were short-lived has had no reason to
-            // send heartbeats.
-            if (!_sessions.TryAdd(session, (nowMs, [])) && _jobs[session].Except(previousJobs[session]).Any())
-            {
-                _sessions[session] = _sessions[session] with { SeenMs = nowMs };
-            }
-
-            long silentMs = nowMs - _sessions[session].SeenMs;
-            if (
-                silentMs > (_jobs.Contains(session) ? JobTimeoutMs : SessionTimeoutMs)
-                && expiring.GetValueOrDefault(session.Entity) is < MaxExpiriesPerTick and var count
-            )
-            {
-                expiring[session.Entity] = count + volumes.Count;
-                HandlesExpired expired = new() { Entity = session.Entity, Client = session.Client };
-                expired.JobsOnly = silentMs <= SessionTimeoutMs;
-                changes.Add(new Change { HandlesExpired = expired });
-            }
+            changes.Add(new Change { HandlesExpired = expired });
         }
 
         return changes;
     }
 
     /// <summary>
-    /// Bounds the reply to a command for many volumes. Only the first can be opened by it, and so needs its ancestors.
+    /// Whether a client's map may be one of these monitors' maps. A digest of 0 is unknown, and matches any.
     /// </summary>
-    private static IEnumerable<VolumeDescription> LimitReply(IEnumerable<VolumeDescription> descriptions)
+    private static bool IsInHistory(MonitorState state, uint epoch, ulong digest)
     {
-        long bytes = 0;
-        HashSet<VolumeKey> seen = [];
-        foreach (VolumeDescription description in descriptions)
+        if (epoch > state.Epoch.Value)
         {
-            VolumeRefusedException.ThrowIf(
-                seen.Add(new VolumeKey(description.Pool, description.Record.Id))
-                    ? null
-                    : $"volume '{description.Record.Name}' is specified more than once"
-            );
-            VolumeRefusedException.ThrowIf(
-                bytes > MaxReplyBytes ? "the descriptions of these volumes are too large for one reply" : null,
-                ErrorCode.LimitExceeded
-            );
-            if (bytes > 0)
+            return false;
+        }
+
+        if (digest == 0)
+        {
+            return true;
+        }
+
+        ulong ownDigest = state.Digests.Find(new Maps.Epoch(epoch));
+        return ownDigest == 0 || ownDigest == digest;
+    }
+
+    private static bool CanRead(CatalogView view, CatalogVolume volume) =>
+        view.Allows(VolumeAccess.Read, volume.Pool, volume.Record.Id) || view.FindPublication(volume) is not null;
+
+    /// <summary>Whether a listing asks for this volume.</summary>
+    private static bool IsListed(CatalogVolume volume, VolumeList list)
+    {
+        bool isInTrash = volume.Record.Trash is not null;
+        if (!list.HasSnapshotName)
+        {
+            return isInTrash == list.Trash;
+        }
+
+        if (isInTrash && !volume.Record.IsKeptForSnapshots)
+        {
+            return false;
+        }
+
+        return !volume.Snapshots.IsEmpty && HasListedSnapshot(volume, list);
+    }
+
+    private static bool HasListedSnapshot(CatalogVolume volume, VolumeList list) =>
+        volume.Snapshots.Values.Any(snapshot => IsListed(snapshot, list));
+
+    /// <summary>
+    /// Whether a listing by snapshot name asks for this snapshot. An empty name selects all named snapshots.
+    /// </summary>
+    private static bool IsListed(SnapshotRecord snapshot, VolumeList list) =>
+        snapshot.Name.Length > 0 && (list.SnapshotName.Length == 0 || snapshot.Name == list.SnapshotName);
+
+    /// <summary>
+    /// Describes the volumes that the OSDs are purging. They have left the catalog, and are only in the map.
+    /// </summary>
+    private static IEnumerable<VolumeDescription> DescribePurging(CatalogView view, long pool)
+    {
+        foreach (NamespaceState state in view.Map.Namespaces.Values)
+        {
+            NamespaceTrashInfo? removal = state.Removal;
+            if (state.Id.Pool != pool || removal is null || removal.Label.Length == 0)
             {
-                description.Ancestors.Clear();
+                continue;
             }
 
-            bytes += description.CalculateSize();
-            yield return description;
+            if (VolumeKey.FromNamespace(state.Id) is not { } key || !view.Allows(VolumeAccess.Read, pool, key.Id))
+            {
+                continue;
+            }
+
+            VolumeRecord record = new()
+            {
+                Id = key.Id,
+                Name = removal.Label,
+                Trash = new VolumeTrashInfo { RemovedUnixMs = removal.TrashedUnixMs },
+            };
+            yield return new VolumeDescription
+            {
+                Pool = pool,
+                Purging = true,
+                Record = record,
+            };
         }
     }
 
-    private VolumeReply AnswerHeartbeat(CatalogView view, VolumeCommand command, long nowMs)
-    {
-        VolumeSession session = new(view.Entity, command.Client.Id);
-        VolumeReply reply = new() { VerifiedEpoch = view.Map.Epoch.Value };
-        Dictionary<VolumeKey, string> waits = [];
-        long bytes = 0;
-        foreach (HandleReport report in command.Heartbeat.Handles.Where(static h => h.Volume is not null))
-        {
-            VolumeKey key = new(report.Volume.Pool, report.Volume.Id);
-            key = report.Snapshot == 0 ? view.Catalog.Follow(key) : key;
-            CatalogVolume? volume = view.Catalog.Find(key);
-            bool isRegistered =
-                volume?.LiveHandles.Any(h => h.Number == report.Number && VolumeSession.Of(h) == session) == true;
-            VolumeMovePace? pace = report.Snapshot == 0 ? volume?.Pace : null;
-            HandleStatus? status =
-                view.Map.Pools.ContainsKey(key.Pool)
-                && view.Catalog.Pools.GetValueOrDefault(key.Pool) is not { IsLoaded: true }
-                    ? new() { Unknown = true }
-                : !isRegistered
-                && view.Map.Pools.ContainsKey(key.Pool)
-                && !view.Allows(VolumeAccess.Read, key.Pool, key.Id)
-                && view.FindPublication(volume) is null
-                    ? view.IsVolumeHost ? new() { Invalid = $"the volume is no longer published to {view.Entity}" }
-                        : new() { Unknown = true }
-                : view.GetInvalidationReason(volume, report.Snapshot, report.OpenedVersion, command.Client.Host)
-                    is { } reason
-                    ? new() { Invalid = reason }
-                : pace is { Paused: true } ? new() { Unknown = true }
-                : key.Id == report.Volume.Id && !isRegistered ? new() { Unregistered = true }
-                : volume!.Record.Version == report.KnownVersion && pace is null ? null
-                : bytes >= MaxHeartbeatBytes ? new() { Unknown = true } // The next heartbeat asks again.
-                : key.Id == report.Volume.Id ? new() { Record = volume.Record, Pace = pace }
-                : new()
-                {
-                    Moved = new() { Pool = key.Pool, Record = volume.Record },
-                    Pace = pace,
-                };
-            bytes += (status?.Record ?? status?.Moved?.Record)?.CalculateSize() ?? 0;
-            status?.Number = report.Number;
-            reply.Handles.AddRange(status is null ? [] : [status]);
-            if (isRegistered && !command.Heartbeat.Confirm)
-            {
-                _loads.Record(key, session, report.Number, report.Load, nowMs);
-            }
-
-            if (isRegistered && report.WaitReason.Length > 0)
-            {
-                waits[key] = string.Concat(
-                    report.WaitReason.Where(static c => !char.IsControl(c)).Take(MaxReasonLength)
-                );
-            }
-        }
-
-        if (!command.Heartbeat.Confirm && view.Catalog.Sessions.TryGetValue(session, out var volumes))
-        {
-            _sessions[session] = (nowMs, waits);
-            HashSet<ulong> reported = [.. command.Heartbeat.Handles.Select(static h => h.Number)];
-            reply.Handles.AddRange(
-                from key in volumes
-                from handle in view.Catalog.Find(key)!.LiveHandles
-                where VolumeSession.Of(handle) == session && !reported.Contains(handle.Number)
-                select new HandleStatus
-                {
-                    Number = handle.Number,
-                    Stray = new VolumeTarget { Pool = key.Pool, Id = key.Id },
-                }
-            );
-        }
-
-        return reply;
-    }
-
+    /// <summary>Returns one page of the volumes of a pool that the caller may read, in order of ID.</summary>
     private VolumeReply List(CatalogView view, long poolId, VolumeList list)
     {
         PoolCatalog pool = view.GetPool(poolId);
         if (!view.HasAnyAccess(poolId))
         {
-            view.Require(VolumeAccess.Read, poolId, null, "list volumes");
+            view.Require(VolumeAccess.Read, poolId, id: null, "list volumes");
         }
 
+        Func<SnapshotRecord, bool>? includeSnapshot = list.HasSnapshotName ? s => IsListed(s, list) : null;
+        VolumeReply reply = new();
         int bytes = 0;
-        List<VolumeDescription> page = [];
-        bool IsWanted(SnapshotRecord s) =>
-            s.Name.Length > 0 && (list.SnapshotName.Length == 0 || s.Name == list.SnapshotName);
-        bool IsListed(CatalogVolume v) =>
-            list.HasSnapshotName
-                ? !v.Snapshots.IsEmpty
-                    && v.Record is { Trash: null } or { IsKeptForSnapshots: true }
-                    && v.Snapshots.Values.Any(IsWanted)
-                : (v.Record.Trash is not null) == list.Trash;
-        foreach (
-            CatalogVolume listed in pool
-                .Volumes.Values.Where(v => string.CompareOrdinal(v.Record.Id, list.AfterId) > 0 && IsListed(v))
-                .Where(v => view.Allows(VolumeAccess.Read, poolId, v.Record.Id))
-                .TakeWhile(_ => bytes < PageBytes)
-        )
+        foreach (CatalogVolume volume in pool.Volumes.Values)
         {
-            page.Add(Describe(view, listed, list.HasSnapshotName ? IsWanted : null));
-            bytes += page[^1].CalculateSize();
+            string id = volume.Record.Id;
+            bool isOnEarlierPage = string.CompareOrdinal(id, list.AfterId) <= 0;
+            if (isOnEarlierPage || !IsListed(volume, list) || !view.Allows(VolumeAccess.Read, poolId, id))
+            {
+                continue;
+            }
+
+            VolumeDescription description = Describe(view, volume, includeSnapshot);
+            reply.Volumes.Add(description);
+            bytes += description.CalculateSize();
+            if (bytes >= PageBytes)
+            {
+                reply.NextId = id;
+                break;
+            }
         }
 
-        IEnumerable<VolumeDescription> purging =
-            from state in list is { Trash: true, AfterId.Length: 0 } ? view.Map.Namespaces.Values : []
-            where
-                state.Id.Pool == poolId
-                && state.Removal is { Label.Length: > 0 }
-                && VolumeNamespace.IsVolume(state.Id.Name)
-            let id = VolumeKey.FromNamespace(state.Id)!.Value.Id
-            where view.Allows(VolumeAccess.Read, poolId, id)
-            let trash = new VolumeTrashInfo { RemovedUnixMs = state.Removal!.TrashedUnixMs }
-            let volume = new VolumeRecord
-            {
-                Id = id,
-                Name = state.Removal!.Label,
-                Trash = trash,
-            }
-            select new VolumeDescription
-            {
-                Pool = poolId,
-                Purging = true,
-                Record = volume,
-            };
-        return new VolumeReply { Volumes = { page, purging }, NextId = bytes >= PageBytes ? page[^1].Record.Id : "" };
+        bool isFirstPage = list.AfterId.Length == 0;
+        if (list.Trash && isFirstPage)
+        {
+            reply.Volumes.AddRange(DescribePurging(view, poolId));
+        }
+
+        return reply;
     }
 
+    /// <summary>Describes the targets of a command, which must be distinct and must fit into one reply.</summary>
+    private VolumeReply DescribeTargets(CatalogView view, VolumeCommand command)
+    {
+        VolumeReply reply = new();
+        HashSet<VolumeKey> seen = [];
+        long bytes = 0;
+        foreach (VolumeTarget target in command.Volumes)
+        {
+            VolumeDescription description = DescribeTarget(view, target, command.Describe);
+            VolumeKey key = new(description.Pool, description.Record.Id);
+            if (!seen.Add(key))
+            {
+                throw new VolumeRefusedException(
+                    ErrorCode.InvalidArgument,
+                    $"volume '{description.Record.Name}' is specified more than once"
+                );
+            }
+
+            if (bytes > MaxReplyBytes)
+            {
+                throw new VolumeRefusedException(
+                    ErrorCode.LimitExceeded,
+                    "the descriptions of these volumes are too large for one reply"
+                );
+            }
+
+            // Only the first volume can be opened from this reply, so the others do not need their ancestors.
+            if (reply.Volumes.Count > 0)
+            {
+                description.Ancestors.Clear();
+            }
+
+            reply.Volumes.Add(description);
+            bytes += description.CalculateSize();
+        }
+
+        return reply;
+    }
+
+    private VolumeDescription DescribeTarget(CatalogView view, VolumeTarget target, VolumeDescribe request)
+    {
+        if (request.FollowMoves)
+        {
+            target = view.Follow(target, request.FormerPath);
+        }
+
+        CatalogVolume volume = view.Find(
+            target,
+            VolumeAccess.Read,
+            "read this volume",
+            orIfPublished: !request.Snapshots,
+            orIfKept: request.Snapshots
+        );
+        return Describe(view, volume, request.Snapshots ? VolumeSnapshotHandler.IsVisible : null);
+    }
+
+    /// <summary>Describes a volume, including why its I/O is blocked, which only the leader knows.</summary>
     private VolumeDescription Describe(
         CatalogView view,
         CatalogVolume volume,
@@ -390,13 +371,10 @@ public sealed class VolumeService
     )
     {
         VolumeDescription description = view.Describe(volume, includeSnapshot);
+
+        // The remains of a moved volume cannot be restored from the trash.
         description.Purging = view.Catalog.Moves.ContainsKey(volume.Key);
-        description.WaitReason = volume
-            .LiveHandles.Select(h =>
-                _sessions.GetValueOrDefault(VolumeSession.Of(h)).Waits?.GetValueOrDefault(volume.Key)
-            )
-            .FirstOrDefault(static reason => reason is not null)
-            ?? "";
+        description.WaitReason = _sessions.GetWaitReason(volume);
         return description;
     }
 }

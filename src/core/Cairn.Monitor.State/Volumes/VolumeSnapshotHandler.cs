@@ -22,66 +22,78 @@ internal static class VolumeSnapshotHandler
     private const int MaxDiffBases = 16;
 
     private const int MaxReleasesPerEntry = 200;
+    private const long MsPerSecond = 1000;
+    private const long LongestMonthSeconds = 31 * 86_400;
 
+    /// <summary>
+    /// Creates one temporary snapshot of all targets, and opens a handle that owns it on each of them.
+    /// </summary>
     public static string Create(CatalogEditor editor, VolumeCommand command)
     {
         VolumeSnapshotCreate create = command.SnapshotCreate;
-        CatalogVolume[] volumes = FindAll(
-            editor,
-            command,
-            create.Name,
-            create.ReadOnly ? VolumeAccess.Read : VolumeAccess.Use
-        );
+        VolumeAccess needed = create.ReadOnly ? VolumeAccess.Read : VolumeAccess.Use;
+        CatalogVolume[] volumes = FindAll(editor, command, create.Name, needed);
         foreach (CatalogVolume volume in volumes)
         {
             editor.RequireConsistent(volume);
             editor.RequireSnapshotName(volume, create.Name);
             if (create.ReadOnly || volume.Record.Damage.Length > 0)
             {
-                editor.RequireReadable(volume, 0);
+                editor.RequireReadable(volume, snapshot: 0);
             }
         }
 
         editor.RequireSnapshotCapacity(volumes.Select(static v => v.Pool));
         ulong id = editor.AddSnapshot(volumes);
-        foreach (CatalogVolume volume in Enumerable.Reverse(volumes)) // The reply describes the one that is registered last.
+
+        // The reply describes the volume that is registered last, so the first target comes last.
+        foreach (CatalogVolume volume in Enumerable.Reverse(volumes))
         {
-            VolumeOpenHandler.Register(
-                editor,
-                command,
-                volume.WithSnapshot(id, static s => s.Temporary = true),
-                new VolumeHandle { Snapshot = id, OwnsSnapshot = true }
-            );
+            CatalogVolume withSnapshot = volume.WithSnapshot(id, static s => s.Temporary = true);
+            VolumeHandle handle = new() { Snapshot = id, OwnsSnapshot = true };
+            VolumeOpenHandler.Register(editor, command, withSnapshot, handle);
         }
 
         return "";
     }
 
+    /// <summary>Makes the temporary snapshot permanent, and closes the handles that own it.</summary>
     public static string Commit(CatalogEditor editor, VolumeCommand command)
     {
         string name = command.SnapshotCommit.Name;
         CatalogVolume[] volumes = FindAll(editor, command, name, VolumeAccess.Use);
-        VolumeRefusedException.ThrowIf(
-            volumes.Sum(static v => (long)v.Record.CalculateSize()) > VolumeService.MaxReplyBytes / 2
-                ? "the records of these volumes are too large for one group snapshot"
-                : null,
-            ErrorCode.LimitExceeded
-        );
+        long recordBytes = volumes.Sum(static v => (long)v.Record.CalculateSize());
+        if (recordBytes > VolumeService.MaxReplyBytes / 2)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                "the records of these volumes are too large for one group snapshot"
+            );
+        }
+
         foreach (CatalogVolume volume in volumes)
         {
             VolumeHandle handle = FindOwningHandle(editor, command, volume);
-            if (name.Length > 0 && volume.Record.Job?.NewSnapshot == name)
+
+            // An unfinished import will give this name to its end snapshot.
+            bool isNameReserved = name.Length > 0 && volume.Record.Job?.NewSnapshot == name;
+            if (isNameReserved)
             {
                 editor.RequireConsistent(volume);
             }
 
             editor.RequireSnapshotName(volume, name);
-            CatalogVolume named = volume.WithSnapshot(handle.Snapshot, s => (s.Name, s.Temporary) = (name, false));
+            CatalogVolume named = volume.WithSnapshot(handle.Snapshot, record =>
+            {
+                record.Name = name;
+                record.Temporary = false;
+            });
             editor.Put(named with { Handles = volume.Handles.Remove(handle) });
             editor.Reply.Snapshot = handle.Snapshot;
         }
 
-        return $"created snapshot {editor.Reply.Snapshot} of {CatalogView.FormatList(volumes.Select(editor.GetPath), volumes.Length)}";
+        string paths = CatalogView.FormatList(volumes.Select(editor.GetPath), volumes.Length);
+        return $"created snapshot {editor.Reply.Snapshot} of {paths}";
     }
 
     /// <summary>Finds the command's handle, which owns a temporary snapshot.</summary>
@@ -92,130 +104,154 @@ internal static class VolumeSnapshotHandler
             "the snapshot expired before it was completed; try again"
         );
 
+    /// <summary>
+    /// Removes snapshots. A deferred removal only hides them, and so is allowed even if they have clones.
+    /// </summary>
     public static string Remove(CatalogEditor editor, VolumeCommand command)
     {
+        VolumeTarget target = command.Volumes[0];
         bool isDeferred = command.SnapshotRemoveDeferred is not null;
         IReadOnlyList<string> labels = (command.SnapshotRemove ?? command.SnapshotRemoveDeferred!).Snapshots;
-        bool isBackup =
-            !command.Force
-            && !isDeferred
-            && labels.Count > 0
-            && labels.All(l => editor.IsBackupSnapshot(command.Volumes[0], l));
-        CatalogVolume volume = editor.Find(
-            command.Volumes[0],
-            isBackup ? VolumeAccess.Read : VolumeAccess.Manage,
-            "remove snapshots",
-            orIfKept: true
-        );
-        VolumeRefusedException.ThrowIf(
-            labels.Count > SnapshotHandler.MaxRemovalsPerCommand
-                ? $"too many snapshots (maximum {SnapshotHandler.MaxRemovalsPerCommand})"
-                : null
-        );
+
+        bool isPlainRemoval = !command.Force && !isDeferred && labels.Count > 0;
+        bool isBackup = isPlainRemoval && labels.All(label => editor.IsBackupSnapshot(target, label));
+        VolumeAccess needed = isBackup ? VolumeAccess.Read : VolumeAccess.Manage;
+        CatalogVolume volume = editor.Find(target, needed, "remove snapshots", orIfKept: true);
+        if (labels.Count > SnapshotHandler.MaxRemovalsPerCommand)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.InvalidArgument,
+                $"too many snapshots (maximum {SnapshotHandler.MaxRemovalsPerCommand})"
+            );
+        }
+
         SortedSet<ulong> ids = [.. labels.Select(label => editor.FindSnapshot(volume, label))];
         foreach (ulong id in ids)
         {
             string action = $"remove snapshot '{editor.GetPath(volume, id)}'";
-            if (volume.Record.Job is { } job && (job.Snapshot == id || job.UndoSnapshot == id))
+            if (volume.IsUsedByJob(id))
             {
                 editor.RequireConsistent(volume);
             }
 
-            editor.RequireNoClones(isDeferred ? [] : [(volume.Key, id)], action);
+            if (!isDeferred)
+            {
+                editor.RequireNoClones([new VolumeSnapshotKey(volume.Key, id)], action);
+            }
+
             editor.RequireClosed(volume, h => h.Snapshot == id, command.Force, action);
         }
 
         volume = editor.DropHandles(volume, h => ids.Contains(h.Snapshot));
-        volume = isDeferred ? editor.Put(ids.Aggregate(volume, MarkRemoved)) : editor.RemoveSnapshots(volume, ids);
+        if (isDeferred)
+        {
+            volume = editor.Put(MarkRemoved(volume, ids));
+        }
+        else
+        {
+            volume = editor.RemoveSnapshots(volume, ids);
+        }
+
         return $"removed {ids.Count} snapshot(s) of volume '{editor.GetPath(volume)}'";
     }
 
-    /// <summary>Hides a snapshot. <see cref="RemoveReleased"/> removes it once it has no clones.</summary>
-    public static CatalogVolume MarkRemoved(CatalogVolume volume, ulong snapshot) =>
-        volume.WithSnapshot(snapshot, static s => (s.Name, s.Temporary, s.Removed) = ("", true, true));
+    /// <summary>Hides snapshots. <see cref="RemoveReleased"/> removes each once it has no clones.</summary>
+    public static CatalogVolume MarkRemoved(CatalogVolume volume, IEnumerable<ulong> snapshots)
+    {
+        foreach (ulong snapshot in snapshots)
+        {
+            volume = volume.WithSnapshot(snapshot, static record =>
+            {
+                record.Name = "";
+                record.Temporary = true;
+                record.Removed = true;
+            });
+        }
+
+        return volume;
+    }
 
     /// <summary>Removes hidden snapshots whose last clone has been flattened or purged.</summary>
     public static void RemoveReleased(Draft draft)
     {
-        foreach ((VolumeKey key, ulong snapshot) in draft.Volumes.Released.Take(MaxReleasesPerEntry))
+        foreach (VolumeSnapshotKey released in draft.Volumes.Released.Take(MaxReleasesPerEntry))
         {
-            CatalogEditor.Run(draft, "", editor =>
+            CatalogEditor.RunAsMonitor(draft, editor =>
             {
-                CatalogVolume volume = editor.Catalog.Find(key)!;
-                editor.RemoveSnapshots(volume, editor.IsSnapshotNeeded(volume, snapshot) ? [] : [snapshot]);
-                return "";
+                CatalogVolume volume = editor.Catalog.Find(released.Volume)!;
+                if (!editor.IsSnapshotNeeded(volume, released.Snapshot))
+                {
+                    editor.RemoveSnapshots(volume, [released.Snapshot]);
+                }
             });
         }
     }
 
+    /// <summary>Sets the snapshot schedule of a volume, or stops it if the command has no rules.</summary>
     public static string Schedule(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Manage, "change snapshot schedules");
-        (NamespaceId id, SnapshotSet live) = (volume.Key.Namespace, editor.GetSnapshots(volume));
         ImmutableArray<RetentionRule> rules =
         [
             .. command.SnapshotSchedule.Rules.Select(SnapshotScheduleCodec.FromWire),
         ];
         VolumeRefusedException.ThrowIf(SnapshotScheduleHandler.Validate(rules));
-        SnapshotSchedule? old = editor.Map.SnapshotSchedules.GetValueOrDefault(id);
         if (rules.IsEmpty)
         {
-            editor.Put(
-                (old?.SnapshotIds ?? [])
-                    .Where(live.Contains)
-                    .Aggregate(volume, static (v, s) => v.WithSnapshot(s, static r => r.Scheduled = true))
-            );
-            editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.Remove(id) });
+            StopSchedule(editor, volume);
             return $"stopped the snapshot schedule of volume '{editor.GetPath(volume)}'; "
                 + "existing snapshots are kept, but a future schedule may remove them";
         }
 
-        editor.RequireSnapshotCapacity(old is null ? [volume.Pool] : []);
-        IEnumerable<ulong> adopted = volume
-            .Snapshots.Values.Where(static s => s.Scheduled)
-            .Select(static s => s.Snapshot);
-        SnapshotSchedule schedule = old is null
-            ? new SnapshotSchedule(id, rules) { SnapshotIds = [.. adopted] }
-            : old with
-            {
-                Rules = rules,
-            };
+        NamespaceId id = volume.Key.Namespace;
+        SnapshotSchedule? schedule = editor.Map.SnapshotSchedules.GetValueOrDefault(id);
+        if (schedule is null)
+        {
+            editor.RequireSnapshotCapacity([volume.Pool]);
+
+            // A new schedule adopts the snapshots that an earlier one has left.
+            IEnumerable<SnapshotRecord> adopted = volume.Snapshots.Values.Where(static s => s.Scheduled);
+            schedule = new SnapshotSchedule(id, rules) { SnapshotIds = [.. adopted.Select(static s => s.Snapshot)] };
+        }
+        else
+        {
+            schedule = schedule with { Rules = rules };
+        }
+
         editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.SetItem(id, schedule) });
-        editor.Reply.Expired = (uint)PredictExpired(editor, schedule, live).Count(s => CanExpire(editor, volume, s));
+
+        ImmutableArray<ulong> expiring = PredictExpired(editor, schedule, editor.GetSnapshots(volume));
+        editor.Reply.Expired = (uint)expiring.Count(snapshot => CanExpire(editor, volume, snapshot));
         return $"set the snapshot schedule of volume '{editor.GetPath(volume)}' to {string.Join(' ', rules)}";
     }
 
+    /// <summary>
+    /// Marks a snapshot as the base of the next incremental export, so that the schedule keeps it, and releases the
+    /// previous base. If the caller has too many bases, its oldest ones are released too.
+    /// </summary>
     public static string MarkDiffBase(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Read, "export this volume");
         bool canManage = editor.Allows(VolumeAccess.Manage, volume.Pool, volume.Record.Id);
-        bool IsMarked(SnapshotRecord snapshot) =>
-            canManage ? IsDiffBase(snapshot) : snapshot.DiffBaseClients.Contains(editor.Entity);
-        void Release(SnapshotRecord snapshot)
-        {
-            string[] others = [.. snapshot.DiffBaseClients.Where(client => !canManage && client != editor.Entity)];
-            snapshot.DiffBase &= !canManage;
-            snapshot.DiffBaseClients.Clear();
-            snapshot.DiffBaseClients.AddRange(others);
-        }
+        DiffBaseMarker marker = new(editor.Entity, canManage);
 
         ulong previous = command.MarkDiffBase.Previous;
-        volume = IsMarked(volume.GetSnapshot(previous)) ? volume.WithSnapshot(previous, Release) : volume;
-        ulong marked = editor.FindSnapshot(volume, command.Snapshot);
-        foreach (
-            SnapshotRecord old in volume
-                .Snapshots.Values.Where(s => IsMarked(s) && s.Snapshot != marked)
-                .SkipLast(MaxDiffBases - 1)
-        )
+        if (marker.IsMarked(volume.GetSnapshot(previous)))
         {
-            volume = volume.WithSnapshot(old.Snapshot, Release);
+            volume = volume.WithSnapshot(previous, marker.Release);
         }
 
-        editor.Put(volume.WithSnapshot(marked, s =>
-            {
-                s.DiffBase |= canManage;
-                s.DiffBaseClients.AddRange(canManage || IsMarked(s) ? [] : [editor.Entity]);
-            }));
+        ulong newBase = editor.FindSnapshot(volume, command.Snapshot);
+        SnapshotRecord[] otherBases =
+        [
+            .. volume.Snapshots.Values.Where(s => marker.IsMarked(s) && s.Snapshot != newBase),
+        ];
+        foreach (SnapshotRecord oldest in otherBases.SkipLast(MaxDiffBases - 1))
+        {
+            volume = volume.WithSnapshot(oldest.Snapshot, marker.Release);
+        }
+
+        editor.Put(volume.WithSnapshot(newBase, marker.Mark));
         return "";
     }
 
@@ -223,16 +259,38 @@ internal static class VolumeSnapshotHandler
     /// Removes the snapshots that a schedule no longer retains, except for those that are still needed.
     /// </summary>
     /// <param name="created">The snapshot that this run has created, for the cluster log.</param>
-    public static void RemoveExpired(Draft draft, CatalogVolume volume, ulong created, IEnumerable<ulong> expired) =>
-        CatalogEditor.Run(draft, "", editor =>
+    public static void RemoveExpired(Draft draft, CatalogVolume volume, ulong created, IEnumerable<ulong> expired)
+    {
+        CatalogEditor.RunAsMonitor(draft, editor =>
         {
-            ulong[] removed = [.. expired.Where(s => CanExpire(editor, volume, s))];
+            ulong[] removed = [.. expired.Where(snapshot => CanExpire(editor, volume, snapshot))];
             editor.RemoveSnapshots(volume, removed);
             ClusterLogRecorder.RecordScheduledSnapshot(draft, editor.GetPath(volume), created, removed);
-            return "";
         });
+    }
 
     public static bool IsDiffBase(SnapshotRecord snapshot) => snapshot.DiffBase || snapshot.DiffBaseClients.Count > 0;
+
+    /// <summary>
+    /// Whether clients can list and name the snapshot. Temporary and removed snapshots are hidden, and so are the
+    /// copies of an unfinished move.
+    /// </summary>
+    public static bool IsVisible(SnapshotRecord snapshot) => !snapshot.Temporary && snapshot.CopyOf == 0;
+
+    /// <summary>Removes the volume's schedule, and marks its snapshots so that a future schedule adopts them.</summary>
+    private static void StopSchedule(CatalogEditor editor, CatalogVolume volume)
+    {
+        NamespaceId id = volume.Key.Namespace;
+        SnapshotSet live = editor.GetSnapshots(volume);
+        ImmutableArray<ulong> scheduled = editor.Map.SnapshotSchedules.GetValueOrDefault(id)?.SnapshotIds ?? [];
+        foreach (ulong snapshot in scheduled.Where(live.Contains))
+        {
+            volume = volume.WithSnapshot(snapshot, static record => record.Scheduled = true);
+        }
+
+        editor.Put(volume);
+        editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.Remove(id) });
+    }
 
     /// <summary>
     /// Returns the snapshots that the schedule's next run will expire, allowing for the snapshot that it will create.
@@ -243,31 +301,73 @@ internal static class VolumeSnapshotHandler
         SnapshotSet live
     )
     {
-        const long MonthSeconds = 31 * 86_400;
-        long now = editor.Draft.StampUnixMs;
-        long shortestMs = 1000 * schedule.Rules.Min(static r => r.PeriodSeconds + (r.PeriodMonths * MonthSeconds));
-        Snapshot next = new(editor.Map.NewestSnapshot + 1, schedule.IsDue(now) ? now : now + shortestMs);
-        return (schedule with { SnapshotIds = schedule.SnapshotIds.Add(next.Id) }).FindExpired(live.With(next));
+        long nowMs = editor.Draft.StampUnixMs;
+        long shortestPeriodSeconds = schedule.Rules.Min(static r =>
+            r.PeriodSeconds + (r.PeriodMonths * LongestMonthSeconds)
+        );
+        long nextRunMs = schedule.IsDue(nowMs) ? nowMs : nowMs + (shortestPeriodSeconds * MsPerSecond);
+
+        Snapshot next = new(editor.Map.NewestSnapshot + 1, nextRunMs);
+        SnapshotSchedule afterRun = schedule with { SnapshotIds = schedule.SnapshotIds.Add(next.Id) };
+        return afterRun.FindExpired(live.With(next));
     }
 
     private static bool CanExpire(CatalogEditor editor, CatalogVolume volume, ulong snapshot) =>
         !editor.IsSnapshotNeeded(volume, snapshot) && !IsDiffBase(volume.GetSnapshot(snapshot));
 
+    /// <summary>
+    /// Finds the command's targets, without duplicates. The snapshot of a backup needs only read access.
+    /// </summary>
     private static CatalogVolume[] FindAll(
         CatalogEditor editor,
         VolumeCommand command,
         string name,
         VolumeAccess needed
-    ) =>
-        [
-            .. command
-                .Volumes.Select(t =>
-                    editor.Find(
-                        t,
-                        editor.IsBackupSnapshot(t, name) ? VolumeAccess.Read : needed,
-                        "create a snapshot of this volume"
-                    )
-                )
-                .DistinctBy(static v => v.Key),
-        ];
+    )
+    {
+        List<CatalogVolume> volumes = [];
+        foreach (VolumeTarget target in command.Volumes)
+        {
+            VolumeAccess access = editor.IsBackupSnapshot(target, name) ? VolumeAccess.Read : needed;
+            volumes.Add(editor.Find(target, access, "create a snapshot of this volume"));
+        }
+
+        return [.. volumes.DistinctBy(static volume => volume.Key)];
+    }
+
+    /// <summary>
+    /// Sets and releases diff bases for one caller. A caller that can manage the volume sets a common mark, and
+    /// releases the marks of all clients. Any other caller sets and releases only its own mark.
+    /// </summary>
+    private sealed class DiffBaseMarker(string entity, bool canManage)
+    {
+        public bool IsMarked(SnapshotRecord snapshot) =>
+            canManage ? IsDiffBase(snapshot) : snapshot.DiffBaseClients.Contains(entity);
+
+        public void Mark(SnapshotRecord snapshot)
+        {
+            if (canManage)
+            {
+                snapshot.DiffBase = true;
+            }
+            else if (!snapshot.DiffBaseClients.Contains(entity))
+            {
+                snapshot.DiffBaseClients.Add(entity);
+            }
+        }
+
+        public void Release(SnapshotRecord snapshot)
+        {
+            if (canManage)
+            {
+                snapshot.DiffBase = false;
+                snapshot.DiffBaseClients.Clear();
+                return;
+            }
+
+            string[] others = [.. snapshot.DiffBaseClients.Where(client => client != entity)];
+            snapshot.DiffBaseClients.Clear();
+            snapshot.DiffBaseClients.AddRange(others);
+        }
+    }
 }

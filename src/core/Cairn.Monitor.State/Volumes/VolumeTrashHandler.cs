@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Keys;
@@ -19,42 +20,40 @@ internal static class VolumeTrashHandler
     /// <summary>The number of volumes of a pool that are purged at a time. Each has an entry in the map.</summary>
     private const int MaxPurging = 1000;
 
+    /// <summary>The purge time of a volume that is kept for its snapshots.</summary>
     private const long NeverMs = long.MaxValue / 2;
 
+    /// <summary>A longer retention period is reduced to this one, so that the purge time cannot overflow.</summary>
+    private const ulong MaxRetentionMs = long.MaxValue / 4;
+
+    /// <summary>
+    /// Moves a volume to the trash. A deferred removal keeps it there for as long as it has named snapshots or clones.
+    /// </summary>
     public static string Remove(CatalogEditor editor, VolumeCommand command)
     {
-        (VolumeRemove remove, bool isDeferred) = (
-            command.Remove ?? command.RemoveDeferred,
-            command.RemoveDeferred is not null
-        );
+        bool isDeferred = command.RemoveDeferred is not null;
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "remove this volume");
-        editor.Require(VolumeAccess.Use, volume.Pool, null, "remove volumes");
-        bool isWorthless = volume.Record.Job?.Kind == VolumeJobKind.Import;
-        ulong retentionMs =
-            isWorthless ? 0
-            : remove.HasRetentionMs ? remove.RetentionMs
-            : DefaultRetentionMs;
-        if (retentionMs < DefaultRetentionMs && !isWorthless)
-        {
-            editor.Require(VolumeAccess.Manage, volume.Pool, null, "shorten the retention period of the trash");
-        }
+        editor.Require(VolumeAccess.Use, volume.Pool, id: null, "remove volumes");
+        ulong retentionMs = ChooseRetention(editor, volume, command.Remove ?? command.RemoveDeferred!);
 
         string action = $"remove volume '{editor.GetPath(volume)}'";
-        editor.RequireNoClones(
-            [.. editor.GetSnapshots(volume).All.Where(_ => !isDeferred).Select(s => (volume.Key, s.Id))],
-            action
-        );
+        if (!isDeferred)
+        {
+            editor.RequireNoClones(volume, action);
+        }
+
         editor.RequireUnpublished(volume, command.Force, action);
         editor.RequireClosed(volume, static _ => true, command.Force, action);
+
         volume = MoveToTrash(editor, volume, retentionMs);
         if (isDeferred)
         {
-            ReleaseIfUnneeded(
-                editor,
-                editor.Update(volume, r =>
-                    (r.Trash.PurgeAtMs, r.Trash.RetentionAfterSnapshotsMs) = (NeverMs, retentionMs)
-                )
-            );
+            CatalogVolume kept = editor.Update(volume, record =>
+            {
+                record.Trash.PurgeAtMs = NeverMs;
+                record.Trash.RetentionAfterSnapshotsMs = retentionMs;
+            });
+            ReleaseIfUnneeded(editor, kept);
         }
 
         editor.Reply.Id = volume.Record.Id;
@@ -63,10 +62,17 @@ internal static class VolumeTrashHandler
             : $"moved volume '{editor.GetPath(volume)}' to the trash";
     }
 
+    /// <summary>
+    /// Invalidates all handles of a volume and moves it to the trash, without checking whether it is in use.
+    /// </summary>
     public static CatalogVolume MoveToTrash(CatalogEditor editor, CatalogVolume volume, ulong retentionMs)
     {
-        volume = editor.DropHandles(editor.Invalidate(volume), static h => h.Snapshot != 0);
-        editor.SetLock(new NamespaceState(volume.Key.Namespace) { Publications = editor.GetLock(volume).Publications });
+        volume = editor.Invalidate(volume);
+        volume = editor.DropHandles(volume, static h => h.Snapshot != 0);
+
+        // The publications that remain are those of snapshots, from which published clones read.
+        NamespaceState unlocked = new(volume.Key.Namespace) { Publications = editor.GetLock(volume).Publications };
+        editor.SetLock(unlocked);
         return editor.Update(volume, r => r.Trash = CreateTrashInfo(editor, editor.Draft.StampUnixMs, retentionMs));
     }
 
@@ -75,48 +81,67 @@ internal static class VolumeTrashHandler
     /// </summary>
     public static CatalogVolume ReleaseIfUnneeded(CatalogEditor editor, CatalogVolume volume)
     {
-        if (
-            !volume.Record.IsKeptForSnapshots || volume.Snapshots.Values.Any(static s => s.Name.Length > 0 || s.Removed)
-        )
+        if (!volume.Record.IsKeptForSnapshots)
         {
             return volume;
         }
 
-        // The removal of the last hidden snapshot leads back here.
-        ulong[] cloned =
-        [
-            .. editor
-                .GetSnapshots(volume)
-                .All.Select(static s => s.Id)
-                .Where(s => editor.GetClones(volume.Key, s).Any()),
-        ];
-        return cloned.Length > 0
-            ? editor.Put(cloned.Aggregate(volume, VolumeSnapshotHandler.MarkRemoved))
-            : editor.Update(volume, r =>
-                r.Trash = CreateTrashInfo(editor, r.Trash.RemovedUnixMs, r.Trash.RetentionAfterSnapshotsMs)
-            );
+        if (volume.Snapshots.Values.Any(static s => s.Name.Length > 0 || s.Removed))
+        {
+            return volume;
+        }
+
+        // Unnamed snapshots that have clones are hidden. This method is called again when the last of them is removed.
+        IEnumerable<ulong> snapshots = editor.GetSnapshots(volume).All.Select(static s => s.Id);
+        ulong[] cloned = [.. snapshots.Where(snapshot => editor.GetClones(volume.Key, snapshot).Any())];
+        if (cloned.Length > 0)
+        {
+            return editor.Put(VolumeSnapshotHandler.MarkRemoved(volume, cloned));
+        }
+
+        VolumeTrashInfo kept = volume.Record.Trash;
+        VolumeTrashInfo expiring = CreateTrashInfo(editor, kept.RemovedUnixMs, kept.RetentionAfterSnapshotsMs);
+        return editor.Update(volume, record => record.Trash = expiring);
     }
 
+    /// <summary>Restores a volume from the trash.</summary>
     public static string Undelete(CatalogEditor editor, VolumeCommand command)
     {
-        CatalogVolume volume = Find(editor, command.Volumes[0], VolumeAccess.Use, "restore volumes from the trash");
+        CatalogVolume volume = FindInTrash(
+            editor,
+            command.Volumes[0],
+            VolumeAccess.Use,
+            "restore volumes from the trash"
+        );
+        string path = editor.GetPath(volume);
+        if (volume.Record.Trash.PurgeAtMs <= editor.Draft.ClockMs)
+        {
+            throw new VolumeRefusedException(ErrorCode.Refused, $"cannot restore volume '{path}': it is being purged");
+        }
+
+        if (editor.Catalog.Moves.ContainsKey(volume.Key))
+        {
+            throw new VolumeRefusedException(ErrorCode.Refused, $"cannot restore volume '{path}': it has been moved");
+        }
+
         string name = command.Undelete.NewName.Length > 0 ? command.Undelete.NewName : volume.Record.Name;
-        VolumeRefusedException.ThrowIf(
-            volume.Record.Trash.PurgeAtMs <= editor.Draft.ClockMs
-                    ? $"cannot restore volume '{editor.GetPath(volume)}': it is being purged"
-                : editor.Catalog.Moves.ContainsKey(volume.Key)
-                    ? $"cannot restore volume '{editor.GetPath(volume)}': it has been moved"
-                : null,
-            ErrorCode.Refused
-        );
-        VolumeRefusedException.ThrowIf(
-            editor.GetPool(volume.Pool).Names.ContainsKey(name)
-                ? $"volume '{name}' already exists; specify a new name with 'cairn volume trash restore {editor.GetPath(volume)} NAME'"
-                : null,
-            ErrorCode.VolumeExists
-        );
-        VolumeCommandHandler.ClaimName(editor, volume.Pool, name);
-        volume = editor.Update(editor.Catalog.Find(volume.Key)!, r => (r.Name, r.Trash) = (name, null));
+        if (editor.GetPool(volume.Pool).Names.ContainsKey(name))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeExists,
+                $"volume '{name}' already exists; specify a new name with 'cairn volume trash restore {path} NAME'"
+            );
+        }
+
+        VolumeCreateHandler.ClaimName(editor, volume.Pool, name);
+
+        // Claiming the name has changed this volume's record if the volume had that name before a move.
+        volume = editor.Catalog.Find(volume.Key)!;
+        volume = editor.Update(volume, record =>
+        {
+            record.Name = name;
+            record.Trash = null;
+        });
 
         // The new epoch reveals a later monitor rollback, after which the volume would be purged.
         editor.FenceReaders(volume);
@@ -124,22 +149,24 @@ internal static class VolumeTrashHandler
         return $"restored volume '{editor.GetPath(volume)}' from the trash";
     }
 
+    /// <summary>Ends the retention period of a volume in the trash, so that it is purged now.</summary>
     public static string Purge(CatalogEditor editor, VolumeCommand command)
     {
-        CatalogVolume volume = Find(editor, command.Volumes[0], VolumeAccess.Manage, "purge the trash");
-        editor.RequireNoClones(
-            [.. editor.GetSnapshots(volume).All.Select(s => (volume.Key, s.Id))],
-            $"purge volume '{editor.GetPath(volume)}'"
-        );
-        VolumeRefusedException.ThrowIf(
-            volume.Record.IsKeptForSnapshots && volume.Snapshots.Values.Any(static s => s.Name.Length > 0)
-                ? $"cannot purge volume '{editor.GetPath(volume)}': its snapshots have not been deleted; delete them where they were "
+        CatalogVolume volume = FindInTrash(editor, command.Volumes[0], VolumeAccess.Manage, "purge the trash");
+        string path = editor.GetPath(volume);
+        editor.RequireNoClones(volume, $"purge volume '{path}'");
+        if (volume.Record.IsKeptForSnapshots && volume.Snapshots.Values.Any(static s => s.Name.Length > 0))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.Refused,
+                $"cannot purge volume '{path}': its snapshots have not been deleted; delete them where they were "
                     + "created, or restore the volume with 'cairn volume trash restore' and remove it again"
-                : null,
-            ErrorCode.Refused
-        );
-        editor.Update(volume, static r => r.Trash = new VolumeTrashInfo { RemovedUnixMs = r.Trash.RemovedUnixMs });
-        return $"volume '{editor.GetPath(volume)}' is being purged";
+            );
+        }
+
+        VolumeTrashInfo expired = new() { RemovedUnixMs = volume.Record.Trash.RemovedUnixMs, PurgeAtMs = 0 };
+        editor.Update(volume, record => record.Trash = expired);
+        return $"volume '{path}' is being purged";
     }
 
     /// <summary>
@@ -158,120 +185,205 @@ internal static class VolumeTrashHandler
                 n.Id.Pool == id && n.Removal is { IsBeingDeleted: true }
             );
             CatalogView view = new(draft.Map, draft.Volumes);
-            IEnumerable<CatalogVolume> expired = pool
-                .Trash.TakeWhile(t => t.PurgeAtMs <= draft.ClockMs)
-                .Select(t => pool.Volumes[t.Id]);
-            foreach (CatalogVolume volume in expired.Where(v => !MayHaveClones(view, v)).Take(MaxPurging - purging))
+            IEnumerable<CatalogVolume> purgeable = pool
+                .Trash.TakeWhile(entry => entry.PurgeAtMs <= draft.ClockMs)
+                .Select(entry => pool.Volumes[entry.Id])
+                .Where(volume => !MayHaveClones(view, volume));
+            foreach (CatalogVolume volume in purgeable.Take(MaxPurging - purging))
             {
-                NamespaceId ns = volume.Key.Namespace;
-                NamespaceTrashInfo removal = new(draft.ClockMs, volume.Record.Trash.RemovedUnixMs, volume.Record.Name);
-                draft.SetNamespace(
-                    new NamespaceState(ns) { Removal = removal with { PurgeStartedIn = draft.NextEpoch } }
-                );
-
-                // Remove the volume's snapshots from the map, so that reading one fails instead of returning zeros for
-                // purged objects.
-                draft.Map = draft.Map with
-                {
-                    Snapshots = draft.Map.Snapshots.Remove(ns),
-                    SnapshotSchedules = draft.Map.SnapshotSchedules.Remove(ns),
-                };
-                draft.Volumes = draft.Volumes.Without(volume.Key);
+                StartPurging(draft, volume);
             }
         }
     }
 
     /// <summary>Applies the checks of a volume's removal to all volumes of a pool, and drops its catalog.</summary>
-    public static ChangeResult RemovePool(Draft draft, Pool pool, PoolRemove command) =>
-        CatalogEditor.Run(draft, "", editor =>
+    public static ChangeResult RemovePool(Draft draft, Pool pool, PoolRemove command)
+    {
+        return CatalogEditor.RunAsMonitor(draft, editor =>
         {
-            string action = $"remove pool '{pool.Name}'";
-            PoolCatalog catalog = editor.Catalog.Pools.GetValueOrDefault(pool.Id, PoolCatalog.Empty);
-            if (!command.Force && editor.Map.VolumeFences is not null)
+            RequireRemovablePool(editor, pool, command);
+            editor.EditCatalog(catalog => catalog.WithoutPool(pool.Id));
+        });
+    }
+
+    /// <summary>
+    /// Returns how long a volume stays in the trash. Only a manager of the pool can shorten that period.
+    /// </summary>
+    private static ulong ChooseRetention(CatalogView view, CatalogVolume volume, VolumeRemove remove)
+    {
+        // An unfinished import has no content that is worth restoring.
+        if (volume.Record.Job?.Kind == VolumeJobKind.Import)
+        {
+            return 0;
+        }
+
+        ulong retentionMs = remove.HasRetentionMs ? remove.RetentionMs : DefaultRetentionMs;
+        if (retentionMs < DefaultRetentionMs)
+        {
+            view.Require(VolumeAccess.Manage, volume.Pool, id: null, "shorten the retention period of the trash");
+        }
+
+        return retentionMs;
+    }
+
+    private static void StartPurging(Draft draft, CatalogVolume volume)
+    {
+        NamespaceId id = volume.Key.Namespace;
+        NamespaceTrashInfo removal = new(draft.ClockMs, volume.Record.Trash.RemovedUnixMs, volume.Record.Name)
+        {
+            PurgeStartedIn = draft.NextEpoch,
+        };
+        draft.SetNamespace(new NamespaceState(id) { Removal = removal });
+
+        // Remove the volume's snapshots from the map, so that reading one fails instead of returning zeros for purged
+        // objects.
+        draft.Map = draft.Map with
+        {
+            Snapshots = draft.Map.Snapshots.Remove(id),
+            SnapshotSchedules = draft.Map.SnapshotSchedules.Remove(id),
+        };
+        draft.Volumes = draft.Volumes.Without(volume.Key);
+    }
+
+    private static void RequireRemovablePool(CatalogEditor editor, Pool pool, PoolRemove command)
+    {
+        string action = $"remove pool '{pool.Name}'";
+        bool isCatalogEnabled = editor.Map.VolumeFences is not null;
+        if (isCatalogEnabled)
+        {
+            if (!command.Force)
             {
-                editor.GetPool(pool.Id);
+                editor.RequireLoaded(pool.Id);
                 editor.RequireKnownUsers(pool.Id);
             }
 
-            // Only the map knows all snapshots: the catalog of this pool, or of one with clones, may still be loading.
-            IEnumerable<(VolumeKey, ulong)> snapshots =
-                from set in editor.Map.Snapshots
-                where
-                    editor.Map.VolumeFences is not null
-                    && set.Key.Pool == pool.Id
-                    && VolumeKey.FromNamespace(set.Key) is not null
-                from snapshot in set.Value.All
-                select (VolumeKey.FromNamespace(set.Key)!.Value, snapshot.Id);
-            editor.RequireNoClones([.. snapshots], action, exceptInPool: pool.Id);
-            CatalogVolume[] open =
-            [
-                .. catalog.Volumes.Values.Where(v => editor.GetUsers(v).Any() || editor.GetPublications(v).Any()),
-            ];
-            IEnumerable<string> users = open.Select(v =>
-                editor.GetUsers(v).Any()
-                    ? $"{v.Record.Name} on {CatalogView.FormatUsers([.. editor.GetUsers(v)])}"
-                    : $"{v.Record.Name} (published to {editor.GetPublications(v).First().Entity})"
-            );
-            VolumeRefusedException.ThrowIf(
-                open.Length == 0 || command.Force
-                    ? null
-                    : $"cannot {action}: volumes are open: {CatalogView.FormatList(users, open.Length)}; close them, "
-                        + "or use --force to delete them and all other data in the pool",
-                ErrorCode.VolumeInUse
-            );
+            editor.RequireNoClones(GetVolumeSnapshots(editor.Map, pool.Id), action, exceptInPool: pool.Id);
+        }
 
-            // After a monitor recovery, there may be writers but no catalog yet.
-            VolumeRefusedException.ThrowIf(
-                command.Force || OpenVolumeGuard.List(draft, (_, key) => key.Pool == pool.Id) is not { } written
-                    ? null
-                    : $"cannot {action}: volumes are open: {written}; close them, or use --force to delete them and all other data in the pool",
-                ErrorCode.VolumeInUse
+        if (command.Force)
+        {
+            return;
+        }
+
+        // After a monitor recovery, there may be writers but no catalog yet, so the map is searched too.
+        PoolCatalog catalog = editor.Catalog.Pools.GetValueOrDefault(pool.Id, PoolCatalog.Empty);
+        string? open = ListVolumesInUse(editor, catalog)
+            ?? OpenVolumeGuard.List(editor.Draft, (_, key) => key.Pool == pool.Id);
+        if (open is not null)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeInUse,
+                $"cannot {action}: volumes are open: {open}; close them, "
+                    + "or use --force to delete them and all other data in the pool"
             );
-            VolumeRefusedException.ThrowIf(
-                catalog.Volumes.IsEmpty || command.Confirm || command.Force
-                    ? null
-                    : $"pool '{pool.Name}' contains {catalog.Names.Count} volume(s), plus {catalog.Trash.Count} in the trash; "
-                        + "use --yes-i-really-mean-it to delete them and all other objects permanently",
-                ErrorCode.ConfirmationRequired
+        }
+
+        if (!catalog.Volumes.IsEmpty && !command.Confirm)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.ConfirmationRequired,
+                $"pool '{pool.Name}' contains {catalog.Names.Count} volume(s), "
+                    + $"plus {catalog.Trash.Count} in the trash; "
+                    + "use --yes-i-really-mean-it to delete them and all other objects permanently"
             );
-            editor.EditCatalog(c => c.WithoutPool(pool.Id));
-            return "";
-        });
+        }
+    }
+
+    /// <summary>
+    /// Lists the snapshots of all volumes in a pool. Only the map knows all of them, because the catalog of this pool,
+    /// or of one with clones, may still be loading.
+    /// </summary>
+    private static List<VolumeSnapshotKey> GetVolumeSnapshots(OsdMap map, long pool)
+    {
+        List<VolumeSnapshotKey> keys = [];
+        foreach ((NamespaceId id, SnapshotSet snapshots) in map.Snapshots)
+        {
+            if (id.Pool == pool && VolumeKey.FromNamespace(id) is { } volume)
+            {
+                keys.AddRange(snapshots.All.Select(snapshot => new VolumeSnapshotKey(volume, snapshot.Id)));
+            }
+        }
+
+        return keys;
+    }
+
+    /// <summary>
+    /// Lists the volumes that are open or published, with their hosts. Returns null if there are none.
+    /// </summary>
+    private static string? ListVolumesInUse(CatalogView view, PoolCatalog catalog)
+    {
+        CatalogVolume[] inUse = catalog
+            .Volumes.Values.Where(v => view.GetUsers(v).Any() || view.GetPublications(v).Any())
+            .ToArray();
+        if (inUse.Length == 0)
+        {
+            return null;
+        }
+
+        return CatalogView.FormatList(inUse.Select(volume => DescribeUse(view, volume)), inUse.Length);
+    }
+
+    private static string DescribeUse(CatalogView view, CatalogVolume volume)
+    {
+        VolumeHandle[] users = [.. view.GetUsers(volume)];
+        return users.Length > 0
+            ? $"{volume.Record.Name} on {CatalogView.FormatUsers(users)}"
+            : $"{volume.Record.Name} (published to {view.GetPublications(volume).First().Entity})";
+    }
 
     private static VolumeTrashInfo CreateTrashInfo(CatalogEditor editor, long removedUnixMs, ulong retentionMs) =>
         new()
         {
             RemovedUnixMs = removedUnixMs,
-            PurgeAtMs = editor.Draft.ClockMs + (long)Math.Min(retentionMs, long.MaxValue / 4),
+            PurgeAtMs = editor.Draft.ClockMs + (long)Math.Min(retentionMs, MaxRetentionMs),
         };
 
     /// <summary>Recovered monitors may have missed that a volume was restored from the trash and then cloned.</summary>
-    private static bool MayHaveClones(CatalogView view, CatalogVolume volume) =>
-        view.GetSnapshots(volume)
-            .All.Any(s => view.Catalog.GetPendingPools(view.Map).Any() || view.GetClones(volume.Key, s.Id).Any());
+    private static bool MayHaveClones(CatalogView view, CatalogVolume volume)
+    {
+        SnapshotSet snapshots = view.GetSnapshots(volume);
+        if (snapshots.IsEmpty)
+        {
+            return false;
+        }
 
-    private static CatalogVolume Find(CatalogEditor editor, VolumeTarget target, VolumeAccess needed, string action)
+        bool mayHaveUnknownClones = view.Catalog.GetPendingPools(view.Map).Any();
+        return mayHaveUnknownClones || snapshots.All.Any(s => view.GetClones(volume.Key, s.Id).Any());
+    }
+
+    private static CatalogVolume FindInTrash(
+        CatalogEditor editor,
+        VolumeTarget target,
+        VolumeAccess needed,
+        string action
+    )
     {
         PoolCatalog pool = editor.GetPool(target.Pool);
-        editor.Require(needed, target.Pool, null, action);
+        editor.Require(needed, target.Pool, id: null, action);
         string wanted = target.Id.Length > 0 ? target.Id : target.Name;
 
         // A name may look like an ID. If it is another volume's, preferring either could purge the wrong one.
         bool Matches(CatalogVolume volume) =>
             volume.Record.Id == wanted || (target.Id.Length == 0 && volume.Record.Name == wanted);
-        CatalogVolume[] found = [.. pool.Trash.Select(t => pool.Volumes[t.Id]).Where(Matches)];
-        return found switch
+
+        CatalogVolume[] found = [.. pool.Trash.Select(entry => pool.Volumes[entry.Id]).Where(Matches)];
+        if (found.Length == 0)
         {
-            [var one] => one,
-            [] => throw new VolumeRefusedException(
+            throw new VolumeRefusedException(
                 ErrorCode.VolumeNotFound,
                 $"volume '{wanted}' is not in the trash of pool '{editor.GetPoolName(target.Pool)}'"
-            ),
-            _ => throw new VolumeRefusedException(
+            );
+        }
+
+        if (found.Length > 1)
+        {
+            string ids = CatalogView.FormatList(found.Select(static v => v.Record.Id), found.Length);
+            throw new VolumeRefusedException(
                 ErrorCode.InvalidArgument,
-                $"several volumes in the trash have the name or ID '{wanted}'; "
-                    + $"specify one by its ID ({CatalogView.FormatList(found.Select(static v => v.Record.Id), found.Length)})"
-            ),
-        };
+                $"several volumes in the trash have the name or ID '{wanted}'; specify one by its ID ({ids})"
+            );
+        }
+
+        return found[0];
     }
 }

@@ -1,0 +1,177 @@
+using Cairn.Maps.Auth;
+using Cairn.Maps.Volumes;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>Creates empty volumes, clones and the targets of imports, and keeps the names in a pool unique.</summary>
+internal static class VolumeCreateHandler
+{
+    /// <summary>
+    /// The limit for one pool, including its trash. Each volume takes about 1 KiB of memory on every monitor.
+    /// </summary>
+    private const int MaxVolumes = 250_000;
+
+    private const uint DefaultObjectBytes = 4 << 20;
+
+    /// <summary>
+    /// Creates the command's first target. If the command has a second target, it is the parent of a clone.
+    /// </summary>
+    public static string Create(CatalogEditor editor, VolumeCommand command, VolumeCreate create, string id)
+    {
+        long pool = command.Volumes[0].Pool;
+        string name = command.Volumes[0].Name;
+        PoolCatalog catalog = editor.GetPool(pool);
+        editor.Require(VolumeAccess.Use, pool, id: null, "create volumes");
+        if (create.Import is not null && catalog.Names.TryGetValue(name, out string? existingId))
+        {
+            RemoveIfAbandonedImport(editor, command, catalog.Volumes[existingId]);
+        }
+
+        ClaimName(editor, pool, name);
+        if (catalog.Volumes.Count >= MaxVolumes)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"pool '{editor.GetPoolName(pool)}' already has {MaxVolumes} volumes, including those in the trash"
+            );
+        }
+
+        bool isClone = command.Volumes.Count == 2;
+        VolumeRecord record = isClone ? CreateCloneRecord(editor, command) : CreateEmptyRecord(create);
+        VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(record.Size));
+        VolumeRefusedException.ThrowIf(VolumeNames.ValidateObjectSize(record.ObjectSize));
+        record.Id = id;
+        record.Name = name;
+        record.CreatedUnixMs = editor.Draft.StampUnixMs;
+        record.Size = VolumeNames.AlignSize(record.Size);
+
+        CatalogVolume volume = new(pool, record);
+        if (catalog.Volumes.ContainsKey(id) || !editor.GetLock(volume).IsEmpty)
+        {
+            throw new VolumeRefusedException(ErrorCode.InvalidArgument, "the command ID has been used before");
+        }
+
+        editor.ClaimDirectory(pool);
+        volume = editor.Update(volume, static r => r.ValidFrom = r.Version);
+        editor.Reply.Id = id;
+        if (create.Import is not null)
+        {
+            VolumeJobHandler.BeginImport(editor, command, volume);
+        }
+
+        return $"created volume '{editor.GetPath(volume)}'";
+    }
+
+    /// <summary>Creates a volume, and updates it in the same step.</summary>
+    public static string Provision(CatalogEditor editor, VolumeCommand command, string id)
+    {
+        VolumeCreate? create = command.Provision.Create;
+        if (create is null || create.Import is not null)
+        {
+            throw new VolumeRefusedException(ErrorCode.InvalidArgument, "the request must create a volume");
+        }
+
+        string message = Create(editor, command, create, id);
+        VolumeTarget created = new() { Pool = command.Volumes[0].Pool, Id = id };
+        VolumeUpdateHandler.Update(editor, created, command.Provision.Update ?? new VolumeUpdate());
+        return message;
+    }
+
+    /// <summary>Requires that a name is valid, and that no volume in the pool has it.</summary>
+    public static void RequireUnusedName(CatalogView view, long pool, string name)
+    {
+        VolumeRefusedException.ThrowIf(VolumeNames.Validate(name), ErrorCode.InvalidName);
+        if (view.GetPool(pool).Names.ContainsKey(name))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeExists,
+                $"volume '{name}' already exists in pool '{view.GetPoolName(pool)}'"
+            );
+        }
+    }
+
+    /// <summary>Requires that a name is unused, and ends its use as the former name of a moved volume.</summary>
+    public static void ClaimName(CatalogEditor editor, long pool, string name)
+    {
+        RequireUnusedName(editor, pool, name);
+
+        string path = $"{editor.GetPoolName(pool)}/{name}";
+        while (editor.FindByFormerPath(path) is { } moved)
+        {
+            editor.Update(moved, record => ClearFormerPath(record, path));
+        }
+    }
+
+    private static void ClearFormerPath(VolumeRecord record, string path)
+    {
+        foreach (FormerVolume former in record.Former)
+        {
+            if (former.Path == path)
+            {
+                former.Path = "";
+            }
+        }
+    }
+
+    /// <summary>A new import replaces an unfinished import of the same name.</summary>
+    private static void RemoveIfAbandonedImport(CatalogEditor editor, VolumeCommand command, CatalogVolume existing)
+    {
+        if (existing.Record.Job?.Kind != VolumeJobKind.Import)
+        {
+            return;
+        }
+
+        editor.RequireClosed(existing, static _ => true, command.Force, $"import volume '{editor.GetPath(existing)}'");
+        VolumeTrashHandler.MoveToTrash(editor, existing, retentionMs: 0);
+    }
+
+    private static VolumeRecord CreateEmptyRecord(VolumeCreate create) =>
+        new() { Size = create.Size, ObjectSize = create.ObjectSize == 0 ? DefaultObjectBytes : create.ObjectSize };
+
+    private static VolumeRecord CreateCloneRecord(CatalogEditor editor, VolumeCommand command)
+    {
+        CatalogVolume parent;
+        ulong snapshot;
+        bool usesTemporarySnapshot = command.Provision is not null && command.Snapshot.Length == 0;
+        if (usesTemporarySnapshot)
+        {
+            parent = editor.Find(command.Volumes[1], VolumeAccess.Use, "clone this volume");
+            VolumeHandle handle = VolumeSnapshotHandler.FindOwningHandle(editor, command, parent);
+            snapshot = handle.Snapshot;
+
+            // The handle is closed, and its snapshot is kept hidden for as long as the clone needs it.
+            parent = VolumeSnapshotHandler.MarkRemoved(parent, [snapshot]);
+            parent = editor.Put(parent with { Handles = parent.Handles.Remove(handle) });
+        }
+        else
+        {
+            parent = editor.Find(command.Volumes[1], VolumeAccess.Read, "clone this volume", orIfKept: true);
+            snapshot = editor.FindSnapshot(parent, command.Snapshot);
+        }
+
+        editor.RequireReadable(parent, snapshot);
+        int ancestorsOfClone = editor.GetAncestors(parent).All.Count + 1;
+        if (ancestorsOfClone >= VolumeRecord.MaxAncestors)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"a chain of clones is limited to {VolumeRecord.MaxAncestors} volumes; "
+                    + $"flatten '{editor.GetPath(parent)}' and remove its older snapshots first"
+            );
+        }
+
+        ulong size = SizeHistory.GetAtSnapshot(parent.Record, snapshot).Size;
+        return new VolumeRecord
+        {
+            Size = size,
+            ObjectSize = parent.Record.ObjectSize,
+            Parent = new VolumeParent
+            {
+                Pool = parent.Pool,
+                Id = parent.Record.Id,
+                Snapshot = snapshot,
+                Size = size,
+            },
+        };
+    }
+}

@@ -1,0 +1,190 @@
+using Cairn.Maps.Auth;
+using Cairn.Maps.Volumes;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>
+/// Answers the heartbeat of a client process on the leader. The process reports its handles, and the reply has a status
+/// for each that is not both valid and unchanged. A regular heartbeat also keeps the handles alive. A confirmation only
+/// checks the handles that it lists.
+/// </summary>
+internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, VolumeLoadTracker loads)
+{
+    private const int MaxReasonLength = 300;
+
+    /// <summary>A reply takes no more volume records once they have reached this size.</summary>
+    private const int MaxRecordBytes = 1 << 20;
+
+    public VolumeReply Answer(CatalogView view, VolumeCommand command, long nowMs)
+    {
+        VolumeSession session = new(view.Entity, command.Client.Id);
+        bool isRegular = !command.Heartbeat.Confirm;
+        VolumeReply reply = new() { VerifiedEpoch = view.Map.Epoch.Value };
+        Dictionary<VolumeKey, string> waitReasons = [];
+        long recordBytes = 0;
+        foreach (HandleReport report in command.Heartbeat.Handles.Where(static h => h.Volume is not null))
+        {
+            ReportedHandle handle = Resolve(view.Catalog, session, report);
+            HandleStatus? status = CheckValidity(view, handle, command.Client.Host)
+                ?? CheckForUpdate(handle, isReplyFull: recordBytes >= MaxRecordBytes);
+            if (status is not null)
+            {
+                status.Number = report.Number;
+                reply.Handles.Add(status);
+                recordBytes += GetRecordBytes(status);
+            }
+
+            if (handle.IsRegistered && isRegular)
+            {
+                loads.Record(handle.Key, session, report.Number, report.Load, nowMs);
+            }
+
+            if (handle.IsRegistered && report.WaitReason.Length > 0)
+            {
+                waitReasons[handle.Key] = Sanitize(report.WaitReason);
+            }
+        }
+
+        if (isRegular && view.Catalog.Sessions.ContainsKey(session))
+        {
+            sessions.RecordHeartbeat(session, waitReasons, nowMs);
+            reply.Handles.AddRange(FindStrayHandles(view.Catalog, session, command.Heartbeat));
+        }
+
+        return reply;
+    }
+
+    private static ReportedHandle Resolve(VolumeCatalog catalog, VolumeSession session, HandleReport report)
+    {
+        // A handle on the current content follows its volume to another pool, but a handle on a snapshot does not.
+        VolumeKey key = new(report.Volume.Pool, report.Volume.Id);
+        if (report.Snapshot == 0)
+        {
+            key = catalog.Follow(key);
+        }
+
+        CatalogVolume? volume = catalog.Find(key);
+        bool isRegistered =
+            volume is not null
+            && volume.LiveHandles.Any(h => h.Number == report.Number && VolumeSession.Of(h) == session);
+        VolumeMovePace? pace = report.Snapshot == 0 ? volume?.Pace : null;
+        return new ReportedHandle(report, key, volume, pace, isRegistered);
+    }
+
+    /// <returns>
+    /// The status of a handle that cannot be confirmed, or null if it is valid and its volume exists.
+    /// </returns>
+    private static HandleStatus? CheckValidity(CatalogView view, in ReportedHandle handle, string host)
+    {
+        // Until the pool's catalog has been loaded, a missing volume proves nothing.
+        if (view.IsLoading(handle.Key.Pool))
+        {
+            return new HandleStatus { Unknown = true };
+        }
+
+        if (!handle.IsRegistered && IsDenied(view, handle))
+        {
+            return view.IsVolumeHost
+                ? new HandleStatus { Invalid = $"the volume is no longer published to {view.Entity}" }
+                : new HandleStatus { Unknown = true };
+        }
+
+        HandleReport report = handle.Report;
+        string? reason = view.GetInvalidationReason(handle.Volume, report.Snapshot, report.OpenedVersion, host);
+        if (reason is not null)
+        {
+            return new HandleStatus { Invalid = reason };
+        }
+
+        // While a move has paused the volume, its handles are not confirmed, so that all I/O waits.
+        if (handle.Pace is { Paused: true })
+        {
+            return new HandleStatus { Unknown = true };
+        }
+
+        if (!handle.IsRegistered && !handle.HasMoved)
+        {
+            return new HandleStatus { Unregistered = true };
+        }
+
+        return null;
+    }
+
+    /// <summary>Whether the volume's pool exists, and the caller has no access to the volume.</summary>
+    private static bool IsDenied(CatalogView view, in ReportedHandle handle) =>
+        view.Map.Pools.ContainsKey(handle.Key.Pool)
+        && !view.Allows(VolumeAccess.Read, handle.Key.Pool, handle.Key.Id)
+        && view.FindPublication(handle.Volume) is null;
+
+    /// <returns>The status that brings a valid handle up to date, or null if it is up to date.</returns>
+    private static HandleStatus? CheckForUpdate(in ReportedHandle handle, bool isReplyFull)
+    {
+        VolumeRecord record = handle.Volume!.Record;
+        if (record.Version == handle.Report.KnownVersion && handle.Pace is null)
+        {
+            return null;
+        }
+
+        // The reply is full, so the client will ask about this handle in its next heartbeat.
+        if (isReplyFull)
+        {
+            return new HandleStatus { Unknown = true };
+        }
+
+        if (handle.HasMoved)
+        {
+            VolumeState moved = new() { Pool = handle.Key.Pool, Record = record };
+            return new HandleStatus { Moved = moved, Pace = handle.Pace };
+        }
+
+        return new HandleStatus { Record = record, Pace = handle.Pace };
+    }
+
+    private static int GetRecordBytes(HandleStatus status)
+    {
+        VolumeRecord? record = status.Record ?? status.Moved?.Record;
+        return record?.CalculateSize() ?? 0;
+    }
+
+    private static string Sanitize(string waitReason) =>
+        string.Concat(waitReason.Where(static c => !char.IsControl(c)).Take(MaxReasonLength));
+
+    /// <summary>
+    /// Finds the handles that the process has in the catalog but did not report. It should close them.
+    /// </summary>
+    private static IEnumerable<HandleStatus> FindStrayHandles(
+        VolumeCatalog catalog,
+        VolumeSession session,
+        VolumeHeartbeat heartbeat
+    )
+    {
+        HashSet<ulong> reported = [.. heartbeat.Handles.Select(static h => h.Number)];
+        foreach (VolumeKey key in catalog.Sessions[session])
+        {
+            foreach (VolumeHandle handle in catalog.Find(key)!.LiveHandles)
+            {
+                if (VolumeSession.Of(handle) == session && !reported.Contains(handle.Number))
+                {
+                    VolumeTarget volume = new() { Pool = key.Pool, Id = key.Id };
+                    yield return new HandleStatus { Number = handle.Number, Stray = volume };
+                }
+            }
+        }
+    }
+
+    /// <summary>A handle that a process has reported, with what the catalog knows about it.</summary>
+    /// <param name="Key">The present key of its volume.</param>
+    /// <param name="Volume">The volume, or null if it is not in the catalog.</param>
+    /// <param name="Pace">The restrictions that a move puts on the handle, or null.</param>
+    /// <param name="IsRegistered">Whether the catalog lists the handle as open.</param>
+    private readonly record struct ReportedHandle(
+        HandleReport Report,
+        VolumeKey Key,
+        CatalogVolume? Volume,
+        VolumeMovePace? Pace,
+        bool IsRegistered
+    )
+    {
+        public bool HasMoved => Key.Id != Report.Volume.Id;
+    }
+}

@@ -1,0 +1,156 @@
+using Cairn.Maps.Auth;
+using Cairn.Maps.Volumes;
+using Option = Cairn.Maps.Wire.Option;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>Renames and grows volumes, and changes their I/O limits, lock mode and labels.</summary>
+internal static class VolumeUpdateHandler
+{
+    /// <summary>
+    /// A record has to fit into one omap operation, together with the entries that the completion of a job adds.
+    /// </summary>
+    private const int MaxSizeHistory = 5000;
+
+    private const int MaxLabels = 32;
+
+    public static string Update(CatalogEditor editor, VolumeTarget target, VolumeUpdate update)
+    {
+        bool setsPolicy = update.HasOperationsPerSecond || update.HasBytesPerSecond || update.HasStrictLock;
+        CatalogVolume volume = setsPolicy
+            ? editor.Find(target, VolumeAccess.Manage, "change the limits or the lock mode of a volume")
+            : editor.Find(target, VolumeAccess.Use, "change this volume");
+        if (update.HasName)
+        {
+            editor.Require(VolumeAccess.Use, volume.Pool, id: null, "rename volumes");
+            VolumeCreateHandler.ClaimName(editor, volume.Pool, update.Name);
+
+            // Claiming the name has changed this volume's record if the volume had that name before a move.
+            volume = editor.Catalog.Find(volume.Key)!;
+        }
+
+        VolumeCommandHandler.RequireValidLimits(update.OperationsPerSecond, update.BytesPerSecond);
+        if (update.HasSize)
+        {
+            volume = Grow(editor, volume, update.Size);
+        }
+        else if (update.HasSizeIncrement)
+        {
+            ulong increment = Math.Min(update.SizeIncrement, VolumeNames.MaxSize);
+            volume = Grow(editor, volume, volume.Record.Size + increment);
+        }
+
+        volume = editor.Update(volume, record => ApplySettings(record, update));
+        editor.Reply.Id = volume.Record.Id;
+        return $"updated volume '{editor.GetPath(volume)}'";
+    }
+
+    /// <summary>Requires that the record has room for another change of size.</summary>
+    public static void RequireSizeHistoryCapacity(CatalogView view, CatalogVolume volume)
+    {
+        if (volume.Record.SizeHistory.Count >= MaxSizeHistory)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"volume '{view.GetPath(volume)}' already has snapshots of {MaxSizeHistory} different sizes; "
+                    + "remove some snapshots first"
+            );
+        }
+    }
+
+    private static CatalogVolume Grow(CatalogEditor editor, CatalogVolume volume, ulong requestedSize)
+    {
+        VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(requestedSize));
+        editor.RequireConsistent(volume);
+        editor.RequirePrimary(volume);
+
+        ulong size = VolumeNames.AlignSize(requestedSize);
+        if (size < volume.Record.Size)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.ConfirmationRequired,
+                $"cannot shrink volume '{editor.GetPath(volume)}' from {volume.Record.Size} bytes: "
+                    + $"data beyond byte {size} would be lost; use --allow-shrink to proceed"
+            );
+        }
+
+        editor.RequireNoUnfinishedShrink(volume);
+        RequireSizeHistoryCapacity(editor, volume);
+
+        // The fence makes readers fetch the new size. Its new epoch also reveals a later monitor rollback.
+        editor.FenceReaders(volume);
+        return editor.Resize(volume, size, previousSize: 0);
+    }
+
+    private static void ApplySettings(VolumeRecord record, VolumeUpdate update)
+    {
+        if (update.HasName)
+        {
+            record.Name = update.Name;
+        }
+
+        if (update.HasOperationsPerSecond)
+        {
+            record.OperationsPerSecond = update.OperationsPerSecond;
+        }
+
+        if (update.HasBytesPerSecond)
+        {
+            record.BytesPerSecond = update.BytesPerSecond;
+        }
+
+        if (update.HasStrictLock)
+        {
+            record.StrictLock = update.StrictLock;
+        }
+
+        SetLabels(record, update.Labels);
+    }
+
+    /// <param name="changes">
+    /// The labels to set. The last one of each name counts, and an empty value removes the label.
+    /// </param>
+    private static void SetLabels(VolumeRecord record, IReadOnlyCollection<Option> changes)
+    {
+        SortedDictionary<string, string> values = new(StringComparer.Ordinal);
+        foreach (Option label in record.Labels)
+        {
+            values.TryAdd(label.Name, label.Value);
+        }
+
+        foreach (Option change in changes)
+        {
+            values[change.Name] = change.Value;
+        }
+
+        // The labels are new messages, so that unknown fields in the caller's messages do not enter the record.
+        Option[] labels = values
+            .Where(static label => label.Value.Length > 0)
+            .Select(static label => new Option { Name = label.Key, Value = label.Value })
+            .ToArray();
+        if (labels.Length > MaxLabels)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.InvalidArgument,
+                $"a volume can have at most {MaxLabels} labels"
+            );
+        }
+
+        if (!changes.All(IsValidLabel))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.InvalidArgument,
+                "a label's name must contain only letters, digits, '-', '_', '.' and '/', its value must be printable, "
+                    + $"and each must be at most {VolumeCommandHandler.MaxTextLength} characters long"
+            );
+        }
+
+        record.Labels.Clear();
+        record.Labels.AddRange(labels);
+    }
+
+    private static bool IsValidLabel(Option label) =>
+        label.Name.Length is > 0 and <= VolumeCommandHandler.MaxTextLength
+        && label.Name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.' or '/')
+        && VolumeCommandHandler.IsValidText(label.Value);
+}
