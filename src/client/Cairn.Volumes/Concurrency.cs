@@ -21,10 +21,13 @@ internal static class Concurrency
             await foreach (T item in items.NoContext())
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                running.Enqueue(action(item));
-                while (running.Count >= limit || running.TryPeek(out Task? first) && first.IsCompleted)
+                Task started = action(item);
+                running.Enqueue(started);
+
+                while (running.Count >= limit || IsOldestCompleted(running))
                 {
-                    await running.Dequeue().NoContext();
+                    Task oldest = running.Dequeue();
+                    await oldest.NoContext();
                 }
             }
 
@@ -48,19 +51,33 @@ internal static class Concurrency
     ) => ForEachAsync(items.ToAsyncEnumerable(), limit, action, cancellationToken);
 
     /// <summary>Cancels the wait for an operation, but not the operation.</summary>
-    public static ValueTask WithCancellation(ValueTask operation, CancellationToken cancellationToken) =>
-        cancellationToken.CanBeCanceled && !operation.IsCompleted
-            ? new ValueTask(operation.ToTask().WaitAsync(cancellationToken))
-            : operation;
+    public static ValueTask WithCancellation(ValueTask operation, CancellationToken cancellationToken)
+    {
+        if (!cancellationToken.CanBeCanceled || operation.IsCompleted)
+        {
+            return operation;
+        }
 
-    public static ValueTask<int> WithCancellation(ValueTask<int> operation, CancellationToken cancellationToken) =>
-        cancellationToken.CanBeCanceled && !operation.IsCompleted
-            ? new ValueTask<int>(operation.ToTask().WaitAsync(cancellationToken))
-            : operation;
+        return new ValueTask(operation.ToTask().WaitAsync(cancellationToken));
+    }
+
+    /// <inheritdoc cref="WithCancellation(ValueTask, CancellationToken)"/>
+    public static ValueTask<int> WithCancellation(ValueTask<int> operation, CancellationToken cancellationToken)
+    {
+        if (!cancellationToken.CanBeCanceled || operation.IsCompleted)
+        {
+            return operation;
+        }
+
+        return new ValueTask<int>(operation.ToTask().WaitAsync(cancellationToken));
+    }
 
     /// <summary>Replaces <see cref="ValueTask.AsTask"/>, whose task may complete on the thread pool.</summary>
     public static async Task ToTask(this ValueTask task) => await task.NoContext();
 
     /// <inheritdoc cref="ToTask(ValueTask)"/>
     public static async Task<T> ToTask<T>(this ValueTask<T> task) => await task.NoContext();
+
+    private static bool IsOldestCompleted(Queue<Task> running) =>
+        running.TryPeek(out Task? oldest) && oldest.IsCompleted;
 }

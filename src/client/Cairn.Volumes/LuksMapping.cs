@@ -17,27 +17,23 @@ internal static class LuksMapping
     {
         try
         {
-            foreach (
-                string holder in Directory.GetDirectories(
-                    $"/sys/class/block/{Path.GetFileName(attached.Device)}/holders"
-                )
-            )
+            string deviceName = Path.GetFileName(attached.Device);
+            foreach (string holder in Directory.GetDirectories($"/sys/class/block/{deviceName}/holders"))
             {
-                if (
-                    File.Exists($"{holder}/dm/name")
-                    && File.ReadAllText($"{holder}/dm/name").TrimEnd() is var name
-                    && name.StartsWith(Prefix, StringComparison.Ordinal)
-                )
+                string? name = ReadMappingName(holder);
+                if (name is null || !name.StartsWith(Prefix, StringComparison.Ordinal))
                 {
-                    long sectors = long.Parse(File.ReadAllText($"{holder}/size"), CultureInfo.InvariantCulture);
-                    return attached with
-                    {
-                        Path = $"/dev/mapper/{name}",
-                        Device = $"/dev/{Path.GetFileName(holder)}",
-                        Size = sectors * SectorBytes,
-                        Encrypted = attached,
-                    };
+                    continue;
                 }
+
+                long sectors = long.Parse(File.ReadAllText($"{holder}/size"), CultureInfo.InvariantCulture);
+                return attached with
+                {
+                    Path = $"/dev/mapper/{name}",
+                    Device = $"/dev/{Path.GetFileName(holder)}",
+                    Size = sectors * SectorBytes,
+                    Encrypted = attached,
+                };
             }
         }
         catch (Exception e) when (e is DirectoryNotFoundException or FileNotFoundException)
@@ -49,8 +45,8 @@ internal static class LuksMapping
     }
 
     /// <summary>
-    /// Unlocks the volume. If it already is, checks the passphrase, and grows the decrypted device to the volume's
-    /// size.
+    /// Unlocks the volume. If it is already unlocked, checks the passphrase, and grows the decrypted device to the
+    /// volume's size.
     /// </summary>
     public static async Task<VolumeAttachment> OpenAsync(
         VolumeAttachment attached,
@@ -58,65 +54,74 @@ internal static class LuksMapping
         CancellationToken token
     )
     {
+        bool isUnlocked = attached.Encrypted is not null;
         VolumeAttachment raw = attached.Encrypted ?? attached;
         LuksDevice device = new(raw.Device);
 
-        // A key in the kernel's keyring would have to be supplied again for each resize. Discards return space to the
-        // pool.
-        string[] options = ["--disable-keyring", "--allow-discards", .. raw.IsReadOnly ? ["--readonly"] : (string[])[]];
         string name = Prefix + raw.Volume.Replace('/', '=');
-        if (attached.Encrypted is null && File.Exists($"/dev/mapper/{name}"))
+        if (!isUnlocked && File.Exists($"/dev/mapper/{name}"))
         {
             throw new VolumeException(
                 ErrorCode.VolumeMounted,
-                $"/dev/mapper/{name} still belongs to a volume that was renamed or forcibly detached; unmount and detach that first"
+                $"/dev/mapper/{name} still belongs to a volume that was renamed or forcibly detached; "
+                    + "unmount and detach that first"
             );
         }
 
-        if (!await device.HasHeaderAsync(token).NoContext())
+        bool hasHeader = await device.HasHeaderAsync(token).NoContext();
+        if (!hasHeader)
         {
             throw new VolumeException(ErrorCode.NotEncrypted, $"volume {raw.Volume} has no valid LUKS header");
         }
 
-        if (
-            !await (
-                attached.Encrypted is null
-                    ? device.TryOpenAsync(
-                        name.Length <= MaxNameLength ? name : Prefix + Path.GetFileName(raw.Device),
-                        passphrase,
-                        options,
-                        token
-                    )
-                    : device.TestAsync(passphrase, null, token)
-            ).NoContext()
-        )
+        bool isKeyCorrect;
+        if (isUnlocked)
+        {
+            isKeyCorrect = await device.TestAsync(passphrase, slot: null, token).NoContext();
+        }
+        else
+        {
+            string mappingName = name.Length <= MaxNameLength ? name : Prefix + Path.GetFileName(raw.Device);
+            isKeyCorrect = await device.TryOpenAsync(mappingName, passphrase, GetOpenOptions(raw), token).NoContext();
+        }
+
+        if (!isKeyCorrect)
         {
             throw new VolumeException(ErrorCode.WrongKey, $"the key does not unlock volume {raw.Volume}");
         }
 
-        return attached.Encrypted is null ? Resolve(raw) : await GrowAsync(attached, token).NoContext();
+        if (isUnlocked)
+        {
+            return await GrowAsync(attached, token).NoContext();
+        }
+
+        return Resolve(raw);
     }
 
+    /// <summary>Grows the decrypted device, if there is one, to the volume's size.</summary>
     public static async Task<VolumeAttachment> GrowAsync(VolumeAttachment attached, CancellationToken token)
     {
-        await (
-            attached.Encrypted is null
-                ? Task.CompletedTask
-                : LuksDevice.ResizeAsync(Path.GetFileName(attached.Path), token)
-        ).NoContext();
-        return Resolve(attached.Encrypted ?? attached);
+        if (attached.Encrypted is null)
+        {
+            return Resolve(attached);
+        }
+
+        await LuksDevice.ResizeAsync(Path.GetFileName(attached.Path), token).NoContext();
+        return Resolve(attached.Encrypted);
     }
 
+    /// <summary>Removes the decrypted device, if there is one.</summary>
     /// <param name="force">Whether to remove a device that is in use when its last user has closed it.</param>
     public static async Task CloseAsync(VolumeAttachment attached, bool force, CancellationToken token)
     {
+        if (attached.Encrypted is null)
+        {
+            return;
+        }
+
         try
         {
-            await (
-                attached.Encrypted is null
-                    ? Task.CompletedTask
-                    : LuksDevice.CloseAsync(Path.GetFileName(attached.Path), force, token)
-            ).NoContext();
+            await LuksDevice.CloseAsync(Path.GetFileName(attached.Path), isDeferred: force, token).NoContext();
         }
         catch (IOException e) when (e.Message.Contains("busy", StringComparison.Ordinal))
         {
@@ -126,5 +131,26 @@ internal static class LuksMapping
                 e
             );
         }
+    }
+
+    /// <summary>Returns the name of a device-mapper device, or null if the holder is another kind of device.</summary>
+    /// <param name="holder">The device's directory in sysfs.</param>
+    private static string? ReadMappingName(string holder)
+    {
+        string path = $"{holder}/dm/name";
+        return File.Exists(path) ? File.ReadAllText(path).TrimEnd() : null;
+    }
+
+    private static string[] GetOpenOptions(VolumeAttachment raw)
+    {
+        // A key in the kernel's keyring would have to be supplied again for each resize. Discards return space to the
+        // pool.
+        List<string> options = ["--disable-keyring", "--allow-discards"];
+        if (raw.IsReadOnly)
+        {
+            options.Add("--readonly");
+        }
+
+        return [.. options];
     }
 }

@@ -19,10 +19,16 @@ internal static class ObjectNames
     /// <remarks>
     /// The current size is not the limit: a restore also removes what an interrupted job has written beyond it.
     /// </remarks>
-    public static bool TryParse(string name, int objectSize, out long number) =>
-        long.TryParse(name, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out number)
-        && (ulong)number < VolumeNames.MaxSize / (ulong)objectSize
-        && name == Get(number);
+    public static bool TryParse(string name, int objectSize, out long number)
+    {
+        if (!long.TryParse(name, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out number))
+        {
+            return false;
+        }
+
+        ulong maxObjects = VolumeNames.MaxSize / (ulong)objectSize;
+        return (ulong)number < maxObjects && name == Get(number);
+    }
 
     public static string[] GetRange(long first, int count) =>
         [.. Enumerable.Range(0, count).Select(i => Get(first + i))];

@@ -1,3 +1,4 @@
+using System.Runtime.ExceptionServices;
 using Cairn.Client;
 using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Writing;
@@ -36,16 +37,25 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
         }
     }
 
-    /// <remarks>The parent snapshot may be removed as soon as another process has flattened the clone.</remarks>
-    public bool IsRecoverable(ReadView view, CairnException error) =>
-        error is FencedException
-        || RetryPolicy.IsRetryable(error)
-        || (
-            handle is not null
-            && (error is PoolNotFoundException || (error is SnapshotNotFoundException && view.Parent is not null))
-        );
+    /// <summary>Whether a read through this view may succeed after <see cref="RecoverAsync"/>.</summary>
+    public bool IsRecoverable(ReadView view, CairnException error)
+    {
+        if (error is FencedException || RetryPolicy.IsRetryable(error))
+        {
+            return true;
+        }
 
-    /// <summary>Returns when the read should be tried again.</summary>
+        if (handle is null)
+        {
+            return false;
+        }
+
+        // The parent snapshot may be removed as soon as another process has flattened the clone.
+        bool mayBeFlattened = error is SnapshotNotFoundException && view.Parent is not null;
+        return mayBeFlattened || error is PoolNotFoundException;
+    }
+
+    /// <summary>Returns when a failed read should be tried again, or rethrows its error if that cannot help.</summary>
     public async Task RecoverAsync(ReadView view, CairnException error)
     {
         if (handle is null || RetryPolicy.IsRetryable(error))
@@ -54,11 +64,13 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
             return;
         }
 
+        bool isFenced = error is FencedException;
+
         // Many reads are fenced at the same time, and one refresh serves all of them.
         await _refreshGate.WaitAsync().NoContext();
         try
         {
-            if (ReferenceEquals(view, _view) || error is not FencedException)
+            if (ReferenceEquals(view, _view) || !isFenced)
             {
                 await retryPolicy.RunAsync(() => handle.RefreshAsync()).NoContext();
             }
@@ -68,13 +80,17 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
             _refreshGate.Release();
         }
 
-        if (
-            error is not FencedException
-            && ReferenceEquals(view.Parent, _view.Parent)
-            && view.Objects.PoolId == _view.Objects.PoolId
-        )
+        if (isFenced)
         {
-            System.Runtime.ExceptionServices.ExceptionDispatchInfo.Throw(error);
+            return;
+        }
+
+        // A missing pool or snapshot is final, unless the volume has been flattened or moved and no longer needs it.
+        bool readsSameSources =
+            ReferenceEquals(view.Parent, _view.Parent) && view.Objects.PoolId == _view.Objects.PoolId;
+        if (readsSameSources)
+        {
+            ExceptionDispatchInfo.Throw(error);
         }
     }
 }

@@ -31,19 +31,9 @@ public sealed class VolumeAttacher(string? controlSocket = null)
     )
     {
         options ??= new VolumeAttachOptions();
-        AttachRequest request = new()
-        {
-            Volume =
-                options.IsShared && !volume.EndsWith(SharedSuffix, StringComparison.Ordinal)
-                    ? volume + SharedSuffix
-                    : volume,
-            ReadOnly = options.IsReadOnly,
-            TakeOver = options.BreakLock,
-            Vm = options.VirtualMachine ?? "",
-            Incoming = options.IsIncoming,
-            ExpectedId = options.ExpectedId ?? "",
-        };
-        if (options.Passphrase is not { } passphrase)
+        AttachRequest request = CreateAttachRequest(volume, options);
+        byte[]? passphrase = options.Passphrase;
+        if (passphrase is null)
         {
             return await AttachAsync(request, cancellationToken).NoContext();
         }
@@ -51,18 +41,17 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         VolumeEncryption.ValidatePassphrase(passphrase);
         IReadOnlyList<VolumeAttachment> before = await ListAsync(mayStart: true, cancellationToken).NoContext();
         VolumeAttachment attached = await AttachAsync(request, cancellationToken).NoContext();
+        bool isNewDevice = !before.Any(d => d.Device == attached.Device);
         try
         {
             return await LuksMapping.OpenAsync(attached, passphrase, cancellationToken).NoContext();
         }
-        catch (Exception e) when (e is IOException or VolumeException && !before.Any(d => d.Device == attached.Device))
+        catch (Exception e) when (isNewDevice && e is (IOException or VolumeException))
         {
-            // Otherwise a wrong key would leave the volume locked by this host. The original error is the one that
-            // helps.
-            await Task.WhenAny(
-                    DetachAsync(new DetachRequest { Volume = attached.Volume, Id = attached.Id }, cancellationToken)
-                )
-                .NoContext();
+            // The volume is detached again, because a wrong key would otherwise leave it locked by this host. WhenAny
+            // ignores a failure to detach it, because the original error is the one that helps the user.
+            DetachRequest detach = new() { Volume = attached.Volume, Id = attached.Id };
+            await Task.WhenAny(DetachAsync(detach, cancellationToken)).NoContext();
             throw;
         }
     }
@@ -74,7 +63,8 @@ public sealed class VolumeAttacher(string? controlSocket = null)
     public async Task DetachAsync(string volume, bool force = false, CancellationToken cancellationToken = default)
     {
         IReadOnlyList<VolumeAttachment> all = await ListAsync(cancellationToken).NoContext();
-        if (all.FirstOrDefault(d => d.Volume == volume || d.Volume + SharedSuffix == volume) is { } device)
+        VolumeAttachment? device = all.FirstOrDefault(d => d.Volume == volume || d.Volume + SharedSuffix == volume);
+        if (device is not null)
         {
             await LuksMapping.CloseAsync(device, force, cancellationToken).NoContext();
         }
@@ -96,29 +86,15 @@ public sealed class VolumeAttacher(string? controlSocket = null)
     )
     {
         ArgumentException.ThrowIfNullOrEmpty(virtualMachine);
-        foreach (
-            VolumeAttachment device in volume is null
-                ? []
-                : await ListAsync(startService, cancellationToken).NoContext()
-        )
+        if (volume is not null)
         {
-            // QEMU does not open a device exclusively, so the kernel does not report it as busy.
-            if (
-                device.Volume == volume
-                && device.VirtualMachines == virtualMachine
-                && FindOpener(device.Device) is { } process
-            )
-            {
-                throw new VolumeException(
-                    ErrorCode.VolumeMounted,
-                    $"process {process} still has volume {volume} open; unplug the disk or stop {virtualMachine}"
-                );
-            }
+            IReadOnlyList<VolumeAttachment> devices = await ListAsync(startService, cancellationToken).NoContext();
+            ThrowIfStillOpen(devices, volume, virtualMachine);
         }
 
         DetachRequest request = new() { Vm = virtualMachine, Volume = volume ?? "" };
         await CallAsync(
-                d => d.DetachAsync(request, cancellationToken: cancellationToken).ResponseAsync,
+                daemon => daemon.DetachAsync(request, cancellationToken: cancellationToken).ResponseAsync,
                 startService,
                 cancellationToken
             )
@@ -133,8 +109,8 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         await LuksMapping.CloseAsync(device, force: false, cancellationToken).NoContext();
         if (device.ProblemCode != ErrorCode.VolumeMounted.GetName())
         {
-            await DetachAsync(new DetachRequest { Volume = device.Volume, Id = device.Id }, cancellationToken)
-                .NoContext();
+            DetachRequest request = new() { Volume = device.Volume, Id = device.Id };
+            await DetachAsync(request, cancellationToken).NoContext();
         }
     }
 
@@ -167,27 +143,41 @@ public sealed class VolumeAttacher(string? controlSocket = null)
             cancellationToken
         );
 
-    private async Task<IReadOnlyList<VolumeAttachment>> ListAsync(bool mayStart, CancellationToken cancellationToken) =>
-        [
-            .. (
-                await CallAsync(
-                        daemon => daemon.ListAttachedAsync(new(), cancellationToken: cancellationToken).ResponseAsync,
-                        mayStart,
-                        cancellationToken
-                    )
-                    .NoContext()
-            ).Volumes.Select(ToAttachment),
-        ];
+    private static AttachRequest CreateAttachRequest(string volume, VolumeAttachOptions options)
+    {
+        bool needsSuffix = options.IsShared && !volume.EndsWith(SharedSuffix, StringComparison.Ordinal);
+        return new AttachRequest
+        {
+            Volume = needsSuffix ? volume + SharedSuffix : volume,
+            ReadOnly = options.IsReadOnly,
+            TakeOver = options.BreakLock,
+            Vm = options.VirtualMachine ?? "",
+            Incoming = options.IsIncoming,
+            ExpectedId = options.ExpectedId ?? "",
+        };
+    }
 
-    private async Task<VolumeAttachment> AttachAsync(AttachRequest request, CancellationToken cancellationToken) =>
-        ToAttachment(
-            await CallAsync(
-                    daemon => daemon.AttachAsync(request, cancellationToken: cancellationToken).ResponseAsync,
-                    mayStart: true,
-                    cancellationToken
-                )
-                .NoContext()
-        );
+    private async Task<IReadOnlyList<VolumeAttachment>> ListAsync(bool mayStart, CancellationToken cancellationToken)
+    {
+        ListAttachedReply reply = await CallAsync(
+                daemon => daemon.ListAttachedAsync(new(), cancellationToken: cancellationToken).ResponseAsync,
+                mayStart,
+                cancellationToken
+            )
+            .NoContext();
+        return [.. reply.Volumes.Select(ToAttachment)];
+    }
+
+    private async Task<VolumeAttachment> AttachAsync(AttachRequest request, CancellationToken cancellationToken)
+    {
+        AttachedVolume attached = await CallAsync(
+                daemon => daemon.AttachAsync(request, cancellationToken: cancellationToken).ResponseAsync,
+                mayStart: true,
+                cancellationToken
+            )
+            .NoContext();
+        return ToAttachment(attached);
+    }
 
     private Task<DetachReply> DetachAsync(DetachRequest request, CancellationToken cancellationToken) =>
         CallAsync(
@@ -196,6 +186,10 @@ public sealed class VolumeAttacher(string? controlSocket = null)
             cancellationToken
         );
 
+    /// <summary>
+    /// Runs an action during a streaming call to the service, which thaws the file systems when the call ends.
+    /// </summary>
+    /// <returns>Whether the file systems stayed frozen until the action had completed.</returns>
     private static async Task<bool> FreezeAsync(
         HostVolumes.HostVolumesClient daemon,
         IEnumerable<string> volumes,
@@ -213,59 +207,116 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         {
             await action().NoContext();
             await call.RequestStream.CompleteAsync().NoContext();
-            return await call.ResponseStream.MoveNext(cancellationToken).NoContext()
-                && call.ResponseStream.Current.StayedFrozen;
+            bool hasReply = await call.ResponseStream.MoveNext(cancellationToken).NoContext();
+            return hasReply && call.ResponseStream.Current.StayedFrozen;
         }
         catch (RpcException e)
             when (e.StatusCode is StatusCode.Unavailable or StatusCode.Internal or StatusCode.Unknown)
         {
-            // The service has exited and may not have thawed them.
-            return mountPoints.Count(FsFreeze.Thaw) == mountPoints.Count;
+            // The service has exited, and may not have thawed the file systems.
+            return ThawAll(mountPoints);
+        }
+    }
+
+    /// <returns>Whether all of the file systems were still frozen.</returns>
+    private static bool ThawAll(IReadOnlyList<string> mountPoints)
+    {
+        bool wereAllFrozen = true;
+        foreach (string mountPoint in mountPoints)
+        {
+            bool wasFrozen = FsFreeze.Thaw(mountPoint);
+            if (!wasFrozen)
+            {
+                wereAllFrozen = false;
+            }
+        }
+
+        return wereAllFrozen;
+    }
+
+    /// <summary>Fails if a process has the device open, and this virtual machine is the volume's only user.</summary>
+    private static void ThrowIfStillOpen(IReadOnlyList<VolumeAttachment> devices, string volume, string virtualMachine)
+    {
+        foreach (VolumeAttachment device in devices)
+        {
+            if (device.Volume != volume || device.VirtualMachines != virtualMachine)
+            {
+                continue;
+            }
+
+            // QEMU does not open a device exclusively, so the kernel does not report it as busy.
+            string? process = FindOpener(device.Device);
+            if (process is not null)
+            {
+                throw new VolumeException(
+                    ErrorCode.VolumeMounted,
+                    $"process {process} still has volume {volume} open; unplug the disk or stop {virtualMachine}"
+                );
+            }
         }
     }
 
     /// <returns>The ID of a process that has the device open, or null.</returns>
-    private static string? FindOpener(string device) =>
-        new DirectoryInfo("/proc")
-            .EnumerateDirectories()
-            .FirstOrDefault(process =>
+    private static string? FindOpener(string device)
+    {
+        foreach (DirectoryInfo entry in new DirectoryInfo("/proc").EnumerateDirectories())
+        {
+            bool isProcess = char.IsAsciiDigit(entry.Name[0]);
+            if (isProcess && HasDeviceOpen(entry, device))
             {
-                try
-                {
-                    // Other files are not examined, because their file systems may hang.
-                    return char.IsAsciiDigit(process.Name[0])
-                        && new DirectoryInfo($"{process.FullName}/fd")
-                            .EnumerateFileSystemInfos()
-                            .Any(file =>
-                                file.LinkTarget?.Contains("/dev/", StringComparison.Ordinal) == true
-                                && FileStatus.GetBlockDevice(file.FullName) is { } number
-                                && number == FileStatus.GetBlockDevice(device)
-                            );
-                }
-                catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-                {
-                    return false; // It has exited.
-                }
-            })
-            ?.Name;
-
-    private static VolumeAttachment ToAttachment(AttachedVolume attached) =>
-        LuksMapping.Resolve(
-            new(
-                attached.Volume,
-                attached.Path,
-                attached.Device,
-                (long)attached.Size,
-                attached.ReadOnly,
-                attached.Shared,
-                attached.Problem,
-                ErrorCodes.FromNumber(attached.ErrorNumber)?.GetName()
-            )
-            {
-                Id = attached.Id,
-                VirtualMachines = string.Join(", ", attached.Vms),
+                return entry.Name;
             }
-        );
+        }
+
+        return null;
+    }
+
+    private static bool HasDeviceOpen(DirectoryInfo process, string device)
+    {
+        try
+        {
+            DirectoryInfo descriptors = new($"{process.FullName}/fd");
+            return descriptors.EnumerateFileSystemInfos().Any(descriptor => RefersToDevice(descriptor, device));
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The process has exited.
+            return false;
+        }
+    }
+
+    private static bool RefersToDevice(FileSystemInfo descriptor, string device)
+    {
+        // Files outside /dev are not examined, because their file systems may hang.
+        string? target = descriptor.LinkTarget;
+        if (target is null || !target.Contains("/dev/", StringComparison.Ordinal))
+        {
+            return false;
+        }
+
+        (uint Major, uint Minor)? number = FileStatus.GetBlockDevice(descriptor.FullName);
+        return number is not null && number == FileStatus.GetBlockDevice(device);
+    }
+
+    private static VolumeAttachment ToAttachment(AttachedVolume attached)
+    {
+        string? problemCode = ErrorCodes.FromNumber(attached.ErrorNumber)?.GetName();
+        VolumeAttachment raw = new(
+            attached.Volume,
+            attached.Path,
+            attached.Device,
+            (long)attached.Size,
+            attached.ReadOnly,
+            attached.Shared,
+            attached.Problem,
+            problemCode
+        )
+        {
+            Id = attached.Id,
+            VirtualMachines = string.Join(", ", attached.Vms),
+        };
+        return LuksMapping.Resolve(raw);
+    }
 
     /// <returns>False if systemd is not running or the unit cannot be started.</returns>
     private static async Task<bool> TryStartServiceAsync(CancellationToken cancellationToken)
@@ -280,6 +331,8 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         return systemctl.ExitCode == 0;
     }
 
+    /// <summary>Calls the service, and converts its errors to those of this library.</summary>
+    /// <param name="mayStart">Whether to start the service and repeat the call if the service is not running.</param>
     private async Task<T> CallAsync<T>(
         Func<HostVolumes.HostVolumesClient, Task<T>> call,
         bool mayStart,
@@ -301,13 +354,21 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.Unavailable)
         {
-            return mayStart && controlSocket is null && await TryStartServiceAsync(cancellationToken).NoContext()
-                ? await CallAsync(call, mayStart: false, cancellationToken).NoContext()
-                : throw new VolumeException(
-                    ErrorCode.Unavailable,
-                    $"cairn-nbd is not running on this host; start it with 'systemctl start {Unit}' or 'cairn-nbd --attach'. "
-                        + $"If it fails to start, run 'journalctl -u {Unit}' for details"
-                );
+            if (mayStart && controlSocket is null)
+            {
+                bool isStarted = await TryStartServiceAsync(cancellationToken).NoContext();
+                if (isStarted)
+                {
+                    return await CallAsync(call, mayStart: false, cancellationToken).NoContext();
+                }
+            }
+
+            throw new VolumeException(
+                ErrorCode.Unavailable,
+                "cairn-nbd is not running on this host; "
+                    + $"start it with 'systemctl start {Unit}' or 'cairn-nbd --attach'. "
+                    + $"If it fails to start, run 'journalctl -u {Unit}' for details"
+            );
         }
         catch (RpcException e)
         {

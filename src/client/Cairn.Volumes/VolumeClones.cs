@@ -1,5 +1,6 @@
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
+using Cairn.Volumes.Clones;
 
 namespace Cairn.Volumes;
 
@@ -30,17 +31,17 @@ public sealed class VolumeClones
         string newName,
         VolumePool? into = null,
         CancellationToken cancellationToken = default
-    ) =>
-        (into ?? _pool).ChangeAsync(
-            newName,
-            new()
-            {
-                Volumes = { _pool.GetTarget(volume) },
-                Snapshot = snapshot,
-                Create = new VolumeCreate(),
-            },
-            cancellationToken
-        );
+    )
+    {
+        VolumePool destination = into ?? _pool;
+        VolumeCommand command = new()
+        {
+            Volumes = { _pool.GetTarget(volume) },
+            Snapshot = snapshot,
+            Create = new VolumeCreate(),
+        };
+        return destination.ChangeAsync(newName, command, cancellationToken);
+    }
 
     /// <summary>
     /// Flattens a cloned volume now, so that it no longer depends on its parent. It can be read in the meantime. A
@@ -60,23 +61,31 @@ public sealed class VolumeClones
         RunningJob job = await _pool.BeginJobAsync(volume, begin, cancellationToken).NoContext();
         await using (job.NoContext())
         {
-            if (job.Volume.CloneLayer is { } clone)
+            CloneLayer? clone = job.Volume.CloneLayer;
+            if (clone is not null)
             {
-                await Concurrency
-                    .ForEachAsync(
-                        clone.Parent.ListObjectsAsync(0, long.MaxValue, cancellationToken),
-                        CopyUpConcurrency,
-                        async number =>
-                        {
-                            await clone.CopyUpAsync(number).NoContext();
-                            progress?.Report(job.Volume.Info.ObjectSize);
-                        }
-                    )
-                    .WaitAsync(cancellationToken)
-                    .NoContext();
+                Task copying = CopyUpAllAsync(clone, job.Volume, progress, cancellationToken);
+                await copying.WaitAsync(cancellationToken).NoContext();
             }
 
             await job.FinishAsync(cancellationToken).NoContext();
+        }
+    }
+
+    private static Task CopyUpAllAsync(
+        CloneLayer clone,
+        Volume volume,
+        IProgress<long>? progress,
+        CancellationToken cancellationToken
+    )
+    {
+        IAsyncEnumerable<long> inherited = clone.Parent.ListObjectsAsync(0, long.MaxValue, cancellationToken);
+        return Concurrency.ForEachAsync(inherited, CopyUpConcurrency, CopyUpAsync, CancellationToken.None);
+
+        async Task CopyUpAsync(long number)
+        {
+            await clone.CopyUpAsync(number, cancellationToken: CancellationToken.None).NoContext();
+            progress?.Report(volume.Info.ObjectSize);
         }
     }
 }

@@ -1,3 +1,4 @@
+using Cairn.Client;
 using Cairn.Linux;
 using Cairn.Volumes.Writing;
 
@@ -11,6 +12,8 @@ public static class VolumeEncryption
 
     /// <summary>The two copies of the LUKS2 metadata, and the first keyslot. The other keyslots are unused.</summary>
     private const int UsedHeaderBytes = 288 << 10;
+
+    private const int MaxPassphraseBytes = 8192;
 
     /// <summary>
     /// Makes an empty volume an encrypted one, by writing a LUKS2 header. This runs cryptsetup, but needs no
@@ -30,7 +33,9 @@ public static class VolumeEncryption
     {
         VolumeInfo info = volume.Info;
         ValidatePassphrase(passphrase);
-        if (await HasLuksHeaderAsync(volume, cancellationToken).NoContext())
+
+        bool hasHeader = await HasLuksHeaderAsync(volume, cancellationToken).NoContext();
+        if (hasHeader)
         {
             return false;
         }
@@ -44,28 +49,27 @@ public static class VolumeEncryption
         }
 
         byte[] header = await CreateLuksHeaderAsync(passphrase, cancellationToken).NoContext();
-        await volume
-            .AcquireLockAsync(s =>
-                s.Owners.Count == 0 ? null : $"volume {info} is locked by {ExclusiveLock.FormatOwners(s.Owners)}"
-            )
-            .WaitAsync(cancellationToken)
-            .NoContext();
+        await volume.AcquireLockAsync(state => GetLockConflict(info, state)).WaitAsync(cancellationToken).NoContext();
 
         // Only the cluster can prove that the volume is empty. A header may be missing because it is damaged.
-        if (
-            await volume
-                .MapAsync(0, volume.Size, cancellationToken)
-                .AnyAsync(static e => e.IsData, cancellationToken)
-                .NoContext()
-        )
+        IAsyncEnumerable<VolumeExtent> extents = volume.MapAsync(0, volume.Size, cancellationToken);
+        bool hasData = await extents.AnyAsync(static e => e.IsData, cancellationToken).NoContext();
+        if (hasData)
         {
-            return await HasLuksHeaderAsync(volume, cancellationToken).NoContext()
-                ? false
-                : throw new VolumeException(
-                    ErrorCode.NotEmpty,
-                    $"volume {info} contains data but no LUKS header, and was not changed. To encrypt plain data, copy it to a new volume; "
-                        + "if the header is damaged, restore a snapshot, or attach the volume without a key and run 'cryptsetup repair'"
-                );
+            // Another process may have written a header before this one acquired the lock.
+            hasHeader = await HasLuksHeaderAsync(volume, cancellationToken).NoContext();
+            if (hasHeader)
+            {
+                return false;
+            }
+
+            throw new VolumeException(
+                ErrorCode.NotEmpty,
+                $"volume {info} contains data but no LUKS header, and was not changed. "
+                    + "To encrypt plain data, copy it to a new volume; "
+                    + "if the header is damaged, restore a snapshot, "
+                    + "or attach the volume without a key and run 'cryptsetup repair'"
+            );
         }
 
         // A write within one object is atomic, so the volume is either still empty or complete.
@@ -75,7 +79,7 @@ public static class VolumeEncryption
 
     internal static void ValidatePassphrase(ReadOnlyMemory<byte> passphrase)
     {
-        if (passphrase.Length is 0 or > 8192)
+        if (passphrase.Length is 0 or > MaxPassphraseBytes)
         {
             throw new VolumeException(
                 ErrorCode.InvalidArgument,
@@ -84,6 +88,18 @@ public static class VolumeEncryption
         }
     }
 
+    /// <summary>Returns the reason not to take over the volume's lock, or null if it has no owner.</summary>
+    private static string? GetLockConflict(VolumeInfo volume, NamespaceLock state)
+    {
+        if (state.Owners.Count == 0)
+        {
+            return null;
+        }
+
+        return $"volume {volume} is locked by {ExclusiveLock.FormatOwners(state.Owners)}";
+    }
+
+    /// <summary>Formats a temporary file with cryptsetup, and returns the used part of its header.</summary>
     private static async Task<byte[]> CreateLuksHeaderAsync(
         ReadOnlyMemory<byte> passphrase,
         CancellationToken cancellationToken
@@ -94,7 +110,7 @@ public static class VolumeEncryption
             FileMode.Open,
             FileAccess.ReadWrite,
             FileShare.ReadWrite,
-            0,
+            bufferSize: 0,
             FileOptions.DeleteOnClose
         );
         file.SetLength(2 * HeaderBytes);
@@ -102,6 +118,7 @@ public static class VolumeEncryption
         // By default, unlocking takes up to 1 GiB of memory, which a node's pods may not have to spare.
         string[] options = ["--sector-size=4096", "--pbkdf-memory=65536", "--iter-time=500", "--disable-locks"];
         await new LuksDevice(file.Name).FormatAsync(passphrase, options, cancellationToken).NoContext();
+
         byte[] header = new byte[UsedHeaderBytes];
         await file.ReadExactlyAsync(header, cancellationToken).NoContext();
         return header;

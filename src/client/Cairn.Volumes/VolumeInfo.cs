@@ -105,8 +105,10 @@ public sealed record VolumeInfo
     /// </summary>
     internal long DataEnd { get; init; }
 
-    private (long, string)? FirstLocation { get; init; }
+    /// <summary>The pool and the ID with which the volume was created, or null if it has never been moved.</summary>
+    private (long Pool, string Id)? FirstLocation { get; init; }
 
+    /// <summary>The properties that are compared by value, as one tuple.</summary>
     private object Scalars =>
         (
             Id,
@@ -152,6 +154,7 @@ public sealed record VolumeInfo
     internal static VolumeInfo From(PoolContext pool, VolumeRecord record, ulong snapshot = 0, string snapshotName = "")
     {
         SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(record, snapshot);
+        long synchronizedMs = record.Mirror?.SynchronizedUnixMs ?? 0;
         return new VolumeInfo
         {
             Id = record.Id,
@@ -166,20 +169,15 @@ public sealed record VolumeInfo
             HasStrictLock = record.StrictLock,
             Labels = record.Labels.DistinctBy(static l => l.Name).ToDictionary(static l => l.Name, static l => l.Value),
             Operation = snapshot == 0 ? (VolumeOperation)(record.Job?.Kind ?? 0) : VolumeOperation.None,
-            Snapshot =
-                snapshot == 0 || snapshotName.Length > 0
-                    ? snapshotName
-                    : snapshot.ToString(CultureInfo.InvariantCulture),
+            Snapshot = GetSnapshotLabel(snapshot, snapshotName),
             SnapshotId = (long)snapshot,
             IsClone = record.Parent is not null,
             Damage = record.Damage,
             IsFormatting = record.Formatting,
-            FirstLocation = record.Former is [var first, ..] ? (first.Pool, first.Id) : null,
+            FirstLocation = record.Former.Count > 0 ? (record.Former[0].Pool, record.Former[0].Id) : null,
             MirrorRole = (MirrorRole)(record.Mirror?.Role ?? 0),
             MirrorName = record.Mirror?.Target ?? "",
-            Synchronized = record.Mirror?.SynchronizedUnixMs is > 0 and var at
-                ? DateTimeOffset.FromUnixTimeMilliseconds(at)
-                : null,
+            Synchronized = synchronizedMs > 0 ? DateTimeOffset.FromUnixTimeMilliseconds(synchronizedMs) : null,
         };
     }
 
@@ -195,20 +193,29 @@ public sealed record VolumeInfo
             [
                 .. volume.Publications.Select(static p => new VolumePublication(p.Entity, p.ReadOnly, p.Shared)),
             ],
-            Users =
-            [
-                .. volume.Handles.Select(h => new VolumeUser(
-                    h.Entity,
-                    h.Client.Host,
-                    h.Client.Process,
-                    DateTimeOffset.FromUnixTimeMilliseconds(h.SinceUnixMs),
-                    (long)h.Snapshot,
-                    h.Writable,
-                    h.Writable && state.Owners.Any(o => o.ClientId == h.Client.Id),
-                    h.RunsJob
-                )),
-            ],
+            Users = [.. volume.Handles.Select(handle => ToUser(handle, state))],
         };
+    }
+
+    private static string GetSnapshotLabel(ulong snapshot, string name)
+    {
+        bool isUnnamedSnapshot = snapshot != 0 && name.Length == 0;
+        return isUnnamedSnapshot ? snapshot.ToString(CultureInfo.InvariantCulture) : name;
+    }
+
+    private static VolumeUser ToUser(VolumeHandle handle, NamespaceLock state)
+    {
+        bool ownsLock = handle.Writable && state.Owners.Any(owner => owner.ClientId == handle.Client.Id);
+        return new VolumeUser(
+            handle.Entity,
+            handle.Client.Host,
+            handle.Client.Process,
+            DateTimeOffset.FromUnixTimeMilliseconds(handle.SinceUnixMs),
+            (long)handle.Snapshot,
+            handle.Writable,
+            ownsLock,
+            handle.RunsJob
+        );
     }
 }
 
@@ -264,12 +271,24 @@ public sealed record VolumeLimits(long OperationsPerSecond, long BytesPerSecond)
     /// <summary>No limits.</summary>
     public static VolumeLimits None { get; } = new(0, 0);
 
+    /// <summary>Combines these limits with those by which a move slows down the volume's clients.</summary>
     internal VolumeLimits Restrict(VolumeMovePace? pace)
     {
-        static long Min(long a, ulong b) => a == 0 || b == 0 ? Math.Max(a, (long)b) : Math.Min(a, (long)b);
-        return pace is null
-            ? this
-            : new(Min(OperationsPerSecond, pace.OperationsPerSecond), Min(BytesPerSecond, pace.BytesPerSecond));
+        if (pace is null)
+        {
+            return this;
+        }
+
+        long operations = GetStricter(OperationsPerSecond, (long)pace.OperationsPerSecond);
+        long bytes = GetStricter(BytesPerSecond, (long)pace.BytesPerSecond);
+        return new VolumeLimits(operations, bytes);
+    }
+
+    /// <summary>Returns the stricter of two limits, where 0 means no limit.</summary>
+    private static long GetStricter(long first, long second)
+    {
+        bool areBothSet = first != 0 && second != 0;
+        return areBothSet ? Math.Min(first, second) : Math.Max(first, second);
     }
 }
 
@@ -291,22 +310,27 @@ public sealed record VolumeSettings
     internal VolumeUpdate ToWire()
     {
         VolumeUpdate update = new();
-        update.Labels.AddRange(
-            Labels?.Select(static l => new Maps.Wire.Option { Name = l.Key, Value = l.Value }) ?? []
-        );
-        if (OperationsPerSecond is { } operations)
+        if (Labels is not null)
         {
-            update.OperationsPerSecond = (ulong)operations;
+            foreach ((string name, string value) in Labels)
+            {
+                update.Labels.Add(new Maps.Wire.Option { Name = name, Value = value });
+            }
         }
 
-        if (BytesPerSecond is { } bytes)
+        if (OperationsPerSecond is not null)
         {
-            update.BytesPerSecond = (ulong)bytes;
+            update.OperationsPerSecond = (ulong)OperationsPerSecond.Value;
         }
 
-        if (HasStrictLock is { } isStrict)
+        if (BytesPerSecond is not null)
         {
-            update.StrictLock = isStrict;
+            update.BytesPerSecond = (ulong)BytesPerSecond.Value;
+        }
+
+        if (HasStrictLock is not null)
+        {
+            update.StrictLock = HasStrictLock.Value;
         }
 
         return update;

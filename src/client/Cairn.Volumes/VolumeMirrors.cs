@@ -9,23 +9,27 @@ public enum MirrorRole
     /// <summary>The volume is not mirrored.</summary>
     None,
 
-    /// <summary>It is the copy that is in use.</summary>
+    /// <summary>This copy is the one that is in use.</summary>
     Primary,
 
     /// <summary>
-    /// The next synchronization sends its last changes, and makes the other copy ready. Until then it can be promoted.
+    /// The next synchronization sends this copy's last changes, and makes the other copy ready. Until then, this copy
+    /// can be promoted.
     /// </summary>
     Demoted,
 
     /// <summary>
-    /// A synchronization has sent its last changes, but was interrupted. The next one makes it a standby.
+    /// A synchronization has sent this copy's last changes, but was interrupted. The next one makes this copy a
+    /// standby.
     /// </summary>
     Released,
 
-    /// <summary>It receives the changes of the other copy.</summary>
+    /// <summary>This copy receives the changes of the other copy.</summary>
     Standby,
 
-    /// <summary>It has received all changes of the other copy, which is now a standby, and can be promoted.</summary>
+    /// <summary>
+    /// This copy has received all changes of the other copy, which is now a standby, and can be promoted.
+    /// </summary>
     Ready,
 }
 
@@ -62,7 +66,8 @@ public sealed class VolumeMirrors
     )
     {
         ArgumentException.ThrowIfNullOrEmpty(mirror);
-        return new MirrorSynchronizer(remote, mirror, options ?? new(), cancellationToken).RunAsync(_pool, volume);
+        MirrorSynchronizer synchronizer = new(remote, mirror, options ?? new MirrorOptions(), cancellationToken);
+        return synchronizer.RunAsync(_pool, volume);
     }
 
     /// <summary>Makes a copy read-only, so that the next synchronization hands over to the other copy.</summary>
@@ -75,7 +80,11 @@ public sealed class VolumeMirrors
     )
     {
         MirrorCopy copy = await GetAsync(volume, cancellationToken).NoContext();
-        await (copy.HasRight ? copy.SetRoleAsync(VolumeMirrorRole.Demoted, force) : Task.CompletedTask).NoContext();
+        if (copy.HasRight)
+        {
+            await copy.SetRoleAsync(VolumeMirrorRole.Demoted, force).NoContext();
+        }
+
         return copy.Info;
     }
 
@@ -95,18 +104,21 @@ public sealed class VolumeMirrors
     )
     {
         MirrorCopy copy = await GetAsync(volume, cancellationToken).NoContext();
-        if (copy.Info.Operation == VolumeOperation.Import || !(copy.HasRight || force))
+        if (copy.Info.Operation == VolumeOperation.Import)
         {
-            throw copy.Info.Operation == VolumeOperation.Import
-                ? new VolumeException(
-                    ErrorCode.VolumeIncomplete,
-                    $"cannot promote volume {copy.Info}: its first copy is incomplete"
-                )
-                : new VolumeException(
-                    ErrorCode.ConfirmationRequired,
-                    $"cannot promote volume {copy.Info}: its other copy is primary or ready, and may have newer data; demote that one "
-                        + "and wait for the next backup or, if its cluster is lost, use --force"
-                );
+            throw new VolumeException(
+                ErrorCode.VolumeIncomplete,
+                $"cannot promote volume {copy.Info}: its first copy is incomplete"
+            );
+        }
+
+        if (!copy.HasRight && !force)
+        {
+            throw new VolumeException(
+                ErrorCode.ConfirmationRequired,
+                $"cannot promote volume {copy.Info}: its other copy is primary or ready, and may have newer data; "
+                    + "demote that one and wait for the next backup or, if its cluster is lost, use --force"
+            );
         }
 
         await copy.SetRoleAsync(VolumeMirrorRole.Primary).NoContext();
@@ -134,11 +146,16 @@ public sealed class VolumeMirrors
         return copy.Info;
     }
 
-    private async Task<MirrorCopy> GetAsync(VolumeReference volume, CancellationToken cancellationToken) =>
-        await MirrorCopy.GetAsync(_pool, volume, cancellationToken).NoContext()
-            is { Role: not VolumeMirrorRole.None } copy
-            ? copy
-            : throw new VolumeException(ErrorCode.InvalidArgument, $"volume '{volume}' is not mirrored");
+    private async Task<MirrorCopy> GetAsync(VolumeReference volume, CancellationToken cancellationToken)
+    {
+        MirrorCopy? copy = await MirrorCopy.GetAsync(_pool, volume, cancellationToken).NoContext();
+        if (copy is null || copy.Role == VolumeMirrorRole.None)
+        {
+            throw new VolumeException(ErrorCode.InvalidArgument, $"volume '{volume}' is not mirrored");
+        }
+
+        return copy;
+    }
 }
 
 /// <summary>Options for <see cref="VolumeMirrors.SynchronizeAsync"/>.</summary>
@@ -152,7 +169,7 @@ public sealed record MirrorOptions
 
     /// <summary>
     /// Given the times of the remote copy's mirror snapshots, oldest first, returns the positions of those to remove.
-    /// By default, only the newest is kept. That one always is.
+    /// The newest snapshot is always kept, and by default it is the only one.
     /// </summary>
     public Func<DateTimeOffset[], IEnumerable<int>>? FindExpired { get; init; }
 }

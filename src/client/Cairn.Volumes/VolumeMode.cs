@@ -10,9 +10,10 @@ internal enum VolumeMode
     /// <summary>Other processes may write concurrently.</summary>
     Shared = 2,
 
-    /// <summary>It is opened for a job, so it is neither throttled nor flattened in the background.</summary>
+    /// <summary>The volume is opened for a job, so it is neither throttled nor flattened in the background.</summary>
     Job = 4,
 
+    /// <summary>A clone's parent is not opened, so only the volume's own objects are accessed.</summary>
     WithoutParent = 8,
 
     /// <summary>See <see cref="Maps.Commands.NamespaceAcquire.PreservesContent"/>.</summary>

@@ -18,7 +18,8 @@ public sealed class VolumePool
 
     private VolumePool(CairnClient client, PoolContext pool)
     {
-        (Catalog, Context) = (CatalogClient.For(client), pool);
+        Catalog = CatalogClient.For(client);
+        Context = pool;
         Snapshots = new VolumeSnapshots(this);
         Clones = new VolumeClones(this);
         Trash = new VolumeTrash(this);
@@ -58,19 +59,23 @@ public sealed class VolumePool
         CairnClient client,
         string pool,
         CancellationToken cancellationToken = default
-    ) => new(client, await client.OpenPoolAsync(pool, cancellationToken).NoContext());
+    )
+    {
+        PoolContext context = await client.OpenPoolAsync(pool, cancellationToken).NoContext();
+        return new VolumePool(client, context);
+    }
 
     /// <summary>
     /// Finds a volume by a pool and an ID that it has, or had before it was moved. That pool need not exist any longer.
     /// </summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    /// <exception cref="PoolNotFoundException">Neither does the pool.</exception>
+    /// <exception cref="PoolNotFoundException">Neither the volume nor the pool exists.</exception>
     public static Task<(VolumePool Pool, VolumeInfo Volume)> FindAsync(
         CairnClient client,
         long pool,
         string id,
         CancellationToken cancellationToken = default
-    ) => FindAsync(client, new VolumeTarget { Pool = pool, Id = id }, "", cancellationToken);
+    ) => FindAsync(client, new VolumeTarget { Pool = pool, Id = id }, formerPath: "", cancellationToken);
 
     /// <summary>Creates a thin-provisioned volume. It uses no space until data is written.</summary>
     /// <param name="name">The name, which may contain letters, digits, '-', '_' and '.'.</param>
@@ -86,15 +91,11 @@ public sealed class VolumePool
         long size,
         int objectSize = 0,
         CancellationToken cancellationToken = default
-    ) =>
-        ChangeAsync(
-            name,
-            new()
-            {
-                Create = new VolumeCreate { Size = (ulong)size, ObjectSize = (uint)objectSize },
-            },
-            cancellationToken
-        );
+    )
+    {
+        VolumeCreate create = new() { Size = (ulong)size, ObjectSize = (uint)objectSize };
+        return ChangeAsync(name, new VolumeCommand { Create = create }, cancellationToken);
+    }
 
     /// <summary>Lists the volumes that the client may read, in no particular order.</summary>
     public async IAsyncEnumerable<VolumeInfo> ListAsync(
@@ -127,7 +128,11 @@ public sealed class VolumePool
         VolumeReference volume,
         bool readOnly = false,
         CancellationToken cancellationToken = default
-    ) => OpenAsync(volume, "", readOnly ? VolumeMode.Read : VolumeMode.Write, new VolumeOpen(), cancellationToken);
+    )
+    {
+        VolumeMode mode = readOnly ? VolumeMode.Read : VolumeMode.Write;
+        return OpenAsync(volume, snapshot: "", mode, new VolumeOpen(), cancellationToken);
+    }
 
     /// <summary>
     /// Opens a volume for writing concurrently with other processes that open it this way, as a cluster file system
@@ -137,7 +142,7 @@ public sealed class VolumePool
     /// </summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task<Volume> OpenSharedAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
-        OpenAsync(volume, "", VolumeMode.Write | VolumeMode.Shared, new VolumeOpen(), cancellationToken);
+        OpenAsync(volume, snapshot: "", VolumeMode.Write | VolumeMode.Shared, new VolumeOpen(), cancellationToken);
 
     /// <summary>Renames a volume. Processes that have it open are not interrupted.</summary>
     /// <exception cref="VolumeExistsException">A volume with the new name already exists.</exception>
@@ -200,16 +205,24 @@ public sealed class VolumePool
     )
     {
         VolumeInfo current = await GetAsync(volume, cancellationToken).NoContext();
-        bool shrinks = allowShrink && size <= current.Size - BlockBytes;
-        if (shrinks || (IsShrinkUnfinished(current) && size > current.Size - BlockBytes))
+
+        // The new size is rounded up to whole blocks, so it is smaller only if it is at least one block less.
+        bool isSmaller = size <= current.Size - BlockBytes;
+        if (isSmaller && allowShrink)
         {
-            current = await ShrinkAsync(current, shrinks ? (ulong)size : VolumeNames.MaxSize, force, cancellationToken)
-                .NoContext();
+            current = await ShrinkAsync(current, (ulong)size, force, cancellationToken).NoContext();
+            if (current.Size >= size)
+            {
+                return current;
+            }
+        }
+        else if (!isSmaller && IsShrinkUnfinished(current))
+        {
+            current = await FinishShrinkAsync(current, force, cancellationToken).NoContext();
         }
 
-        return shrinks && current.Size >= size
-            ? current
-            : await GrowAsync(current, new VolumeUpdate { Size = (ulong)size }, cancellationToken).NoContext();
+        VolumeUpdate update = new() { Size = (ulong)size };
+        return await GrowAsync(current, update, cancellationToken).NoContext();
     }
 
     /// <summary>
@@ -231,11 +244,11 @@ public sealed class VolumePool
         VolumeInfo current = await GetAsync(volume, cancellationToken).NoContext();
         if (IsShrinkUnfinished(current))
         {
-            await ShrinkAsync(current, VolumeNames.MaxSize, force, cancellationToken).NoContext();
+            await FinishShrinkAsync(current, force, cancellationToken).NoContext();
         }
 
-        return await GrowAsync(current, new VolumeUpdate { SizeIncrement = (ulong)increment }, cancellationToken)
-            .NoContext();
+        VolumeUpdate update = new() { SizeIncrement = (ulong)increment };
+        return await GrowAsync(current, update, cancellationToken).NoContext();
     }
 
     /// <summary>
@@ -259,16 +272,17 @@ public sealed class VolumePool
         CancellationToken cancellationToken = default
     )
     {
-        ArgumentOutOfRangeException.ThrowIfLessThan(
-            retention ??= VolumeTrash.DefaultRetention,
-            TimeSpan.Zero,
-            nameof(retention)
-        );
-        VolumeRemove remove = new() { RetentionMs = (ulong)retention.Value.TotalMilliseconds };
+        TimeSpan retentionPeriod = retention ?? VolumeTrash.DefaultRetention;
+        ArgumentOutOfRangeException.ThrowIfLessThan(retentionPeriod, TimeSpan.Zero, nameof(retention));
+
+        VolumeRemove remove = new() { RetentionMs = (ulong)retentionPeriod.TotalMilliseconds };
         VolumeCommand command = new() { Remove = remove, Force = force };
-        return force
-            ? SendFenceAsync(volume, command, cancellationToken)
-            : SendAsync(volume, command, cancellationToken);
+        if (force)
+        {
+            return SendFenceAsync(volume, command, cancellationToken);
+        }
+
+        return SendAsync(volume, command, cancellationToken);
     }
 
     /// <summary>
@@ -301,7 +315,8 @@ public sealed class VolumePool
     {
         ArgumentException.ThrowIfNullOrEmpty(host);
         VolumeCommand fence = new() { BreakLock = new VolumeBreakLock { Host = host } };
-        return (int)(await SendFenceAsync(volume, fence, cancellationToken).NoContext()).Evicted;
+        VolumeReply reply = await SendFenceAsync(volume, fence, cancellationToken).NoContext();
+        return (int)reply.Evicted;
     }
 
     /// <param name="formerPath">See <see cref="VolumeDescribe.FormerPath"/>.</param>
@@ -317,9 +332,9 @@ public sealed class VolumePool
             Volumes = { target },
             Describe = new() { FollowMoves = true, FormerPath = formerPath },
         };
-        VolumeDescription found = GetDescription(
-            await CatalogClient.For(client).SendAsync(find, cancellationToken).NoContext()
-        );
+        VolumeReply reply = await CatalogClient.For(client).SendAsync(find, cancellationToken).NoContext();
+
+        VolumeDescription found = GetDescription(reply);
         VolumePool pool = new(client, client.OpenPool(found.Pool));
         return (pool, VolumeInfo.From(pool.Context, found));
     }
@@ -334,28 +349,23 @@ public sealed class VolumePool
     )
     {
         open.Writable = mode.HasFlag(VolumeMode.Write);
-        return OpenAsync(
-            new VolumeCommand
-            {
-                Volumes = { GetTarget(volume) },
-                Snapshot = snapshot,
-                Open = open,
-            },
-            mode,
-            cancellationToken
-        );
+        VolumeCommand command = new()
+        {
+            Volumes = { GetTarget(volume) },
+            Snapshot = snapshot,
+            Open = open,
+        };
+        return OpenAsync(command, mode, cancellationToken);
     }
 
     /// <param name="command">A command that opens a handle.</param>
-    internal async Task<Volume> OpenAsync(
-        VolumeCommand command,
-        VolumeMode mode,
-        CancellationToken cancellationToken
-    ) =>
-        await Volume
-            .OpenAsync(Context, (await Catalog.OpenAsync(command, cancellationToken).NoContext()).Handle, mode)
-            .NoContext();
+    internal async Task<Volume> OpenAsync(VolumeCommand command, VolumeMode mode, CancellationToken cancellationToken)
+    {
+        (OpenHandle handle, _) = await Catalog.OpenAsync(command, cancellationToken).NoContext();
+        return await Volume.OpenAsync(Context, handle, mode).NoContext();
+    }
 
+    /// <summary>Begins a job with this volume as the first target of its command.</summary>
     internal Task<RunningJob> BeginJobAsync(
         VolumeReference volume,
         VolumeCommand command,
@@ -367,10 +377,15 @@ public sealed class VolumePool
     }
 
     /// <exception cref="PoolNotFoundException">The pool has been removed, and another may have its ID.</exception>
-    internal VolumeTarget GetTarget(VolumeReference volume) =>
-        Context.PoolExists
-            ? volume.ToTarget(Context.PoolId)
-            : throw new PoolNotFoundException($"pool '{Name}' no longer exists");
+    internal VolumeTarget GetTarget(VolumeReference volume)
+    {
+        if (!Context.PoolExists)
+        {
+            throw new PoolNotFoundException($"pool '{Name}' no longer exists");
+        }
+
+        return volume.ToTarget(Context.PoolId);
+    }
 
     /// <summary>Sends a command with this volume as its first target.</summary>
     internal async Task<VolumeReply> SendAsync(
@@ -388,7 +403,11 @@ public sealed class VolumePool
         VolumeReference volume,
         VolumeCommand command,
         CancellationToken cancellationToken
-    ) => ToInfo(await SendAsync(volume, command, cancellationToken).NoContext());
+    )
+    {
+        VolumeReply reply = await SendAsync(volume, command, cancellationToken).NoContext();
+        return ToInfo(reply);
+    }
 
     internal VolumeInfo ToInfo(VolumeReply reply) => VolumeInfo.From(Context, GetDescription(reply));
 
@@ -396,21 +415,24 @@ public sealed class VolumePool
         reply.Volumes.FirstOrDefault()
         ?? throw new VolumeNotFoundException("the command succeeded, but the volume has since been removed");
 
+    /// <summary>Lists the volumes that match a filter, and fetches them from the monitors page by page.</summary>
     internal async IAsyncEnumerable<VolumeDescription> ListAsync(
         VolumeList filter,
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        VolumeReply page = new();
+        string afterId = "";
         do
         {
-            VolumeCommand list = new() { List = new VolumeList(filter) { AfterId = page.NextId } };
-            page = await SendAsync(default, list, cancellationToken).NoContext();
+            VolumeCommand list = new() { List = new VolumeList(filter) { AfterId = afterId } };
+            VolumeReply page = await SendAsync(volume: default, list, cancellationToken).NoContext();
             foreach (VolumeDescription volume in page.Volumes)
             {
                 yield return volume;
             }
-        } while (page.NextId.Length > 0);
+
+            afterId = page.NextId;
+        } while (afterId.Length > 0);
     }
 
     /// <summary>Waits until every PG that replies in time enforces the result of a command.</summary>
@@ -420,15 +442,14 @@ public sealed class VolumePool
         {
             try
             {
-                await ObjectNames
-                    .GetContext(Context, reply.Id)
-                    .FindObjectsAsync([], timeout, cancellationToken)
-                    .NoContext();
+                // A query for no objects is a barrier that involves every PG.
+                PoolContext objects = ObjectNames.GetContext(Context, reply.Id);
+                await objects.FindObjectsAsync([], timeout, cancellationToken).NoContext();
                 return;
             }
             catch (FencedException)
             {
-                // A later change has fenced the query itself.
+                // A later change has fenced the query itself, so it is repeated.
             }
         }
     }
@@ -446,23 +467,29 @@ public sealed class VolumePool
     )
     {
         VolumeBeginJob shrink = new() { Kind = VolumeJobKind.Shrink, Size = size };
-        RunningJob job = await BeginJobAsync(volume, new() { BeginJob = shrink, Force = force }, cancellationToken)
-            .NoContext();
+        VolumeCommand begin = new() { BeginJob = shrink, Force = force };
+        RunningJob job = await BeginJobAsync(volume, begin, cancellationToken).NoContext();
         await using (job.NoContext())
         {
-            return ToInfo(await job.FinishAsync(cancellationToken).NoContext());
+            VolumeReply reply = await job.FinishAsync(cancellationToken).NoContext();
+            return ToInfo(reply);
         }
     }
 
+    /// <summary>Completes an interrupted shrink, without reducing the size any further.</summary>
+    private Task<VolumeInfo> FinishShrinkAsync(VolumeInfo volume, bool force, CancellationToken cancellationToken) =>
+        ShrinkAsync(volume, VolumeNames.MaxSize, force, cancellationToken);
+
+    /// <summary>Sends the new size to the monitors, and applies it to this client's open handles.</summary>
     private async Task<VolumeInfo> GrowAsync(
         VolumeInfo volume,
         VolumeUpdate update,
         CancellationToken cancellationToken
     )
     {
-        volume = await ChangeAsync(volume, new() { Update = update }, cancellationToken).NoContext();
-        await Catalog.RefreshHandlesAsync(volume).WaitAsync(cancellationToken).NoContext();
-        return volume;
+        VolumeInfo grown = await ChangeAsync(volume, new() { Update = update }, cancellationToken).NoContext();
+        await Catalog.RefreshHandlesAsync(grown).WaitAsync(cancellationToken).NoContext();
+        return grown;
     }
 
     /// <summary>

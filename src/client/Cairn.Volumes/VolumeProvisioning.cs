@@ -52,36 +52,42 @@ public sealed class VolumeProvisioning
         CancellationToken cancellationToken = default
     )
     {
+        VolumeCreate create = new() { Size = (ulong)size };
         VolumeCommand command = new()
         {
-            Provision = new()
-            {
-                Create = new() { Size = (ulong)size },
-                Update = settings.ToWire(),
-            },
+            Provision = new() { Create = create, Update = settings.ToWire() },
         };
-        OpenHandle? temporary = source is { Snapshot: null }
-            ? await VolumeSnapshots
-                .CreateTemporaryAsync([(source.Pool, source.Volume)], new(), cancellationToken)
-                .NoContext()
-            : null;
+
+        // The current content of a source is cloned from a temporary snapshot.
+        OpenHandle? temporary = null;
+        if (source is not null && source.Snapshot is null)
+        {
+            temporary = await VolumeSnapshots
+                .CreateTemporaryAsync([(source.Pool, source.Volume)], new VolumeSnapshotCreate(), cancellationToken)
+                .NoContext();
+        }
+
         try
         {
             if (source is not null)
             {
-                command.Volumes.Add(temporary?.CreateCommand().Volumes[0] ?? source.Pool.GetTarget(source.Volume));
-                (command.Snapshot, command.Handle, command.Provision.Update.Size) = (
-                    source.Snapshot ?? "",
-                    temporary?.Number ?? 0,
-                    (ulong)size
-                );
+                VolumeTarget parent = temporary is null
+                    ? source.Pool.GetTarget(source.Volume)
+                    : temporary.CreateCommand().Volumes[0];
+                command.Volumes.Add(parent);
+                command.Snapshot = source.Snapshot ?? "";
+                command.Handle = temporary?.Number ?? 0;
+                command.Provision.Update.Size = (ulong)size;
             }
 
             return await _pool.ChangeAsync(name, command, cancellationToken).NoContext();
         }
         finally
         {
-            await (temporary?.CloseAsync() ?? Task.CompletedTask).NoContext();
+            if (temporary is not null)
+            {
+                await temporary.CloseAsync().NoContext();
+            }
         }
     }
 
@@ -94,11 +100,8 @@ public sealed class VolumeProvisioning
     public Task RemoveAsync(VolumeReference volume, TimeSpan retention, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(retention, TimeSpan.Zero);
-        return _pool.SendAsync(
-            volume,
-            new() { RemoveDeferred = new() { RetentionMs = (ulong)retention.TotalMilliseconds } },
-            cancellationToken
-        );
+        VolumeCommand command = new() { RemoveDeferred = new() { RetentionMs = (ulong)retention.TotalMilliseconds } };
+        return _pool.SendAsync(volume, command, cancellationToken);
     }
 
     /// <summary>
@@ -110,12 +113,11 @@ public sealed class VolumeProvisioning
         VolumeReference volume,
         string snapshot,
         CancellationToken cancellationToken = default
-    ) =>
-        _pool.SendAsync(
-            volume,
-            new() { SnapshotRemoveDeferred = new() { Snapshots = { snapshot } } },
-            cancellationToken
-        );
+    )
+    {
+        VolumeCommand command = new() { SnapshotRemoveDeferred = new() { Snapshots = { snapshot } } };
+        return _pool.SendAsync(volume, command, cancellationToken);
+    }
 
     /// <summary>
     /// Gives a host access to a volume, and for a clone, to the snapshots that it depends on. No other client can then
@@ -129,25 +131,23 @@ public sealed class VolumeProvisioning
         VolumeReference volume,
         VolumePublication to,
         CancellationToken cancellationToken = default
-    ) =>
-        _pool.ToInfo(
-            await SendForCurrentVersionAsync(
-                    volume,
-                    version =>
-                        new()
-                        {
-                            Publish = new()
-                            {
-                                Entity = to.Host,
-                                ReadOnly = to.IsReadOnly,
-                                Shared = to.IsShared,
-                                Version = version,
-                            },
-                        },
-                    cancellationToken
-                )
-                .NoContext()
-        );
+    )
+    {
+        VolumeReply reply = await SendForCurrentVersionAsync(volume, CreateCommand, cancellationToken).NoContext();
+        return _pool.ToInfo(reply);
+
+        VolumeCommand CreateCommand(ulong version)
+        {
+            VolumePublish publish = new()
+            {
+                Entity = to.Host,
+                ReadOnly = to.IsReadOnly,
+                Shared = to.IsShared,
+                Version = version,
+            };
+            return new VolumeCommand { Publish = publish };
+        }
+    }
 
     /// <summary>
     /// Ends a host's access to a volume, and fences it, even if it is unreachable. Repeating the call has no effect.
@@ -166,17 +166,14 @@ public sealed class VolumeProvisioning
         CancellationToken cancellationToken = default
     )
     {
-        VolumeReply reply = await SendForCurrentVersionAsync(
-                volume,
-                version =>
-                    new()
-                    {
-                        Unpublish = new() { Entity = host ?? "", Version = version },
-                    },
-                cancellationToken
-            )
-            .NoContext();
+        VolumeReply reply = await SendForCurrentVersionAsync(volume, CreateCommand, cancellationToken).NoContext();
         await _pool.WaitForFenceAsync(reply, ObjectBitmap.QueryTimeout, cancellationToken).NoContext();
+
+        VolumeCommand CreateCommand(ulong version)
+        {
+            VolumeUnpublish unpublish = new() { Entity = host ?? "", Version = version };
+            return new VolumeCommand { Unpublish = unpublish };
+        }
     }
 
     /// <summary>
@@ -191,27 +188,30 @@ public sealed class VolumeProvisioning
         CancellationToken cancellationToken = default
     ) => _pool.SendAsync(volume, new() { MarkFormatting = new() { Formatting = isFormatting } }, cancellationToken);
 
+    /// <summary>
+    /// Sends a command that names the version of the volume's record, and repeats it if that has changed.
+    /// </summary>
     private async Task<VolumeReply> SendForCurrentVersionAsync(
         VolumeReference volume,
-        Func<ulong, VolumeCommand> create,
+        Func<ulong, VolumeCommand> createCommand,
         CancellationToken cancellationToken
     )
     {
         while (true)
         {
-            VolumeReply found = await _pool
-                .SendAsync(volume, new() { Describe = new() }, cancellationToken)
-                .NoContext();
+            VolumeCommand describe = new() { Describe = new VolumeDescribe() };
+            VolumeReply found = await _pool.SendAsync(volume, describe, cancellationToken).NoContext();
+
+            // From here on, the volume is identified by its ID, even if the caller gave its name.
             volume = _pool.ToInfo(found);
             try
             {
-                return await _pool
-                    .SendAsync(volume, create(found.Volumes[0].Record.Version), cancellationToken)
-                    .NoContext();
+                VolumeCommand command = createCommand(found.Volumes[0].Record.Version);
+                return await _pool.SendAsync(volume, command, cancellationToken).NoContext();
             }
             catch (VolumeException e) when (e.Reason == ErrorCode.ConcurrentChange)
             {
-                // The next attempt uses the new version.
+                // The record has changed since it was read, so the next attempt reads its new version.
             }
         }
     }

@@ -11,7 +11,11 @@ public readonly record struct VolumeReference
     private readonly string? _name;
     private readonly string? _id;
 
-    private VolumeReference(string? name, string? id) => (_name, _id) = (name, id);
+    private VolumeReference(string? name, string? id)
+    {
+        _name = name;
+        _id = id;
+    }
 
     /// <inheritdoc cref="FromName"/>
     public static implicit operator VolumeReference(string name) => FromName(name);

@@ -4,13 +4,14 @@ using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Messaging;
 using Cairn.Volumes.Catalog;
+using Cairn.Volumes.Extents;
 using Cairn.Volumes.Mirroring;
 
 namespace Cairn.Volumes;
 
 /// <summary>Creates, finds, opens, restores and removes the snapshots of a pool's volumes. It is thread-safe.</summary>
 /// <remarks>Methods accept either the name or the ID of a snapshot.</remarks>
-public sealed partial class VolumeSnapshots
+public sealed class VolumeSnapshots
 {
     private static readonly TimeSpan PropagationTimeout = TimeSpan.FromSeconds(5);
 
@@ -39,13 +40,18 @@ public sealed partial class VolumeSnapshots
         IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes,
         string? name = null,
         CancellationToken cancellationToken = default
-    ) =>
-        MirrorCopy.IsReserved(name)
-            ? throw new VolumeException(
+    )
+    {
+        if (MirrorCopy.IsReserved(name))
+        {
+            throw new VolumeException(
                 ErrorCode.InvalidName,
                 $"names that start with '{MirrorCopy.SnapshotPrefix}' are reserved"
-            )
-            : await CreateAndCommitAsync(volumes, name, cancellationToken).NoContext();
+            );
+        }
+
+        return await CreateAndCommitAsync(volumes, name, cancellationToken).NoContext();
+    }
 
     /// <summary>Creates a snapshot of a volume.</summary>
     /// <inheritdoc cref="CreateGroupAsync" path="/exception"/>
@@ -53,7 +59,12 @@ public sealed partial class VolumeSnapshots
         VolumeReference volume,
         string? name = null,
         CancellationToken cancellationToken = default
-    ) => (await CreateGroupAsync([(_pool, volume)], name, cancellationToken).NoContext())[0];
+    )
+    {
+        IReadOnlyList<VolumeSnapshot> group = await CreateGroupAsync([(_pool, volume)], name, cancellationToken)
+            .NoContext();
+        return group[0];
+    }
 
     /// <summary>Lists the snapshots of a volume, oldest first.</summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
@@ -63,7 +74,7 @@ public sealed partial class VolumeSnapshots
     )
     {
         VolumeDescription found = await DescribeAsync(volume, cancellationToken).NoContext();
-        return [.. found.Snapshots.Select(s => ToSnapshot(_pool, found, s))];
+        return [.. ToSnapshots(found)];
     }
 
     /// <summary>
@@ -74,10 +85,11 @@ public sealed partial class VolumeSnapshots
     public IAsyncEnumerable<VolumeSnapshot> ListNamedAsync(
         string name = "",
         CancellationToken cancellationToken = default
-    ) =>
-        _pool
-            .ListAsync(new VolumeList { SnapshotName = name }, cancellationToken)
-            .SelectMany(volume => volume.Snapshots.Select(s => ToSnapshot(_pool, volume, s)));
+    )
+    {
+        VolumeList filter = new() { SnapshotName = name };
+        return _pool.ListAsync(filter, cancellationToken).SelectMany(ToSnapshots);
+    }
 
     /// <summary>Finds a snapshot of a volume.</summary>
     /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
@@ -88,16 +100,16 @@ public sealed partial class VolumeSnapshots
     )
     {
         VolumeDescription found = await DescribeAsync(volume, cancellationToken).NoContext();
-        _ = ulong.TryParse(snapshot, NumberStyles.None, CultureInfo.InvariantCulture, out ulong id);
-        return ToSnapshot(
-            _pool,
-            found,
-            found.Snapshots.FirstOrDefault(s => s.Id == id || (s.Name == snapshot && snapshot.Length > 0))
-                ?? throw new VolumeNotFoundException(
-                    $"volume '{found.Record.Name}' has no snapshot '{snapshot}'",
-                    ErrorCode.SnapshotNotFound
-                )
-        );
+        SnapshotDescription? match = FindByNameOrId(found, snapshot);
+        if (match is null)
+        {
+            throw new VolumeNotFoundException(
+                $"volume '{found.Record.Name}' has no snapshot '{snapshot}'",
+                ErrorCode.SnapshotNotFound
+            );
+        }
+
+        return ToSnapshot(_pool, found, match);
     }
 
     /// <summary>Finds the newest snapshot of a volume that was created at or before a given time.</summary>
@@ -111,16 +123,39 @@ public sealed partial class VolumeSnapshots
         IReadOnlyList<VolumeSnapshot> all = await ListAsync(volume, cancellationToken).NoContext();
 
         // A snapshot that was created while the clock was behind must not hide the ones before it.
-        return all.Where(s => s.Created <= at).MaxBy(static s => (s.Created, s.Id))
-            ?? throw new VolumeNotFoundException(
-                $"volume '{volume}' has no snapshot taken at or before {at.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}"
-                    + (
-                        all.Count > 0
-                            ? $"; the oldest was created at {all[0].Created.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}"
-                            : ""
-                    ),
-                ErrorCode.SnapshotNotFound
-            );
+        VolumeSnapshot? newest = all.Where(s => s.Created <= at).MaxBy(static s => (s.Created, s.Id));
+        if (newest is not null)
+        {
+            return newest;
+        }
+
+        string message =
+            $"volume '{volume}' has no snapshot taken at or before {at.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}";
+        if (all.Count > 0)
+        {
+            message += $"; the oldest was created at {all[0].Created.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}";
+        }
+
+        throw new VolumeNotFoundException(message, ErrorCode.SnapshotNotFound);
+    }
+
+    /// <summary>
+    /// Calculates how much data each snapshot of a volume references exclusively: the data written since the previous
+    /// snapshot and overwritten before the next. The cost is proportional to the amount of change.
+    /// </summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="cancellationToken">A token that cancels the operation.</param>
+    /// <returns>The usage of all snapshots, oldest first.</returns>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
+    public async Task<IReadOnlyList<SnapshotUsage>> GetUsageAsync(
+        VolumeReference volume,
+        CancellationToken cancellationToken = default
+    )
+    {
+        VolumeDescription found = await DescribeAsync(volume, cancellationToken).NoContext();
+        SnapshotUsageCalculator calculator = new(_pool, found, cancellationToken);
+        long[] exclusiveBytes = await calculator.CalculateAsync().NoContext();
+        return [.. ToSnapshots(found).Select((snapshot, i) => new SnapshotUsage(snapshot, exclusiveBytes[i]))];
     }
 
     /// <summary>
@@ -144,12 +179,8 @@ public sealed partial class VolumeSnapshots
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public async Task<Volume> OpenTemporaryAsync(VolumeReference volume, CancellationToken cancellationToken = default)
     {
-        OpenHandle handle = await CreateTemporaryAsync(
-                [(_pool, volume)],
-                new VolumeSnapshotCreate { ReadOnly = true },
-                cancellationToken
-            )
-            .NoContext();
+        VolumeSnapshotCreate create = new() { ReadOnly = true };
+        OpenHandle handle = await CreateTemporaryAsync([(_pool, volume)], create, cancellationToken).NoContext();
         return await Volume.OpenAsync(_pool.Context, handle, VolumeMode.Read).NoContext();
     }
 
@@ -167,16 +198,12 @@ public sealed partial class VolumeSnapshots
         IReadOnlyCollection<string> snapshots,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _pool.SendAsync(
-            volume,
-            new()
-            {
-                SnapshotRemove = new VolumeSnapshotRemove { Snapshots = { snapshots } },
-                Force = force,
-            },
-            cancellationToken
-        );
+    )
+    {
+        VolumeSnapshotRemove remove = new() { Snapshots = { snapshots } };
+        VolumeCommand command = new() { SnapshotRemove = remove, Force = force };
+        return _pool.SendAsync(volume, command, cancellationToken);
+    }
 
     /// <summary>
     /// Rolls a volume back to a snapshot. If that is interrupted, it must be repeated before the volume can be opened.
@@ -210,14 +237,17 @@ public sealed partial class VolumeSnapshots
         RunningJob job = await _pool.BeginJobAsync(volume, begin, cancellationToken).NoContext();
         await using (job.NoContext())
         {
-            await job
-                .Volume.Changes.RestoreObjectsAsync((long)job.Job.Snapshot, progress, cancellationToken)
-                .WaitAsync(cancellationToken)
-                .NoContext();
-            VolumeDescription restored = VolumePool.GetDescription(
-                await job.FinishAsync(cancellationToken).NoContext()
+            Task restoring = job.Volume.Changes.RestoreObjectsAsync(
+                (long)job.Job.Snapshot,
+                progress,
+                cancellationToken
             );
-            return restored.Snapshots is [var undo] ? ToSnapshot(_pool, restored, undo) : null;
+            await restoring.WaitAsync(cancellationToken).NoContext();
+
+            VolumeReply reply = await job.FinishAsync(cancellationToken).NoContext();
+            VolumeDescription restored = VolumePool.GetDescription(reply);
+            bool hasUndoSnapshot = restored.Snapshots.Count == 1;
+            return hasUndoSnapshot ? ToSnapshot(_pool, restored, restored.Snapshots[0]) : null;
         }
     }
 
@@ -226,10 +256,11 @@ public sealed partial class VolumeSnapshots
     public async Task<IReadOnlyList<SnapshotRule>> GetRulesAsync(
         VolumeReference volume,
         CancellationToken cancellationToken = default
-    ) =>
-        ObjectNames
-            .GetContext(_pool.Context, (await _pool.GetAsync(volume, cancellationToken).NoContext()).Id)
-            .GetSnapshotRules();
+    )
+    {
+        VolumeInfo info = await _pool.GetAsync(volume, cancellationToken).NoContext();
+        return ObjectNames.GetContext(_pool.Context, info.Id).GetSnapshotRules();
+    }
 
     /// <summary>
     /// Sets the schedule by which the monitors create and remove snapshots of a volume. No client needs to be running.
@@ -249,18 +280,39 @@ public sealed partial class VolumeSnapshots
         CancellationToken cancellationToken = default
     )
     {
-        IEnumerable<RetentionRule> parsed = rules.Select(static r =>
-            RetentionRule.TryParse($"{r}", out RetentionRule p) ? p : default
-        );
+        IEnumerable<RetentionRule> parsed = rules.Select(ToRetentionRule);
         VolumeSnapshotSchedule schedule = new()
         {
             Rules = { parsed.Select(static r => SnapshotScheduleCodec.ToWire(r)) },
         };
-        return (int)
-            (
-                await _pool.SendAsync(volume, new() { SnapshotSchedule = schedule }, cancellationToken).NoContext()
-            ).Expired;
+
+        VolumeCommand command = new() { SnapshotSchedule = schedule };
+        VolumeReply reply = await _pool.SendAsync(volume, command, cancellationToken).NoContext();
+        return (int)reply.Expired;
     }
+
+    /// <summary>Converts a rule by way of its text. An invalid rule becomes the default value.</summary>
+    private static RetentionRule ToRetentionRule(SnapshotRule rule) =>
+        RetentionRule.TryParse($"{rule}", out RetentionRule parsed) ? parsed : default;
+
+    private static SnapshotDescription? FindByNameOrId(VolumeDescription volume, string nameOrId)
+    {
+        // If the text is not a number, the ID is 0, which denotes the live volume and matches no snapshot.
+        _ = ulong.TryParse(nameOrId, NumberStyles.None, CultureInfo.InvariantCulture, out ulong id);
+        foreach (SnapshotDescription snapshot in volume.Snapshots)
+        {
+            bool hasThisName = snapshot.Name == nameOrId && nameOrId.Length > 0;
+            if (snapshot.Id == id || hasThisName)
+            {
+                return snapshot;
+            }
+        }
+
+        return null;
+    }
+
+    private IEnumerable<VolumeSnapshot> ToSnapshots(VolumeDescription volume) =>
+        volume.Snapshots.Select(snapshot => ToSnapshot(_pool, volume, snapshot));
 
     private static VolumeSnapshot ToSnapshot(VolumePool pool, VolumeDescription volume, SnapshotDescription snapshot) =>
         new()
@@ -275,6 +327,10 @@ public sealed partial class VolumeSnapshots
             Volume = VolumeInfo.From(pool.Context, volume.Record, snapshot.Id, snapshot.Name),
         };
 
+    /// <summary>
+    /// Creates a group snapshot, whose name may be a reserved one. The snapshot is temporary until it is known to be
+    /// consistent and is committed, so a crash in between leaves no inconsistent snapshot behind.
+    /// </summary>
     internal static async Task<IReadOnlyList<VolumeSnapshot>> CreateAndCommitAsync(
         IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes,
         string? name,
@@ -282,17 +338,15 @@ public sealed partial class VolumeSnapshots
     )
     {
         ArgumentOutOfRangeException.ThrowIfZero(volumes.Count);
-        if (name is not null && VolumeNames.ValidateSnapshot(name) is { } error)
+        string? nameError = name is null ? null : VolumeNames.ValidateSnapshot(name);
+        if (nameError is not null)
         {
-            throw new VolumeException(ErrorCode.InvalidName, error);
+            throw new VolumeException(ErrorCode.InvalidName, nameError);
         }
 
-        OpenHandle handle = await CreateTemporaryAsync(
-                volumes,
-                new VolumeSnapshotCreate { Name = name ?? "" },
-                cancellationToken
-            )
-            .NoContext();
+        VolumeSnapshotCreate create = new() { Name = name ?? "" };
+        OpenHandle handle = await CreateTemporaryAsync(volumes, create, cancellationToken).NoContext();
+
         VolumeCommand commit = handle.CreateCommand();
         commit.SnapshotCommit = new VolumeSnapshotCommit { Name = name ?? "" };
         VolumeReply reply;
@@ -306,17 +360,24 @@ public sealed partial class VolumeSnapshots
             throw;
         }
 
-        return reply.Volumes.Count == commit.Volumes.Count && reply.Volumes.All(static v => v.Snapshots.Count == 1)
-            ?
-            [
-                .. reply.Volumes.Select(v =>
-                    ToSnapshot(volumes.First(p => p.Pool.Context.PoolId == v.Pool).Pool, v, v.Snapshots[0])
-                ),
-            ]
-            : throw new VolumeNotFoundException(
+        bool hasAllVolumes = reply.Volumes.Count == commit.Volumes.Count;
+        bool hasAllSnapshots = reply.Volumes.All(static v => v.Snapshots.Count == 1);
+        if (!hasAllVolumes || !hasAllSnapshots)
+        {
+            throw new VolumeNotFoundException(
                 "the snapshot was created, but has already been removed",
                 ErrorCode.SnapshotNotFound
             );
+        }
+
+        List<VolumeSnapshot> snapshots = [];
+        foreach (VolumeDescription volume in reply.Volumes)
+        {
+            VolumePool pool = volumes.First(v => v.Pool.Context.PoolId == volume.Pool).Pool;
+            snapshots.Add(ToSnapshot(pool, volume, volume.Snapshots[0]));
+        }
+
+        return [.. snapshots];
     }
 
     /// <summary>Creates a temporary snapshot that is consistent across all writers.</summary>
@@ -335,6 +396,7 @@ public sealed partial class VolumeSnapshots
             Describe = new(),
         };
         VolumeReply found = await catalog.SendAsync(describe, cancellationToken).NoContext();
+
         VolumeTarget[] targets =
         [
             .. found.Volumes.Select(static v => new VolumeTarget { Pool = v.Pool, Id = v.Record.Id }),
@@ -343,38 +405,38 @@ public sealed partial class VolumeSnapshots
         [
             .. volumes.Zip(found.Volumes, static (v, d) => ObjectNames.GetContext(v.Pool.Context, d.Record.Id)),
         ];
+
         OpenHandle? handle = null;
         try
         {
             await catalog
-                .Client.CoordinateSnapshotAsync(
-                    contexts,
-                    async token =>
-                    {
-                        handle = (
-                            await catalog
-                                .OpenAsync(new() { Volumes = { targets }, SnapshotCreate = create }, token)
-                                .NoContext()
-                        ).Handle;
-                        return (long)handle.Snapshot;
-                    },
-                    (_, _) => handle!.CloseAsync(),
-                    cancellationToken
-                )
+                .Client.CoordinateSnapshotAsync(contexts, CreateSnapshotAsync, DiscardSnapshotAsync, cancellationToken)
                 .NoContext();
-            await Task.WhenAll(
-                    contexts
-                        .DistinctBy(static c => c.PoolId)
-                        .Select(c => WaitForPrimariesAsync(catalog, c, cancellationToken))
-                )
-                .NoContext();
+
+            IEnumerable<PoolContext> onePerPool = contexts.DistinctBy(static c => c.PoolId);
+            IEnumerable<Task> waits = onePerPool.Select(c => WaitForPrimariesAsync(catalog, c, cancellationToken));
+            await Task.WhenAll(waits).NoContext();
             return handle!;
         }
         catch
         {
-            await (handle?.CloseAsync() ?? Task.CompletedTask).NoContext();
+            if (handle is not null)
+            {
+                await handle.CloseAsync().NoContext();
+            }
+
             throw;
         }
+
+        // This function runs again if a snapshot turns out not to be consistent and is discarded.
+        async Task<long> CreateSnapshotAsync(CancellationToken token)
+        {
+            VolumeCommand command = new() { Volumes = { targets }, SnapshotCreate = create };
+            (handle, _) = await catalog.OpenAsync(command, token).NoContext();
+            return (long)handle.Snapshot;
+        }
+
+        Task DiscardSnapshotAsync(long snapshot, CancellationToken token) => handle!.CloseAsync();
     }
 
     /// <summary>
@@ -405,10 +467,11 @@ public sealed partial class VolumeSnapshots
         cancellationToken.ThrowIfCancellationRequested();
     }
 
-    internal async Task<VolumeDescription> DescribeAsync(VolumeReference volume, CancellationToken cancellationToken) =>
-        VolumePool.GetDescription(
-            await _pool
-                .SendAsync(volume, new() { Describe = new VolumeDescribe { Snapshots = true } }, cancellationToken)
-                .NoContext()
-        );
+    /// <summary>Returns the description of a volume, including its snapshots.</summary>
+    internal async Task<VolumeDescription> DescribeAsync(VolumeReference volume, CancellationToken cancellationToken)
+    {
+        VolumeCommand describe = new() { Describe = new VolumeDescribe { Snapshots = true } };
+        VolumeReply reply = await _pool.SendAsync(volume, describe, cancellationToken).NoContext();
+        return VolumePool.GetDescription(reply);
+    }
 }

@@ -25,7 +25,15 @@ internal sealed class VolumeStream(Volume volume) : Stream
     public override long Position
     {
         get => _position;
-        set => _position = value >= 0 ? value : throw new ArgumentOutOfRangeException(nameof(value));
+        set
+        {
+            if (value < 0)
+            {
+                throw new ArgumentOutOfRangeException(nameof(value));
+            }
+
+            _position = value;
+        }
     }
 
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
@@ -87,15 +95,19 @@ internal sealed class VolumeStream(Volume volume) : Stream
         // Completed writes are already durable.
     }
 
-    public override long Seek(long offset, SeekOrigin origin) =>
-        Position =
-            offset
-            + origin switch
-            {
-                SeekOrigin.Current => _position,
-                SeekOrigin.End => Length,
-                _ => 0,
-            };
+    public override long Seek(long offset, SeekOrigin origin)
+    {
+        long start = origin switch
+        {
+            SeekOrigin.Current => _position,
+            SeekOrigin.End => Length,
+            _ => 0,
+        };
+
+        long position = start + offset;
+        Position = position;
+        return position;
+    }
 
     public override void SetLength(long value) =>
         throw new NotSupportedException("use VolumePool.ResizeAsync to change the size of a volume");

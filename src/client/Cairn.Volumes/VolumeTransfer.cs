@@ -16,8 +16,11 @@ public sealed class VolumeTransfer
     private readonly VolumeExporter _exporter;
     private readonly VolumeImporter _importer;
 
-    internal VolumeTransfer(VolumePool pool) =>
-        (_exporter, _importer) = (new VolumeExporter(pool), new VolumeImporter(pool));
+    internal VolumeTransfer(VolumePool pool)
+    {
+        _exporter = new VolumeExporter(pool);
+        _importer = new VolumeImporter(pool);
+    }
 
     /// <summary>
     /// Exports a point-in-time copy of a volume as a raw image, even while the volume is being written to.

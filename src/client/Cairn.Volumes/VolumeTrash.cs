@@ -32,20 +32,10 @@ public sealed class VolumeTrash
     public async Task<IReadOnlyList<TrashedVolume>> ListAsync(CancellationToken cancellationToken = default)
     {
         List<TrashedVolume> all = [];
-        await foreach (
-            VolumeDescription volume in _pool.ListAsync(new VolumeList { Trash = true }, cancellationToken).NoContext()
-        )
+        VolumeList filter = new() { Trash = true };
+        await foreach (VolumeDescription volume in _pool.ListAsync(filter, cancellationToken).NoContext())
         {
-            all.Add(
-                new TrashedVolume(
-                    VolumeInfo.From(_pool.Context, volume),
-                    DateTimeOffset.FromUnixTimeMilliseconds(volume.Record.Trash.RemovedUnixMs),
-                    volume.Purging
-                )
-                {
-                    IsKeptForSnapshots = volume.Record.IsKeptForSnapshots,
-                }
-            );
+            all.Add(ToTrashedVolume(volume));
         }
 
         return all;
@@ -61,15 +51,24 @@ public sealed class VolumeTrash
         VolumeReference volume,
         string? newName = null,
         CancellationToken cancellationToken = default
-    ) =>
-        _pool.ChangeAsync(
-            volume,
-            new() { Undelete = new VolumeUndelete { NewName = newName ?? "" } },
-            cancellationToken
-        );
+    )
+    {
+        VolumeCommand command = new() { Undelete = new VolumeUndelete { NewName = newName ?? "" } };
+        return _pool.ChangeAsync(volume, command, cancellationToken);
+    }
 
     /// <summary>Starts deleting the data of a volume in the trash immediately.</summary>
     /// <exception cref="VolumeNotFoundException">The volume is not in the trash.</exception>
     public Task PurgeAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
         _pool.SendAsync(volume, new() { Purge = new VolumePurge() }, cancellationToken);
+
+    private TrashedVolume ToTrashedVolume(VolumeDescription volume)
+    {
+        VolumeInfo info = VolumeInfo.From(_pool.Context, volume);
+        DateTimeOffset removed = DateTimeOffset.FromUnixTimeMilliseconds(volume.Record.Trash.RemovedUnixMs);
+        return new TrashedVolume(info, removed, volume.Purging)
+        {
+            IsKeptForSnapshots = volume.Record.IsKeptForSnapshots,
+        };
+    }
 }

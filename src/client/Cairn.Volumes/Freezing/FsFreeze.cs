@@ -15,10 +15,11 @@ internal static class FsFreeze
     private const uint FiThaw = 0xC0045878;
     private const int AlreadyFrozen = 16; // EBUSY
     private const int NotFrozen = 22; // EINVAL
+    private const int CloseOnExec = 0x80000; // O_CLOEXEC
 
-    /// <summary>O_CLOEXEC, and O_DIRECTORY, which differs by architecture.</summary>
-    private static readonly int ReadOnlyDirectory =
-        0x80000 | (RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? 0x4000 : 0x10000);
+    /// <summary>O_DIRECTORY, which differs by architecture.</summary>
+    private static readonly int DirectoryOnly =
+        RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? 0x4000 : 0x10000;
 
     /// <summary>
     /// Flushes the file system while writers are still running, so that little remains to be flushed during the freeze.
@@ -39,15 +40,21 @@ internal static class FsFreeze
     public static void Freeze(string mountPoint)
     {
         using SafeFileHandle root = Open(mountPoint);
-        if (Libc.ioctl(root, FiFreeze, 0) != 0)
+        if (Libc.ioctl(root, FiFreeze, 0) == 0)
         {
-            int error = Marshal.GetLastPInvokeError();
-            throw error == AlreadyFrozen
-                ? new IOException(
-                    $"the file system at {mountPoint} is already frozen; run 'fsfreeze --unfreeze {mountPoint}' to thaw it"
-                )
-                : CreateException($"cannot freeze the file system at {mountPoint}", error);
+            return;
         }
+
+        int error = Marshal.GetLastPInvokeError();
+        if (error == AlreadyFrozen)
+        {
+            throw new IOException(
+                $"the file system at {mountPoint} is already frozen; "
+                    + $"run 'fsfreeze --unfreeze {mountPoint}' to thaw it"
+            );
+        }
+
+        throw CreateException($"cannot freeze the file system at {mountPoint}", error);
     }
 
     /// <returns>False if the file system was not frozen.</returns>
@@ -61,17 +68,23 @@ internal static class FsFreeze
         }
 
         int error = Marshal.GetLastPInvokeError();
-        return error == NotFrozen
-            ? false
-            : throw CreateException($"cannot thaw the file system at {mountPoint}", error);
+        if (error == NotFrozen)
+        {
+            return false;
+        }
+
+        throw CreateException($"cannot thaw the file system at {mountPoint}", error);
     }
 
     private static SafeFileHandle Open(string mountPoint)
     {
-        int descriptor = Libc.open(mountPoint, ReadOnlyDirectory, 0);
-        return descriptor >= 0
-            ? new SafeFileHandle(descriptor, ownsHandle: true)
-            : throw CreateException($"cannot open {mountPoint}", Marshal.GetLastPInvokeError());
+        int descriptor = Libc.open(mountPoint, CloseOnExec | DirectoryOnly, 0);
+        if (descriptor < 0)
+        {
+            throw CreateException($"cannot open {mountPoint}", Marshal.GetLastPInvokeError());
+        }
+
+        return new SafeFileHandle(descriptor, ownsHandle: true);
     }
 
     private static IOException CreateException(string message, int error) =>

@@ -12,29 +12,50 @@ namespace Cairn.Volumes.Writing;
 /// After a takeover by another process, the volume must be reopened before the lock can be acquired again.
 /// </summary>
 /// <remarks>
-/// A move suspends the lock. Its writes in flight are then abandoned, and are repeated once the lock has been acquired
-/// again, with a new object map, wherever the volume is by then.
+/// <para>
+/// The monitors record the lock's owners in the cluster map, each with the epoch in which it acquired the lock. Every
+/// write carries that epoch, and the OSDs reject it once the lock has changed hands. An owner that crashes or stalls is
+/// therefore harmless, and the next writer takes over without its cooperation.
+/// </para>
+/// <para>
+/// A move suspends the lock. The owner's writes in flight are then abandoned, and are repeated once the lock has been
+/// acquired again, with a new object map, wherever the volume is by then.
+/// </para>
 /// </remarks>
 /// <param name="retryPolicy">Retries during an outage in which the cluster cannot grant the lock.</param>
 internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryPolicy retryPolicy, VolumeMode mode)
 {
     private static readonly TimeSpan DrainInterval = TimeSpan.FromMilliseconds(5);
 
-    private readonly (long, string) _key = volume.Info.Identity;
+    /// <summary>The key under which this instance registers in <see cref="CatalogClient.LockOwners"/>.</summary>
+    private readonly (long Pool, string Id) _key = volume.Info.Identity;
+
     private readonly bool _isShared = mode.HasFlag(VolumeMode.Shared);
+    private readonly bool _isJob = mode.HasFlag(VolumeMode.Job);
+
+    /// <summary>Serializes the attempts to acquire the lock, and the replacement of the object map.</summary>
     private readonly SemaphoreSlim _acquireGate = new(1, 1);
+
     private readonly CancellationTokenSource _closing = new();
     private readonly TaskCompletionSource _lost = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _lostSource = new();
-    private volatile bool _isOwner;
-    private volatile bool _wasOwner;
     private volatile CancellationTokenSource _writesSource = new();
-    private volatile bool _isInterrupted;
-    private TaskCompletionSource? _resumed;
     private int _writesInFlight;
     private Task _flattening = Task.CompletedTask;
 
-    /// <summary>The namespace in which the lock is being acquired, or was last.</summary>
+    /// <summary>Whether this instance owns the lock now, as far as it knows.</summary>
+    private volatile bool _isOwner;
+
+    /// <summary>Whether this instance has ever owned the lock.</summary>
+    private volatile bool _wasOwner;
+
+    /// <summary>Whether the lock has been interrupted, and has not been acquired again since.</summary>
+    private volatile bool _isInterrupted;
+
+    /// <summary>The source of <see cref="Resumed"/>, or null if the lock is not interrupted.</summary>
+    private TaskCompletionSource? _resumed;
+
+    /// <summary>The namespace in which the lock is being acquired, or was last acquired.</summary>
     private volatile PoolContext _location = volume.Objects;
 
     /// <summary>Whether a query has timed out, and so may have reported objects that do not exist.</summary>
@@ -43,6 +64,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// <summary>Completes when another process has taken over the lock, or the handle has become invalid.</summary>
     public Task Lost => _lost.Task;
 
+    /// <summary>A token that is canceled when <see cref="Lost"/> completes.</summary>
     public CancellationToken LostToken => _lostSource.Token;
 
     /// <summary>
@@ -84,10 +106,27 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         );
 
     /// <summary>Whether the object is known not to exist.</summary>
-    public bool IsObjectAbsent(long number) =>
-        _isOwner && Objects is var map && !map.MayExist(number) && IsObjectMapCurrent && ReferenceEquals(map, Objects);
+    public bool IsObjectAbsent(long number)
+    {
+        if (!_isOwner)
+        {
+            return false;
+        }
 
-    /// <summary>Until the result is disposed, the object map and the context for writes are not replaced.</summary>
+        ObjectBitmap objectMap = Objects;
+        if (objectMap.MayExist(number))
+        {
+            return false;
+        }
+
+        // The lock may have been interrupted in the meantime, so the map that was consulted must still be in use.
+        return IsObjectMapCurrent && ReferenceEquals(objectMap, Objects);
+    }
+
+    /// <summary>
+    /// Registers a write in flight. Until the result is disposed, the object map and the context for writes are not
+    /// replaced.
+    /// </summary>
     public WriteScope BeginWrite()
     {
         Interlocked.Increment(ref _writesInFlight);
@@ -103,7 +142,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
     }
 
-    /// <inheritdoc cref="MarkObjectExists"/>
+    /// <summary>Records that an object no longer exists. Call <see cref="EnsureAcquiredAsync"/> first.</summary>
     public void MarkObjectRemoved(long number)
     {
         if (!_isShared)
@@ -113,71 +152,26 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>
-    /// Lists the objects in a range that may exist, in order. The lock must be owned, and the range not written.
+    /// Lists the objects in a range that may exist, in order. The lock must be owned, and no write to the range may be
+    /// in flight.
     /// </summary>
     /// <param name="to">The end of the range, exclusive.</param>
-    public async IAsyncEnumerable<long> ListExistingObjectsAsync(long first, long to)
-    {
-        if (to - first > ObjectBitmap.MaxProbedObjects)
-        {
-            long[] all = await volume.Changes.ListOwnChangedObjectsAsync(null, _closing.Token).NoContext();
-            foreach (long number in all.Where(n => n >= first && n < to))
-            {
-                await EnsureAcquiredAsync(number, number).NoContext();
-                yield return number;
-            }
-
-            yield break;
-        }
-
-        // The range may cover only a part of its first and last object, so other writes may be creating those.
-        (long firstWhole, long lastWhole) = (first + 1, to - 2);
-        for (long end; first < to; first = end)
-        {
-            long start = first - (first % ObjectBitmap.ChunkObjects);
-            end = Math.Min(to, start + ObjectBitmap.ChunkObjects);
-
-            // In a shared volume, other clients create and remove objects at any time.
-            ObjectBitmap existing = _isShared ? new ObjectBitmap() : Objects;
-            if (!existing.IsLoaded(start))
-            {
-                existing.LoadChunk(ObjectBitmap.GetChunkIndex(start), await QueryChunkAsync(start).NoContext());
-            }
-
-            List<long> found = [];
-            for (long number = existing.FindNext(first, end); number < end; number = existing.FindNext(number + 1, end))
-            {
-                found.Add(number);
-            }
-
-            // Asking again costs far less than removing each of the objects.
-            BitArray? exists =
-                _isShared || !_hasTimedOut || found.Count <= Volume.ObjectConcurrency
-                    ? null
-                    : await QueryAsync([.. found.Select(ObjectNames.Get)]).NoContext();
-            foreach ((int i, long number) in found.Index())
-            {
-                if (exists?[i] ?? true)
-                {
-                    yield return number;
-                }
-                else if (number >= firstWhole && number <= lastWhole)
-                {
-                    // Otherwise each later discard of a few objects would remove them one by one.
-                    MarkObjectRemoved(number);
-                }
-            }
-        }
-    }
+    public IAsyncEnumerable<long> ListExistingObjectsAsync(long first, long to) =>
+        to - first > ObjectBitmap.MaxProbedObjects ? ScanObjectsAsync(first, to) : ProbeObjectsAsync(first, to);
 
     /// <summary>
     /// Ensures that the lock is owned and that the existence of these objects is known. Call it before writing to them.
     /// </summary>
     /// <exception cref="VolumeException">The lock was lost, or is interrupted.</exception>
-    public ValueTask EnsureAcquiredAsync(long first, long last) =>
-        _isOwner && (_isShared || IsRangeLoaded(first, last))
-            ? ValueTask.CompletedTask
-            : new ValueTask(AcquireAsync(first, last, getRefusalReason: null));
+    public ValueTask EnsureAcquiredAsync(long first, long last)
+    {
+        if (_isOwner && (_isShared || IsRangeLoaded(first, last)))
+        {
+            return ValueTask.CompletedTask;
+        }
+
+        return new ValueTask(AcquireAndLoadAsync(first, last, getRefusalReason: null));
+    }
 
     /// <summary>Acquires the lock now, unless it is already owned.</summary>
     /// <param name="getRefusalReason">
@@ -188,22 +182,28 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// <exception cref="VolumeException">The lock was lost, or the takeover was refused.</exception>
     public async Task AcquireAsync(Func<NamespaceLock, string?>? getRefusalReason)
     {
-        for (; ; await Resumed.NoContext())
+        while (true)
         {
             try
             {
-                bool isSettled =
-                    _isOwner
-                    && _location.GetLock() is var state
-                    && FindOwnEntry(state)?.Epoch == AcquiredEpoch
-                    && (getRefusalReason?.Invoke(state) is { } reason ? throw new VolumeLockException(reason) : true);
-                await (isSettled ? Task.CompletedTask : AcquireAsync(0, 0, getRefusalReason)).NoContext();
+                NamespaceLock? ownedState = GetStateIfOwned();
+                if (ownedState is null)
+                {
+                    await AcquireAndLoadAsync(first: 0, last: 0, getRefusalReason).NoContext();
+                }
+                else
+                {
+                    ThrowIfRefused(getRefusalReason, ownedState);
+                }
+
                 return;
             }
             catch (LockInterruptedException)
             {
-                // The volume is being moved.
+                // The volume is being moved, so the attempt is repeated when the interruption is over.
             }
+
+            await Resumed.NoContext();
         }
     }
 
@@ -212,29 +212,28 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// </summary>
     public void Interrupt()
     {
-        NamespaceLock state = _location.GetLock();
-        NamespaceLockOwner? own = FindOwnEntry(state);
-
-        // A volume that has been moved leaves no state behind.
-        if (
-            mode.HasFlag(VolumeMode.Job)
-            || (
-                own is null
-                    ? state.Owners.Count + state.TakenOverEndpoints.Count > 0
-                    : !IsSuspended(own) && own.Epoch != AcquiredEpoch && !_isInterrupted
-            )
-        )
+        if (IsClearlyLost(_location.GetLock()))
         {
             MarkLost();
             return;
         }
 
-        TaskCompletionSource resumed = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        if (!Lost.IsCompleted && Interlocked.CompareExchange(ref _resumed, resumed, null) is null)
+        if (Lost.IsCompleted)
         {
-            (_isInterrupted, _isOwner) = (true, false);
-            _ = ResumeAsync(resumed);
+            return;
         }
+
+        // Several writes may be rejected at once. Only the first caller starts to acquire the lock again.
+        TaskCompletionSource resumed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        TaskCompletionSource? earlier = Interlocked.CompareExchange(ref _resumed, resumed, null);
+        if (earlier is not null)
+        {
+            return;
+        }
+
+        _isInterrupted = true;
+        _isOwner = false;
+        _ = ResumeAsync(resumed);
     }
 
     /// <summary>Records that this process can no longer write.</summary>
@@ -259,12 +258,16 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
         catch (CairnException)
         {
-            // The write fails in either case.
+            // The refresh only determines which error is reported. The write fails in either case.
         }
 
-        return volume.Handle!.Error is { } invalid
-            ? new VolumeException(invalid.Reason, invalid.Message, cause)
-            : new VolumeLockException("the volume has been taken over by another process", cause);
+        VolumeException? handleError = volume.Handle!.Error;
+        if (handleError is not null)
+        {
+            return new VolumeException(handleError.Reason, handleError.Message, cause);
+        }
+
+        return new VolumeLockException("the volume has been taken over by another process", cause);
     }
 
     /// <summary>
@@ -275,35 +278,32 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     {
         _closing.Cancel();
 
-        // An acquisition may still succeed even if its caller is no longer waiting.
+        // An acquisition may still succeed even if its caller is no longer waiting, so it has to complete first.
         await _acquireGate.WaitAsync().NoContext();
         _acquireGate.Release();
+
         await _flattening.NoContext();
         _isOwner = false;
 
-        // The monitors may have granted the lock although the acquisition failed. After a loss, another user in this
-        // process may own it. After a move, the copy's lock is that of the volume.
+        // After a move, the lock to release is the one in the volume's new namespace.
         PoolContext objects = volume.Objects;
-        bool isHeld =
-            FindOwnEntry(objects.GetLock()) is { } own
-            && mode.HasFlag(VolumeMode.Write)
-            && !(mode.HasFlag(VolumeMode.Job) && _wasOwner && own.Epoch != AcquiredEpoch)
-            && ReferenceEquals(catalog.LockOwners.GetOrAdd(_key, this), this);
+        bool isHeld = TryClaimForRelease(objects.GetLock());
         string leftEndpoint = mayReconnect ? "" : volume.Handle!.Endpoint;
         try
         {
-            if (isHeld || (_wasOwner && leftEndpoint.Length > 0))
+            bool leavesEndpoint = _wasOwner && leftEndpoint.Length > 0;
+            if (isHeld || leavesEndpoint)
             {
                 NamespaceRelease release = new()
                 {
                     Pool = objects.PoolId,
                     Namespace = objects.Namespace,
                     LeftEndpoint = leftEndpoint,
+                    Entity = isHeld ? catalog.Client.Entity : "",
+                    Incarnation = isHeld ? catalog.Client.Id : 0,
                 };
-                (release.Entity, release.Incarnation) = isHeld ? (catalog.Client.Entity, catalog.Client.Id) : ("", 0);
-                await catalog
-                    .SubmitAsync(new Command { NamespaceRelease = release }, CancellationToken.None)
-                    .NoContext();
+                Command command = new() { NamespaceRelease = release };
+                await catalog.SubmitAsync(command, CancellationToken.None).NoContext();
             }
         }
         catch (Exception e) when (e is CairnException or ObjectDisposedException)
@@ -317,12 +317,527 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>Checks which of these objects exist, regardless of who owns the lock.</summary>
-    public Task<BitArray> FindObjectsAsync(ReadView view, long first, int count) =>
-        IsObjectMapCurrent && ReferenceEquals(view, volume.View) && IsRangeLoaded(first, first + count - 1)
-            ? Task.FromResult(new BitArray([.. Enumerable.Range(0, count).Select(i => Objects.MayExist(first + i))]))
-            : view.Objects.FindObjectsAsync(ObjectNames.GetRange(first, count));
+    public Task<BitArray> FindObjectsAsync(ReadView view, long first, int count)
+    {
+        long last = first + count - 1;
+        bool canUseObjectMap = IsObjectMapCurrent && ReferenceEquals(view, volume.View) && IsRangeLoaded(first, last);
+        if (!canUseObjectMap)
+        {
+            return view.Objects.FindObjectsAsync(ObjectNames.GetRange(first, count));
+        }
+
+        BitArray mayExist = new(count);
+        for (int i = 0; i < count; i++)
+        {
+            mayExist[i] = Objects.MayExist(first + i);
+        }
+
+        return Task.FromResult(mayExist);
+    }
 
     private static bool IsSuspended(NamespaceLockOwner? owner) => owner?.Epoch == NamespaceWriter.Suspended.Value;
+
+    private static void ThrowIfRefused(Func<NamespaceLock, string?>? getRefusalReason, NamespaceLock state)
+    {
+        string? reason = getRefusalReason?.Invoke(state);
+        if (reason is not null)
+        {
+            throw new VolumeLockException(reason);
+        }
+    }
+
+    /// <summary>
+    /// Returns the lock's state if the client's map confirms the current ownership, and otherwise null.
+    /// </summary>
+    private NamespaceLock? GetStateIfOwned()
+    {
+        if (!_isOwner)
+        {
+            return null;
+        }
+
+        NamespaceLock state = _location.GetLock();
+        return FindOwnEntry(state)?.Epoch == AcquiredEpoch ? state : null;
+    }
+
+    /// <summary>Whether an interrupted lock must be treated as lost, instead of being acquired again.</summary>
+    private bool IsClearlyLost(NamespaceLock state)
+    {
+        if (_isJob)
+        {
+            return true;
+        }
+
+        NamespaceLockOwner? own = FindOwnEntry(state);
+        if (own is null)
+        {
+            // A volume that has been moved leaves no state behind, so any state is evidence of a takeover.
+            return state.Owners.Count > 0 || state.TakenOverEndpoints.Count > 0;
+        }
+
+        if (IsSuspended(own))
+        {
+            return false;
+        }
+
+        // While the lock is being acquired again, an entry with another epoch may be the result of that attempt.
+        return own.Epoch != AcquiredEpoch && !_isInterrupted;
+    }
+
+    /// <summary>
+    /// Decides whether this instance may release the lock and, if so, registers it as the owner within this process.
+    /// </summary>
+    private bool TryClaimForRelease(NamespaceLock state)
+    {
+        // The map decides, because the monitors may have granted the lock although the acquisition failed.
+        NamespaceLockOwner? own = FindOwnEntry(state);
+        if (own is null || !mode.HasFlag(VolumeMode.Write))
+        {
+            return false;
+        }
+
+        // After this instance has lost the lock, another one in this process may own it.
+        if (_isJob && _wasOwner && own.Epoch != AcquiredEpoch)
+        {
+            return false;
+        }
+
+        return TryRegister();
+    }
+
+    /// <summary>
+    /// Acquires the lock unless this instance has done so before, and loads the object map for a range of objects.
+    /// </summary>
+    private async Task AcquireAndLoadAsync(long first, long last, Func<NamespaceLock, string?>? getRefusalReason)
+    {
+        // An interrupted lock is acquired again only after the writes in flight have been abandoned, so the caller must
+        // give up instead of waiting for the gate.
+        if (_isInterrupted && !Lost.IsCompleted)
+        {
+            throw new LockInterruptedException();
+        }
+
+        await _acquireGate.WaitAsync().NoContext();
+        try
+        {
+            _closing.Token.ThrowIfCancellationRequested();
+            if (Lost.IsCompleted)
+            {
+                throw await GetLossErrorAsync().NoContext();
+            }
+
+            if (!_wasOwner)
+            {
+                await TakeOverAsync(first, getRefusalReason).NoContext();
+            }
+            else if (getRefusalReason is not null)
+            {
+                (_, NamespaceLock state) = await GetStateAsync().NoContext();
+                ThrowIfRefused(getRefusalReason, state);
+            }
+
+            if (_isShared)
+            {
+                return;
+            }
+
+            for (long start = ObjectBitmap.GetChunkStart(first); start <= last; start += ObjectBitmap.ChunkObjects)
+            {
+                if (!Objects.IsLoaded(start))
+                {
+                    BitArray exists = await QueryChunkAsync(start).NoContext();
+                    Objects.LoadChunk(ObjectBitmap.GetChunkIndex(start), exists);
+                }
+            }
+        }
+        finally
+        {
+            _acquireGate.Release();
+        }
+    }
+
+    /// <summary>Abandons the writes in flight, and acquires an interrupted lock again with a new object map.</summary>
+    private async Task ResumeAsync(TaskCompletionSource resumed)
+    {
+        try
+        {
+            _writesSource.Cancel();
+            while (HasWritesInFlight())
+            {
+                await Task.Delay(DrainInterval, catalog.Time, _closing.Token).NoContext();
+            }
+
+            await _acquireGate.WaitAsync().NoContext();
+            try
+            {
+                Objects = new ObjectBitmap();
+                _writesSource = CancellationTokenSource.CreateLinkedTokenSource(LostToken);
+
+                long previousEpoch = AcquiredEpoch;
+                await TakeOverAsync(first: 0, state => CanResume(state, previousEpoch) ? null : "lost").NoContext();
+            }
+            finally
+            {
+                _acquireGate.Release();
+            }
+        }
+        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
+        {
+            resumed.SetCanceled();
+            return;
+        }
+        catch (Exception)
+        {
+            // The writes that are waiting to be repeated will find out and report why the lock was lost.
+            MarkLost();
+        }
+
+        resumed.SetResult();
+    }
+
+    /// <summary>Reads the number of writes in flight with a full memory barrier.</summary>
+    private bool HasWritesInFlight() => Interlocked.CompareExchange(ref _writesInFlight, 0, 0) > 0;
+
+    /// <summary>
+    /// Whether this process still has a claim to an interrupted lock. Its entry then has a higher epoch than before,
+    /// because the entry is suspended or is the result of an attempt whose reply was lost.
+    /// </summary>
+    private bool CanResume(NamespaceLock state, long previousEpoch) =>
+        !Lost.IsCompleted && FindOwnEntry(state)?.Epoch > previousEpoch;
+
+    /// <summary>Returns the volume's current namespace, and the state of the lock there.</summary>
+    private async Task<(PoolContext Objects, NamespaceLock State)> GetStateAsync()
+    {
+        while (true)
+        {
+            PoolContext objects = volume.Objects;
+            NamespaceLock state = objects.GetLock();
+
+            // A namespace without owners may be one that the volume has just been moved out of.
+            if (state.Owners.Count == 0)
+            {
+                await RefreshVolumeAsync().NoContext();
+            }
+
+            if (ReferenceEquals(objects, volume.Objects))
+            {
+                return (objects, state);
+            }
+        }
+    }
+
+    private Task RefreshVolumeAsync() => retryPolicy.RunAsync(() => volume.RefreshAsync());
+
+    /// <summary>
+    /// Makes this instance give way to another one of this process if it has lost the lock. It would otherwise notice
+    /// the loss only asynchronously.
+    /// </summary>
+    /// <param name="own">This process's entry among the lock's present owners.</param>
+    private async Task SettleAsync(NamespaceLockOwner? own, CancellationToken cancellationToken)
+    {
+        TaskCompletionSource? resumed = _resumed;
+        if (own is null && resumed is not null)
+        {
+            // This instance is already finding out whether the lock was broken or the volume was moved.
+            await resumed.Task.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellationToken.ThrowIfCancellationRequested();
+            return;
+        }
+
+        bool expectsToOwn = _wasOwner && !_closing.IsCancellationRequested && !_isInterrupted;
+        if (expectsToOwn && !IsSuspended(own) && own?.Epoch != AcquiredEpoch)
+        {
+            MarkLost();
+        }
+    }
+
+    /// <summary>
+    /// Makes this process a writer. Afterward, no write from a previous owner can be applied, wherever it may be
+    /// queued. The caller holds <see cref="_acquireGate"/>.
+    /// </summary>
+    /// <param name="first">An object whose chunk of the object map is loaded along the way.</param>
+    private async Task TakeOverAsync(long first, Func<NamespaceLock, string?>? getRefusalReason)
+    {
+        if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock earlier && earlier != this)
+        {
+            NamespaceLockOwner? own = FindOwnEntry(volume.Objects.GetLock());
+            await earlier.SettleAsync(own, _closing.Token).NoContext();
+        }
+
+        if (!TryRegister())
+        {
+            WasRefused = true;
+            throw new VolumeException(
+                ErrorCode.VolumeInUse,
+                "this process already has the volume open for writing; reuse that instance or close it first"
+            );
+        }
+
+        try
+        {
+            await retryPolicy.RunAsync(() => SubmitAcquireAsync(getRefusalReason)).NoContext();
+
+            // The previous owner may have flattened or resized the volume.
+            await RefreshVolumeAsync().NoContext();
+
+            // This query is also the barrier, after which every PG rejects the previous owner. A PG that has not
+            // replied does so before it serves any request of this process, and the object map makes no claims about
+            // its objects. A shared volume has no object map, so its query starts beyond the end and names no objects.
+            long start = _isShared ? long.MaxValue : ObjectBitmap.GetChunkStart(first);
+            BitArray exists = await QueryChunkAsync(start).NoContext();
+            if (!_isShared)
+            {
+                Objects.LoadChunk(ObjectBitmap.GetChunkIndex(first), exists);
+            }
+        }
+        catch (Exception e)
+        {
+            WasRefused = e is VolumeLockException;
+            Unregister();
+            throw;
+        }
+
+        BeginOwnership();
+    }
+
+    /// <summary>Allows writes, and starts the background tasks of a period of ownership.</summary>
+    private void BeginOwnership()
+    {
+        Writes = _location.AsOfEpoch(AcquiredEpoch);
+        volume.OnLockAcquired();
+
+        Volatile.Write(ref _resumed, null);
+        _isInterrupted = false;
+        _wasOwner = true;
+        _isOwner = true;
+        WasRefused = false;
+
+        _flattening = FlattenInBackgroundAsync();
+        _ = WatchForTakeoverAsync();
+    }
+
+    private Task FlattenInBackgroundAsync()
+    {
+        CloneLayer? clone = volume.CloneLayer;
+        if (clone is null || _isJob)
+        {
+            return Task.CompletedTask;
+        }
+
+        Flattener flattener = new(volume, clone, catalog.Time);
+        return flattener.RunAsync(this, _closing.Token);
+    }
+
+    /// <summary>Asks the monitors for the lock until they grant or refuse it.</summary>
+    private async Task SubmitAcquireAsync(Func<NamespaceLock, string?>? getRefusalReason)
+    {
+        bool isMapRefreshed = false;
+        while (true)
+        {
+            PoolContext objects;
+            NamespaceLock state;
+            if (getRefusalReason is null)
+            {
+                objects = volume.Objects;
+                state = objects.GetLock();
+            }
+            else
+            {
+                (objects, state) = await GetStateAsync().NoContext();
+            }
+
+            _location = objects;
+
+            string? reason = getRefusalReason?.Invoke(state);
+            if (reason is not null)
+            {
+                if (isMapRefreshed)
+                {
+                    throw new VolumeLockException(reason);
+                }
+
+                // The owner may have released the lock a moment ago, so only the latest map justifies a refusal.
+                await catalog.Client.RefreshMapAsync(_closing.Token).NoContext();
+                isMapRefreshed = true;
+                continue;
+            }
+
+            Command acquire = CreateAcquireCommand(objects, state);
+            CommandResult result = await SubmitAsync(acquire).NoContext();
+            if (result.Status == CommandStatus.Ok)
+            {
+                AcquiredEpoch = result.Epoch;
+                return;
+            }
+
+            if (result.Code == ErrorCode.VolumeInvalidated)
+            {
+                volume.Handle!.Invalidate(result.Message);
+            }
+
+            // If another client won the race, the current map identifies it, and the next attempt is based on that.
+            bool lostRace = result.Status == CommandStatus.Exists;
+            if (!lostRace)
+            {
+                throw CreateAcquireError(result);
+            }
+        }
+    }
+
+    private Command CreateAcquireCommand(PoolContext objects, NamespaceLock state)
+    {
+        CairnClient client = catalog.Client;
+        OpenHandle handle = volume.Handle!;
+
+        // A shared writer cannot join an exclusive one, which relies on being the only writer and would not see the
+        // other's writes.
+        bool joins = _isShared && state.Owners.All(o => o.IsShared || o.ClientId == client.Id);
+
+        Command command = TakeoverProtocol.CreateAcquireCommand(
+            new NamespaceId(objects.PoolId, objects.Namespace),
+            new Maps.Epoch((uint)state.Epoch),
+            client.Entity,
+            client.Id,
+            client.HostName,
+            joins,
+            handle.Endpoint,
+            _isShared
+        );
+        command.NamespaceAcquire.OpenedVersion = handle.OpenedVersion;
+        command.NamespaceAcquire.PreservesContent = mode.HasFlag(VolumeMode.PreservesContent);
+        command.NamespaceAcquire.Resumes = _wasOwner;
+        return command;
+    }
+
+    private static CairnException CreateAcquireError(CommandResult result)
+    {
+        if (result.Code is ErrorCode.VolumeInUse or ErrorCode.VolumeInTrash)
+        {
+            return new VolumeLockException(result.Message, code: result.Code);
+        }
+
+        // These refusals are reported as an outage, so that the retry policy repeats the attempt.
+        if (result.Code is ErrorCode.LimitExceeded or ErrorCode.VolumeMoved)
+        {
+            return new VolumeException(ErrorCode.Unavailable, result.Message);
+        }
+
+        return VolumeException.Create(result.Code, result.Message);
+    }
+
+    private async Task<CommandResult> SubmitAsync(Command command)
+    {
+        try
+        {
+            return await catalog.SubmitAsync(command, CancellationToken.None).NoContext();
+        }
+        catch (OperationTimeoutException e)
+        {
+            // The retry policy retries this error, so a guest's write waits until the monitors have a quorum again.
+            throw new VolumeException(ErrorCode.Unavailable, e.Message, e);
+        }
+    }
+
+    /// <summary>Interrupts the lock as soon as a new map no longer shows the current period of ownership.</summary>
+    private async Task WatchForTakeoverAsync()
+    {
+        try
+        {
+            PoolContext objects = _location;
+            long acquiredEpoch = AcquiredEpoch;
+            CancellationToken writesToken = WritesToken;
+
+            NamespaceLock state = objects.GetLock();
+            while (FindOwnEntry(state)?.Epoch == acquiredEpoch && !Lost.IsCompleted)
+            {
+                await catalog.Client.WaitForEpochAsync(state.Epoch + 1, _closing.Token).NoContext();
+                state = objects.GetLock();
+            }
+
+            // If the token is canceled, this period of ownership has already been interrupted or lost.
+            if (!writesToken.IsCancellationRequested)
+            {
+                Interrupt();
+            }
+        }
+        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
+        {
+            // The volume was closed, or the client was disposed.
+        }
+    }
+
+    /// <summary>Finds the objects in a very large range by listing all objects of the volume.</summary>
+    private async IAsyncEnumerable<long> ScanObjectsAsync(long first, long to)
+    {
+        long[] all = await volume.Changes.ListOwnChangedObjectsAsync(since: null, _closing.Token).NoContext();
+        foreach (long number in all.Where(n => n >= first && n < to))
+        {
+            await EnsureAcquiredAsync(number, number).NoContext();
+            yield return number;
+        }
+    }
+
+    /// <summary>Finds the objects in a range with the object map, whose missing chunks it loads.</summary>
+    private async IAsyncEnumerable<long> ProbeObjectsAsync(long first, long to)
+    {
+        long next = first;
+        while (next < to)
+        {
+            long chunkStart = ObjectBitmap.GetChunkStart(next);
+            long end = Math.Min(to, chunkStart + ObjectBitmap.ChunkObjects);
+
+            // In a shared volume, other clients create and remove objects at any time, so the result is not kept.
+            ObjectBitmap objectMap = _isShared ? new ObjectBitmap() : Objects;
+            if (!objectMap.IsLoaded(chunkStart))
+            {
+                BitArray exists = await QueryChunkAsync(chunkStart).NoContext();
+                objectMap.LoadChunk(ObjectBitmap.GetChunkIndex(chunkStart), exists);
+            }
+
+            List<long> candidates = objectMap.FindAll(next, end);
+            BitArray? confirmed = null;
+            if (ShouldQueryAgain(candidates.Count))
+            {
+                string[] names = [.. candidates.Select(ObjectNames.Get)];
+                confirmed = await QueryAsync(names).NoContext();
+            }
+
+            for (int i = 0; i < candidates.Count; i++)
+            {
+                if (confirmed is null || confirmed[i])
+                {
+                    yield return candidates[i];
+                }
+                else
+                {
+                    CorrectObjectMap(candidates[i], first, to);
+                }
+            }
+
+            next = end;
+        }
+    }
+
+    /// <summary>
+    /// Whether to verify objects that the object map reports. After a timeout, it may report many that do not exist,
+    /// and asking again costs far less than removing each of them.
+    /// </summary>
+    private bool ShouldQueryAgain(int candidates) =>
+        !_isShared && _hasTimedOut && candidates > Volume.ObjectConcurrency;
+
+    /// <summary>
+    /// Records that an object in the listed range turned out not to exist. Otherwise, each later discard of a few
+    /// objects would remove them one by one.
+    /// </summary>
+    private void CorrectObjectMap(long absentObject, long first, long to)
+    {
+        // The range may cover only a part of its first and last object, so other writes may be creating those.
+        long last = to - 1;
+        if (absentObject > first && absentObject < last)
+        {
+            MarkObjectRemoved(absentObject);
+        }
+    }
 
     private bool IsRangeLoaded(long first, long last)
     {
@@ -337,283 +852,18 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         return true;
     }
 
-    private async Task AcquireAsync(long first, long last, Func<NamespaceLock, string?>? getRefusalReason)
+    /// <summary>Asks the OSDs which objects of a chunk may exist, up to the end of the volume's data.</summary>
+    private Task<BitArray> QueryChunkAsync(long start)
     {
-        // The gate may be held until the caller has given up.
-        await (
-            _isInterrupted && !Lost.IsCompleted ? throw new LockInterruptedException() : _acquireGate.WaitAsync()
-        ).NoContext();
-        try
-        {
-            _closing.Token.ThrowIfCancellationRequested();
-            if (Lost.IsCompleted)
-            {
-                throw await GetLossErrorAsync().NoContext();
-            }
-
-            if (
-                _wasOwner
-                && getRefusalReason is not null
-                && getRefusalReason((await GetStateAsync().NoContext()).State) is { } reason
-            )
-            {
-                throw new VolumeLockException(reason);
-            }
-
-            await (_wasOwner ? Task.CompletedTask : TakeOverAsync(first, getRefusalReason)).NoContext();
-            for (
-                long start = first - (first % ObjectBitmap.ChunkObjects);
-                start <= last && !_isShared;
-                start += ObjectBitmap.ChunkObjects
-            )
-            {
-                if (!Objects.IsLoaded(start))
-                {
-                    Objects.LoadChunk(ObjectBitmap.GetChunkIndex(start), await QueryChunkAsync(start).NoContext());
-                }
-            }
-        }
-        finally
-        {
-            _acquireGate.Release();
-        }
+        long remaining = volume.CountObjects(volume.Info.DataEnd) - start;
+        int count = (int)Math.Clamp(remaining, 0, ObjectBitmap.ChunkObjects);
+        return QueryAsync(ObjectNames.GetRange(start, count));
     }
 
-    private async Task ResumeAsync(TaskCompletionSource resumed)
-    {
-        try
-        {
-            _writesSource.Cancel();
-            while (Interlocked.CompareExchange(ref _writesInFlight, 0, 0) > 0)
-            {
-                await Task.Delay(DrainInterval, catalog.Time, _closing.Token).NoContext();
-            }
-
-            await _acquireGate.WaitAsync().NoContext();
-            try
-            {
-                (Objects, _writesSource) = (
-                    new ObjectBitmap(),
-                    CancellationTokenSource.CreateLinkedTokenSource(LostToken)
-                );
-                long before = AcquiredEpoch;
-
-                // The entry may be suspended, or be that of an attempt whose reply was lost.
-                await TakeOverAsync(0, state =>
-                        !Lost.IsCompleted && FindOwnEntry(state)?.Epoch > before ? null : "lost"
-                    )
-                    .NoContext();
-            }
-            finally
-            {
-                _acquireGate.Release();
-            }
-        }
-        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
-        {
-            resumed.SetCanceled();
-            return;
-        }
-        catch (Exception)
-        {
-            MarkLost(); // The waiting writes report why.
-        }
-
-        resumed.SetResult();
-    }
-
-    /// <summary>
-    /// Returns the lock's state where the volume is now. A namespace without owners may be one that it has just left.
-    /// </summary>
-    private async Task<(PoolContext Objects, NamespaceLock State)> GetStateAsync()
-    {
-        while (true)
-        {
-            PoolContext objects = volume.Objects;
-            NamespaceLock state = objects.GetLock();
-            await (
-                state.Owners.Count > 0 ? Task.CompletedTask : retryPolicy.RunAsync(() => volume.RefreshAsync())
-            ).NoContext();
-            if (ReferenceEquals(objects, volume.Objects))
-            {
-                return (objects, state);
-            }
-        }
-    }
-
-    /// <summary>
-    /// Gives way to another handle of this process if this one has lost the lock, which it notices asynchronously.
-    /// </summary>
-    /// <param name="own">This process's entry among the lock's present owners.</param>
-    private async Task SettleAsync(NamespaceLockOwner? own, CancellationToken cancellationToken)
-    {
-        if (own is null && _resumed is { } resumed)
-        {
-            // It is finding out whether the lock was broken, or the volume was moved.
-            await resumed.Task.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            cancellationToken.ThrowIfCancellationRequested();
-        }
-        else if (
-            _wasOwner
-            && !_closing.IsCancellationRequested
-            && !_isInterrupted
-            && !IsSuspended(own)
-            && own?.Epoch != AcquiredEpoch
-        )
-        {
-            MarkLost();
-        }
-    }
-
-    /// <summary>
-    /// Makes this process a writer. Afterward, no write from a previous owner can be applied, wherever it may be
-    /// queued.
-    /// </summary>
-    private async Task TakeOverAsync(long first, Func<NamespaceLock, string?>? getRefusalReason)
-    {
-        if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock earlier && earlier != this)
-        {
-            await earlier.SettleAsync(FindOwnEntry(volume.Objects.GetLock()), _closing.Token).NoContext();
-        }
-
-        if (!ReferenceEquals(catalog.LockOwners.GetOrAdd(_key, this), this))
-        {
-            WasRefused = true;
-            throw new VolumeException(
-                ErrorCode.VolumeInUse,
-                "this process already has the volume open for writing; reuse that instance or close it first"
-            );
-        }
-
-        try
-        {
-            await retryPolicy.RunAsync(() => SubmitAcquireAsync(getRefusalReason)).NoContext();
-
-            // The previous owner may have flattened or resized it.
-            await retryPolicy.RunAsync(() => volume.RefreshAsync()).NoContext();
-
-            // This query is also the barrier, after which every PG rejects the previous owner. A PG that has not
-            // replied does so before it serves any request of this process, and the object map makes no claims about
-            // its objects.
-            BitArray exist = await QueryChunkAsync(
-                    _isShared ? long.MaxValue : first - (first % ObjectBitmap.ChunkObjects)
-                )
-                .NoContext();
-            if (!_isShared)
-            {
-                Objects.LoadChunk(ObjectBitmap.GetChunkIndex(first), exist);
-            }
-        }
-        catch (Exception e)
-        {
-            WasRefused = e is VolumeLockException;
-            Unregister();
-            throw;
-        }
-
-        Writes = _location.AsOfEpoch(AcquiredEpoch);
-        volume.OnLockAcquired();
-        Volatile.Write(ref _resumed, null);
-        (_isInterrupted, _wasOwner, _isOwner) = (false, true, true);
-        WasRefused = false;
-        _flattening =
-            volume.CloneLayer is { } clone && !mode.HasFlag(VolumeMode.Job)
-                ? new Flattener(volume, clone, catalog.Time).RunAsync(this, _closing.Token)
-                : Task.CompletedTask;
-        _ = WatchForTakeoverAsync();
-    }
-
-    private async Task SubmitAcquireAsync(Func<NamespaceLock, string?>? getRefusalReason)
-    {
-        (CairnClient client, OpenHandle handle) = (catalog.Client, volume.Handle!);
-        for (bool isRefreshed = false; ; )
-        {
-            PoolContext objects = volume.Objects;
-            (objects, NamespaceLock state) = getRefusalReason is null
-                ? (objects, objects.GetLock())
-                : await GetStateAsync().NoContext();
-            _location = objects;
-            if (getRefusalReason?.Invoke(state) is { } reason)
-            {
-                // The owner may have released the lock a moment ago.
-                await (
-                    isRefreshed ? throw new VolumeLockException(reason) : client.RefreshMapAsync(_closing.Token)
-                ).NoContext();
-                isRefreshed = true;
-                continue;
-            }
-
-            // An exclusive writer relies on being the only one, and would not see our writes.
-            bool joins = _isShared && state.Owners.All(o => o.IsShared || o.ClientId == client.Id);
-            Command acquire = TakeoverProtocol.CreateAcquireCommand(
-                new NamespaceId(objects.PoolId, objects.Namespace),
-                new Maps.Epoch((uint)state.Epoch),
-                client.Entity,
-                client.Id,
-                client.HostName,
-                joins,
-                handle.Endpoint,
-                _isShared
-            );
-            (acquire.NamespaceAcquire.OpenedVersion, acquire.NamespaceAcquire.PreservesContent) = (
-                handle.OpenedVersion,
-                mode.HasFlag(VolumeMode.PreservesContent)
-            );
-            acquire.NamespaceAcquire.Resumes = _wasOwner;
-            CommandResult result = await SubmitAsync(acquire).NoContext();
-            if (result.Status == CommandStatus.Ok)
-            {
-                AcquiredEpoch = result.Epoch;
-                return;
-            }
-
-            if (result.Code == ErrorCode.VolumeInvalidated)
-            {
-                handle.Invalidate(result.Message);
-            }
-
-            if (result.Status != CommandStatus.Exists) // Otherwise another client won the race, and the current map identifies it.
-            {
-                throw result.Code switch
-                {
-                    ErrorCode.VolumeInUse or ErrorCode.VolumeInTrash => new VolumeLockException(
-                        result.Message,
-                        code: result.Code
-                    ),
-                    ErrorCode.LimitExceeded or ErrorCode.VolumeMoved => new VolumeException(
-                        ErrorCode.Unavailable,
-                        result.Message
-                    ),
-                    _ => VolumeException.Create(result.Code, result.Message),
-                };
-            }
-        }
-    }
-
-    private async Task<CommandResult> SubmitAsync(Command command)
-    {
-        try
-        {
-            return await catalog.SubmitAsync(command, CancellationToken.None).NoContext();
-        }
-        catch (OperationTimeoutException e)
-        {
-            // A guest waits for the monitors to have a quorum again.
-            throw new VolumeException(ErrorCode.Unavailable, e.Message, e);
-        }
-    }
-
-    private Task<BitArray> QueryChunkAsync(long start) =>
-        QueryAsync(
-            ObjectNames.GetRange(
-                start,
-                (int)Math.Clamp(volume.CountObjects(volume.Info.DataEnd) - start, 0, ObjectBitmap.ChunkObjects)
-            )
-        );
-
+    /// <summary>Asks the OSDs which of these objects may exist. Only a job waits indefinitely for a PG.</summary>
     private async Task<BitArray> QueryAsync(string[] names)
     {
-        TimeSpan timeout = mode.HasFlag(VolumeMode.Job) ? Timeout.InfiniteTimeSpan : ObjectBitmap.QueryTimeout;
+        TimeSpan timeout = _isJob ? Timeout.InfiniteTimeSpan : ObjectBitmap.QueryTimeout;
         (BitArray exists, bool timedOut) = await volume
             .Views.QueryAsync(view => view.Objects.FindObjectsAsync(names, timeout, _closing.Token))
             .NoContext();
@@ -625,32 +875,22 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         return exists;
     }
 
-    private async Task WatchForTakeoverAsync()
-    {
-        try
-        {
-            (PoolContext objects, long acquired, CancellationToken writes) = (_location, AcquiredEpoch, WritesToken);
-            for (NamespaceLock state; FindOwnEntry(state = objects.GetLock())?.Epoch == acquired && !Lost.IsCompleted; )
-            {
-                await catalog.Client.WaitForEpochAsync(state.Epoch + 1, _closing.Token).NoContext();
-            }
-
-            if (!writes.IsCancellationRequested)
-            {
-                Interrupt();
-            }
-        }
-        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
-        {
-            // The volume was closed, or the client was disposed.
-        }
-    }
-
     private NamespaceLockOwner? FindOwnEntry(NamespaceLock state) =>
         state.Owners.FirstOrDefault(o => o.ClientId == catalog.Client.Id);
 
+    /// <summary>
+    /// Registers this instance as the volume's writer within this process, which the cluster sees as one writer.
+    /// </summary>
+    /// <returns>False if another instance is registered.</returns>
+    private bool TryRegister()
+    {
+        object registered = catalog.LockOwners.GetOrAdd(_key, this);
+        return ReferenceEquals(registered, this);
+    }
+
     private void Unregister() => catalog.LockOwners.TryRemove(new KeyValuePair<(long, string), object>(_key, this));
 
+    /// <summary>A write in flight. See <see cref="BeginWrite"/>.</summary>
     public readonly struct WriteScope(ExclusiveLock owner) : IDisposable
     {
         public void Dispose() => Interlocked.Decrement(ref owner._writesInFlight);

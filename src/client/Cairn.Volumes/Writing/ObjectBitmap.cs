@@ -10,7 +10,7 @@ namespace Cairn.Volumes.Writing;
 /// </summary>
 internal sealed class ObjectBitmap
 {
-    /// <summary>Covers 1 TiB of 4 MiB objects with 32 KiB of memory.</summary>
+    /// <summary>The number of objects in a chunk, which covers 1 TiB of 4 MiB objects with 32 KiB of memory.</summary>
     public const int ChunkObjects = 1 << 18;
 
     /// <summary>
@@ -30,14 +30,18 @@ internal sealed class ObjectBitmap
 
     public static int GetChunkIndex(long number) => (int)(number / ChunkObjects);
 
+    /// <summary>Returns the first object of the chunk that contains this object.</summary>
+    public static long GetChunkStart(long number) => number - (number % ChunkObjects);
+
     /// <summary>Whether the chunk that contains the object has been loaded.</summary>
     public bool IsLoaded(long number) => GetChunk(GetChunkIndex(number)) is not null;
 
+    /// <summary>Loads a chunk. One that is already loaded is kept, because it may record newer writes.</summary>
     /// <param name="exists">
     /// Which objects of the chunk exist, starting with its first. Objects beyond the given bits are assumed to exist,
     /// because the volume may have been grown and written to by another client.
     /// </param>
-    public void LoadChunk(int chunk, BitArray exists) => _chunks.TryAdd(chunk, ToWords(exists)); // Keep an existing chunk, because it may record newer writes.
+    public void LoadChunk(int chunk, BitArray exists) => _chunks.TryAdd(chunk, ToWords(exists));
 
     /// <summary>
     /// Loads a chunk of a snapshot, which has no writes to record, whether or not it was loaded before.
@@ -49,21 +53,44 @@ internal sealed class ObjectBitmap
     /// Whether the object may exist. It is true if the object's state is unknown, so that the caller queries the
     /// cluster.
     /// </summary>
-    public bool MayExist(long number) =>
-        GetChunk(GetChunkIndex(number)) is not { } words
-        || (Volatile.Read(ref words[GetWordIndex(number)]) & GetBitMask(number)) != 0;
+    public bool MayExist(long number)
+    {
+        ulong[]? words = GetChunk(GetChunkIndex(number));
+        if (words is null)
+        {
+            return true;
+        }
 
+        ulong word = Volatile.Read(ref words[GetWordIndex(number)]);
+        return (word & GetBitMask(number)) != 0;
+    }
+
+    /// <summary>Records that an object exists. Its chunk must be loaded.</summary>
     public void Add(long number)
     {
-        ref ulong word = ref GetChunk(GetChunkIndex(number))![GetWordIndex(number)];
-        if ((Volatile.Read(ref word) & GetBitMask(number)) == 0)
+        ref ulong word = ref GetLoadedWord(number);
+        ulong mask = GetBitMask(number);
+        if ((Volatile.Read(ref word) & mask) == 0)
         {
-            Interlocked.Or(ref word, GetBitMask(number));
+            Interlocked.Or(ref word, mask);
         }
     }
 
-    public void Remove(long number) =>
-        Interlocked.And(ref GetChunk(GetChunkIndex(number))![GetWordIndex(number)], ~GetBitMask(number));
+    /// <summary>Records that an object does not exist. Its chunk must be loaded.</summary>
+    public void Remove(long number) => Interlocked.And(ref GetLoadedWord(number), ~GetBitMask(number));
+
+    /// <summary>Lists the objects in a range that may exist, in order.</summary>
+    /// <param name="to">The end of the range, exclusive.</param>
+    public List<long> FindAll(long from, long to)
+    {
+        List<long> found = [];
+        for (long number = FindNext(from, to); number < to; number = FindNext(number + 1, to))
+        {
+            found.Add(number);
+        }
+
+        return found;
+    }
 
     /// <returns>
     /// The first object from <paramref name="from"/> up to but excluding <paramref name="to"/> that may exist, or
@@ -73,18 +100,20 @@ internal sealed class ObjectBitmap
     {
         while (from < to)
         {
-            if (GetChunk(GetChunkIndex(from)) is not { } words)
+            ulong[]? words = GetChunk(GetChunkIndex(from));
+            if (words is null)
             {
                 return from;
             }
 
-            ulong rest = Volatile.Read(ref words[GetWordIndex(from)]) >> (int)(from % BitsPerWord);
-            if (rest != 0)
+            int bitIndex = (int)(from % BitsPerWord);
+            ulong remainingBits = Volatile.Read(ref words[GetWordIndex(from)]) >> bitIndex;
+            if (remainingBits != 0)
             {
-                return Math.Min(to, from + BitOperations.TrailingZeroCount(rest));
+                return Math.Min(to, from + BitOperations.TrailingZeroCount(remainingBits));
             }
 
-            from += BitsPerWord - (from % BitsPerWord);
+            from += BitsPerWord - bitIndex;
         }
 
         return to;
@@ -92,13 +121,22 @@ internal sealed class ObjectBitmap
 
     private ulong[]? GetChunk(int chunk) => _chunks.TryGetValue(chunk, out ulong[]? words) ? words : null;
 
+    private ref ulong GetLoadedWord(long number)
+    {
+        ulong[] words = GetChunk(GetChunkIndex(number))!;
+        return ref words[GetWordIndex(number)];
+    }
+
     private static ulong[] ToWords(BitArray exists)
     {
         ulong[] words = new ulong[ChunkObjects / BitsPerWord];
         Array.Fill(words, ulong.MaxValue);
         for (int i = 0; i < exists.Length; i++)
         {
-            words[i / BitsPerWord] &= exists[i] ? ulong.MaxValue : ~GetBitMask(i);
+            if (!exists[i])
+            {
+                words[i / BitsPerWord] &= ~GetBitMask(i);
+            }
         }
 
         return words;

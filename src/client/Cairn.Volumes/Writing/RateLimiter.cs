@@ -12,6 +12,7 @@ internal sealed class RateLimiter(VolumeLimits limits)
 {
     private static readonly TimeSpan Burst = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>The time until which the operations so far have used up the allowance.</summary>
     private TimeSpan _nextAllowedAt;
 
     public VolumeLimits Limits => limits;
@@ -30,11 +31,16 @@ internal sealed class RateLimiter(VolumeLimits limits)
             return _nextAllowedAt - now - Burst;
         }
 
-        double seconds = Math.Max(
-            limits.OperationsPerSecond > 0 ? 1.0 / limits.OperationsPerSecond : 0,
-            limits.BytesPerSecond > 0 ? (double)bytes / limits.BytesPerSecond : 0
-        );
-        _nextAllowedAt = (_nextAllowedAt > now ? _nextAllowedAt : now) + TimeSpan.FromSeconds(seconds);
+        TimeSpan start = _nextAllowedAt > now ? _nextAllowedAt : now;
+        _nextAllowedAt = start + GetCost(bytes);
         return TimeSpan.Zero;
+    }
+
+    /// <summary>Returns how much time an operation uses up under the stricter of the two limits.</summary>
+    private TimeSpan GetCost(long bytes)
+    {
+        double secondsForOperation = limits.OperationsPerSecond > 0 ? 1.0 / limits.OperationsPerSecond : 0;
+        double secondsForBytes = limits.BytesPerSecond > 0 ? (double)bytes / limits.BytesPerSecond : 0;
+        return TimeSpan.FromSeconds(Math.Max(secondsForOperation, secondsForBytes));
     }
 }

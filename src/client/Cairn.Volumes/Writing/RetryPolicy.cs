@@ -1,5 +1,5 @@
+using System.Runtime.ExceptionServices;
 using Cairn.Client;
-using Cairn.Objects.Operations;
 
 namespace Cairn.Volumes.Writing;
 
@@ -8,8 +8,8 @@ namespace Cairn.Volumes.Writing;
 /// so the operation waits and is retried, and the volume reports what it is waiting for.
 /// </summary>
 /// <param name="owner">
-/// For content whose access rights the monitors have not checked, the policy of the open volume. It handles all errors
-/// but a denial.
+/// The policy of the open volume, if this policy is for content whose access rights the monitors have not checked. A
+/// denial of access is then final, and all other errors are passed on to the owner.
 /// </param>
 internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
 {
@@ -25,19 +25,24 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
     /// <summary>
     /// Whether a retry can succeed. It cannot if the lock or data is lost, but a revoked key can be replaced.
     /// </summary>
-    /// <remarks>
-    /// When a PG reports an unknown outcome, it guarantees that the first attempt will not be applied later. If only
-    /// the client library gave up, that attempt may still be applied and overwrite newer data.
-    /// </remarks>
-    public static bool IsRetryable(CairnException error) =>
-        error.Status
+    public static bool IsRetryable(CairnException error)
+    {
+        if (error.Status == CairnStatus.OutcomeUnknown)
+        {
+            // When a PG reports an unknown outcome, it guarantees that the first attempt will not be applied later. If
+            // only the client library gave up, that attempt may still be applied and overwrite newer data.
+            bool isReportedByPg = error.InnerException is null;
+            return isReportedByPg;
+        }
+
+        return error.Status
             is CairnStatus.NoSpace
                 or CairnStatus.QuotaExceeded
                 or CairnStatus.Unreachable
-                or CairnStatus.PermissionDenied
-        || (error.Status is CairnStatus.OutcomeUnknown && error.InnerException is null);
+                or CairnStatus.PermissionDenied;
+    }
 
-    /// <summary>Waits until it is time to retry.</summary>
+    /// <summary>Waits until it is time to retry. After an unknown outcome, that is immediately.</summary>
     /// <exception cref="OperationCanceledException">The volume was closed.</exception>
     public async Task WaitAsync(CairnException error)
     {
@@ -48,9 +53,12 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
 
         if (owner is not null)
         {
-            await (
-                error.Status == CairnStatus.PermissionDenied ? Task.FromException(error) : owner.WaitAsync(error)
-            ).NoContext();
+            if (error.Status == CairnStatus.PermissionDenied)
+            {
+                ExceptionDispatchInfo.Throw(error);
+            }
+
+            await owner.WaitAsync(error).NoContext();
             return;
         }
 
@@ -83,5 +91,6 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
         }
     }
 
+    /// <summary>Cancels all current and future waits, because the volume is being closed.</summary>
     public void Cancel() => _closing.Cancel();
 }

@@ -8,7 +8,11 @@ internal sealed class VolumeThrottle(TimeProvider time)
 {
     private readonly SemaphoreSlim _queue = new(1, 1);
     private readonly long _started = time.GetTimestamp();
+
+    /// <summary>A source that is canceled and replaced when the limits change, which ends the current delay.</summary>
     private CancellationTokenSource _changed = new();
+
+    /// <summary>The limiter, or null if there are no limits.</summary>
     private RateLimiter? _limiter;
 
     /// <summary>Whether there are no limits, so that operations can skip the throttle.</summary>
@@ -16,13 +20,20 @@ internal sealed class VolumeThrottle(TimeProvider time)
 
     public void SetLimits(VolumeLimits limits)
     {
-        if ((Volatile.Read(ref _limiter)?.Limits ?? VolumeLimits.None) != limits)
+        VolumeLimits current = Volatile.Read(ref _limiter)?.Limits ?? VolumeLimits.None;
+        if (current == limits)
         {
-            Volatile.Write(ref _limiter, limits == VolumeLimits.None ? null : new RateLimiter(limits));
-            Interlocked.Exchange(ref _changed, new CancellationTokenSource()).Cancel();
+            return;
         }
+
+        RateLimiter? limiter = limits == VolumeLimits.None ? null : new RateLimiter(limits);
+        Volatile.Write(ref _limiter, limiter);
+
+        CancellationTokenSource previous = Interlocked.Exchange(ref _changed, new CancellationTokenSource());
+        previous.Cancel();
     }
 
+    /// <summary>Waits until an operation of this size may start, and charges it.</summary>
     public async ValueTask WaitAsync(long bytes)
     {
         await _queue.WaitAsync().NoContext();
@@ -31,8 +42,14 @@ internal sealed class VolumeThrottle(TimeProvider time)
             while (true)
             {
                 CancellationToken changed = Volatile.Read(ref _changed).Token;
-                TimeSpan delay = Volatile.Read(ref _limiter)?.AcquireOrGetDelay(time.GetElapsedTime(_started), bytes)
-                    ?? TimeSpan.Zero;
+                RateLimiter? limiter = Volatile.Read(ref _limiter);
+                if (limiter is null)
+                {
+                    return;
+                }
+
+                TimeSpan now = time.GetElapsedTime(_started);
+                TimeSpan delay = limiter.AcquireOrGetDelay(now, bytes);
                 if (delay == TimeSpan.Zero)
                 {
                     return;

@@ -11,6 +11,8 @@ internal sealed class WriteSequencer
     private readonly Lock _lock = new();
     private readonly LinkedList<Ticket> _tickets = new();
     private TaskCompletionSource? _idle;
+
+    /// <summary>The number of tickets that are blocked by earlier ones.</summary>
     private int _waiting;
 
     /// <summary>Queues a write after all earlier writes.</summary>
@@ -29,30 +31,34 @@ internal sealed class WriteSequencer
         Exit(ticket);
     }
 
+    /// <summary>Removes a completed write, and starts the writes that were waiting only for it.</summary>
     public void Exit(Ticket ticket)
     {
-        List<Ticket>? next = null;
+        List<Ticket>? unblocked = null;
         TaskCompletionSource? idle = null;
         lock (_lock)
         {
-            LinkedListNode<Ticket>? later = _waiting > 0 ? ticket.Node.Next : null;
-            _tickets.Remove(ticket.Node);
-            for (; later is not null; later = later.Next)
+            if (_waiting > 0)
             {
-                if (ticket.Blocks(later.Value) && --later.Value.Blockers == 0)
-                {
-                    _waiting--;
-                    (next ??= []).Add(later.Value);
-                }
+                unblocked = UnblockLaterTickets(ticket);
             }
 
+            _tickets.Remove(ticket.Node);
             if (_tickets.Count == 0)
             {
-                (idle, _idle) = (_idle, null);
+                idle = _idle;
+                _idle = null;
             }
         }
 
-        next?.ForEach(static t => t.Start());
+        if (unblocked is not null)
+        {
+            foreach (Ticket next in unblocked)
+            {
+                next.Start();
+            }
+        }
+
         idle?.SetResult();
     }
 
@@ -61,9 +67,13 @@ internal sealed class WriteSequencer
     {
         lock (_lock)
         {
-            return _tickets.Count == 0
-                ? Task.CompletedTask
-                : (_idle ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+            if (_tickets.Count == 0)
+            {
+                return Task.CompletedTask;
+            }
+
+            _idle ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            return _idle.Task;
         }
     }
 
@@ -73,14 +83,46 @@ internal sealed class WriteSequencer
         {
             for (LinkedListNode<Ticket>? earlier = _tickets.First; earlier is not null; earlier = earlier.Next)
             {
-                ticket.Blockers += earlier.Value.Blocks(ticket) ? 1 : 0;
+                if (earlier.Value.Blocks(ticket))
+                {
+                    ticket.AddBlocker();
+                }
             }
 
-            _waiting += ticket.Blockers > 0 ? 1 : 0;
+            if (ticket.Blockers > 0)
+            {
+                _waiting++;
+            }
+
             _tickets.AddLast(ticket.Node);
         }
 
         return ticket;
+    }
+
+    /// <summary>Stops a completed write from blocking later ones. The caller holds the lock.</summary>
+    /// <returns>The tickets that may start now, or null if there are none.</returns>
+    private List<Ticket>? UnblockLaterTickets(Ticket completed)
+    {
+        List<Ticket>? unblocked = null;
+        for (LinkedListNode<Ticket>? node = completed.Node.Next; node is not null; node = node.Next)
+        {
+            Ticket later = node.Value;
+            if (!completed.Blocks(later))
+            {
+                continue;
+            }
+
+            later.RemoveBlocker();
+            if (later.Blockers == 0)
+            {
+                _waiting--;
+                unblocked ??= [];
+                unblocked.Add(later);
+            }
+        }
+
+        return unblocked;
     }
 
     /// <summary>A write's position in the order.</summary>
@@ -101,24 +143,26 @@ internal sealed class WriteSequencer
 
         public LinkedListNode<Ticket> Node { get; }
 
-        /// <summary>The number of earlier writes that it is waiting for. Guarded by the sequencer's lock.</summary>
-        public int Blockers
-        {
-            get;
-            set
-            {
-                field = value;
-                _mustWait |= value > 0;
-            }
-        }
+        /// <summary>
+        /// The number of earlier writes that this one is waiting for. Guarded by the sequencer's lock.
+        /// </summary>
+        public int Blockers { get; private set; }
 
         /// <summary>Completes when the write may start.</summary>
         public ValueTask Ready => _mustWait ? new ValueTask(this, _source.Version) : ValueTask.CompletedTask;
 
-        /// <summary>Whether it only waits for earlier writes, and writes nothing itself.</summary>
+        /// <summary>Whether the ticket only waits for earlier writes, and writes nothing itself.</summary>
         public bool IsPassive { get; init; }
 
         public bool Blocks(Ticket later) => !IsPassive && _start < later._end && later._start < _end;
+
+        public void AddBlocker()
+        {
+            Blockers++;
+            _mustWait = true;
+        }
+
+        public void RemoveBlocker() => Blockers--;
 
         public void Start() => _source.SetResult(true);
 

@@ -9,11 +9,13 @@ internal static class ZeroWriter
 
     public static async ValueTask WriteAsync(Volume volume, long offset, long length)
     {
-        for (long end = offset + length; offset < end; )
+        long end = offset + length;
+        while (offset < end)
         {
-            int chunk = (int)Math.Min(ChunkBytes - (offset & (ChunkBytes - 1)), end - offset);
-            await volume.WriteCoreAsync(offset, Zeroes.Value.AsMemory(0, chunk)).NoContext();
-            offset += chunk;
+            long bytesToChunkBoundary = ChunkBytes - (offset & (ChunkBytes - 1));
+            int count = (int)Math.Min(bytesToChunkBoundary, end - offset);
+            await volume.WriteCoreAsync(offset, Zeroes.Value.AsMemory(0, count)).NoContext();
+            offset += count;
         }
     }
 }
