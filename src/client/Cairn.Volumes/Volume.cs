@@ -1,4 +1,7 @@
 using Cairn.Client;
+using Cairn.Maps.Volumes;
+using Cairn.Volumes.Catalog;
+using Cairn.Volumes.Clones;
 using Cairn.Volumes.Extents;
 using Cairn.Volumes.Writing;
 using static Cairn.Volumes.Concurrency;
@@ -17,19 +20,63 @@ namespace Cairn.Volumes;
 /// call's task completes. Cancellation ends the wait but not the operation, so never reuse the buffers of a canceled
 /// call.
 /// </remarks>
-public sealed partial class Volume : IAsyncDisposable
+public sealed class Volume : IAsyncDisposable
 {
-    private readonly ExclusiveLock _exclusiveLock;
+    internal const int SectorBytes = 4096;
+
+    /// <summary>The number of objects that a large operation processes concurrently.</summary>
+    internal const int ObjectConcurrency = 32;
+
+    private readonly CatalogClient _catalog;
     private readonly RetryPolicy _retryPolicy;
-    private readonly VolumeThrottle _volumeThrottle;
-    private readonly int _shift;
-    private VolumeInfo _info;
+    private readonly VolumeMode _mode;
+    private readonly VolumeMetadataTracker _metadata;
+    private readonly ObjectLayout _layout;
+    private readonly VolumeThrottle _throttle;
+    private readonly ExclusiveLock _exclusiveLock;
+    private readonly VolumeReader _reader;
+    private readonly VolumeWriter _writer;
+    private readonly HolePuncher _holePuncher;
     private int _isClosed;
+
+    /// <param name="snapshot">The snapshot to read, or 0 for the live volume.</param>
+    /// <param name="ancestors">The volume's parent, its parent, and so on.</param>
+    /// <param name="retryPolicy">The policy, which the volume shares with the ancestors that it reads from.</param>
+    /// <param name="handle">
+    /// The handle, or null for content that is protected in another way, such as a parent snapshot.
+    /// </param>
+    internal Volume(
+        CatalogClient catalog,
+        PoolContext pool,
+        VolumeRecord record,
+        ulong snapshot,
+        IReadOnlyList<VolumeRecord> ancestors,
+        RetryPolicy retryPolicy,
+        VolumeMode mode = VolumeMode.Read,
+        OpenHandle? handle = null
+    )
+    {
+        _catalog = catalog;
+        _retryPolicy = retryPolicy;
+        _mode = mode;
+        Handle = handle;
+
+        // The metadata comes first, because the constructors of the other parts read it.
+        _metadata = new VolumeMetadataTracker(catalog, pool, record, snapshot, ancestors, retryPolicy, mode, handle);
+        _layout = new ObjectLayout(Info.ObjectSize);
+        _throttle = new VolumeThrottle(catalog.Time);
+        _exclusiveLock = new ExclusiveLock(this, catalog, retryPolicy, mode);
+        _reader = new VolumeReader(this, _layout);
+        _writer = new VolumeWriter(this, _layout, _exclusiveLock, retryPolicy);
+        _holePuncher = new HolePuncher(this, _layout, _exclusiveLock, mode);
+        Extents = new ExtentMapper(this);
+        Changes = new VolumeDiffCalculator(this);
+    }
 
     /// <summary>
     /// The volume's metadata. A resize or rename by another process is reflected within a few seconds.
     /// </summary>
-    public VolumeInfo Info => Volatile.Read(ref _info);
+    public VolumeInfo Info => _metadata.Info;
 
     /// <summary>Gets the size in bytes.</summary>
     public long Size => Info.Size;
@@ -41,12 +88,6 @@ public sealed partial class Volume : IAsyncDisposable
     /// Whether other processes may write to the volume concurrently. See <see cref="VolumePool.OpenSharedAsync"/>.
     /// </summary>
     public bool IsShared => _mode.HasFlag(VolumeMode.Shared);
-
-    /// <summary>
-    /// Whether clients that used the volume through this process may reconnect and continue writing. The process that
-    /// serves them then must be able to detect whether others have written in between.
-    /// </summary>
-    internal bool ClientsMayReconnect { get; set; }
 
     /// <summary>
     /// A sentence that describes what operations are waiting for, such as free space in the pool, or null if they are
@@ -61,6 +102,37 @@ public sealed partial class Volume : IAsyncDisposable
     /// VOLUME_INVALIDATED.
     /// </summary>
     public Task Lost => _exclusiveLock.Lost;
+
+    /// <summary>
+    /// Whether clients that used the volume through this process may reconnect and continue writing. The process that
+    /// serves them then must be able to detect whether others have written in between.
+    /// </summary>
+    internal bool ClientsMayReconnect { get; set; }
+
+    /// <summary>The handle, or null for content that is protected in another way, such as a parent snapshot.</summary>
+    internal OpenHandle? Handle { get; }
+
+    /// <inheritdoc cref="VolumeMetadataTracker.Objects"/>
+    internal PoolContext Objects => _metadata.Objects;
+
+    internal ReadViewTracker Views => _metadata.Views;
+
+    internal ReadView View => Views.Current;
+
+    /// <summary>
+    /// The write path of a clone, or null. It is set when the lock is acquired, and stays even after a flatten.
+    /// </summary>
+    internal CloneLayer? CloneLayer { get; private set; }
+
+    /// <summary>The pool and ID of each ancestor that the volume's content depends on.</summary>
+    internal IEnumerable<VolumeInfo> Ancestors
+    {
+        get
+        {
+            Volume? parent = View.Parent?.Volume;
+            return parent is null ? [] : parent.Ancestors.Prepend(parent.Info);
+        }
+    }
 
     internal ExclusiveLock ExclusiveLock => _exclusiveLock;
 
@@ -82,10 +154,14 @@ public sealed partial class Volume : IAsyncDisposable
         cancellationToken.ThrowIfCancellationRequested();
         ObjectDisposedException.ThrowIf(_isClosed != 0, this);
         Handle?.ThrowIfInvalid();
-        destination = destination[..(int)Math.Clamp(Size - offset, 0, destination.Length)];
-        return destination.IsEmpty
-            ? ValueTask.FromResult(0)
-            : WithCancellation(ReadCoreAsync(offset, destination), cancellationToken);
+
+        int length = (int)Math.Clamp(Size - offset, 0, destination.Length);
+        if (length == 0)
+        {
+            return ValueTask.FromResult(0);
+        }
+
+        return WithCancellation(_reader.ReadAsync(offset, destination[..length]), cancellationToken);
     }
 
     /// <summary>Writes data and returns when it is durable.</summary>
@@ -95,9 +171,12 @@ public sealed partial class Volume : IAsyncDisposable
     {
         ValidateWrite(offset, data.Length);
         cancellationToken.ThrowIfCancellationRequested();
-        return data.IsEmpty
-            ? ValueTask.CompletedTask
-            : WithCancellation(WriteCoreAsync(offset, data), cancellationToken);
+        if (data.IsEmpty)
+        {
+            return ValueTask.CompletedTask;
+        }
+
+        return WithCancellation(_writer.WriteAsync(offset, data), cancellationToken);
     }
 
     /// <summary>
@@ -122,12 +201,17 @@ public sealed partial class Volume : IAsyncDisposable
     {
         ValidateWrite(offset, length);
         cancellationToken.ThrowIfCancellationRequested();
+
         // The store frees only complete blocks. Zeroing part of a block would consume space.
-        long start = (offset + SectorBytes - 1) & -SectorBytes;
-        long end = offset + length == Size ? Size : (offset + length) & -SectorBytes;
-        return start >= end
-            ? ValueTask.CompletedTask
-            : WithCancellation(PunchHoleAsync(start, end - start, isHint: true), cancellationToken);
+        long start = RoundDownToSector(offset + SectorBytes - 1);
+        bool reachesEnd = offset + length == Size;
+        long end = reachesEnd ? Size : RoundDownToSector(offset + length);
+        if (start >= end)
+        {
+            return ValueTask.CompletedTask;
+        }
+
+        return WithCancellation(_holePuncher.PunchAsync(start, end - start, isHint: true), cancellationToken);
     }
 
     /// <summary>Makes a range read as zeros, at almost no cost.</summary>
@@ -142,12 +226,17 @@ public sealed partial class Volume : IAsyncDisposable
     {
         ValidateWrite(offset, length);
         cancellationToken.ThrowIfCancellationRequested();
-        return length == 0
-            ? ValueTask.CompletedTask
-            : WithCancellation(
-                allocate ? ZeroWriter.WriteAsync(this, offset, length) : PunchHoleAsync(offset, length),
-                cancellationToken
-            );
+        if (length == 0)
+        {
+            return ValueTask.CompletedTask;
+        }
+
+        if (allocate)
+        {
+            return WithCancellation(ZeroWriter.WriteAsync(_writer, offset, length), cancellationToken);
+        }
+
+        return WithCancellation(_holePuncher.PunchAsync(offset, length, isHint: false), cancellationToken);
     }
 
     /// <summary>
@@ -183,17 +272,29 @@ public sealed partial class Volume : IAsyncDisposable
         long offset,
         long length,
         CancellationToken cancellationToken = default
-    ) =>
-        since is { } id
-            ? BlockExtents.ListAsync(offset, length, Size, (from, to) =>
-                Changes.GetChangedExtentsAsync(id, from, to, cancellationToken)
-            )
-            : MapAsync(offset, length, cancellationToken).Where(static e => e.IsData);
+    )
+    {
+        if (since is null)
+        {
+            return MapAsync(offset, length, cancellationToken).Where(static e => e.IsData);
+        }
 
-    /// <summary>Acquires the exclusive lock now instead of at the first write.</summary>
-    /// <inheritdoc cref="ExclusiveLock.AcquireAsync(Func{NamespaceLock, string})"/>
-    internal Task AcquireLockAsync(Func<NamespaceLock, string?>? getRefusalReason = null) =>
-        _exclusiveLock.AcquireAsync(getRefusalReason);
+        return BlockExtents.ListAsync(offset, length, Size, (from, to) =>
+            Changes.GetChangedExtentsAsync(since.Value, from, to, cancellationToken)
+        );
+    }
+
+    /// <summary>Checks the handle with the monitors now, and applies any change, such as a new size.</summary>
+    /// <exception cref="VolumeException">The handle is invalid, or the monitors cannot be reached.</exception>
+    public Task RefreshAsync(CancellationToken cancellationToken = default)
+    {
+        if (Handle is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        return Handle.RefreshAsync().WaitAsync(cancellationToken);
+    }
 
     /// <summary>
     /// Opens a seekable stream at the start of the volume. It cannot grow, and closing it leaves the volume open.
@@ -210,14 +311,178 @@ public sealed partial class Volume : IAsyncDisposable
 
         _retryPolicy.Cancel();
         await Sequencer.WhenIdleAsync().NoContext();
-        if (Handle is { } handle)
+        if (Handle is null)
         {
-            // After a takeover or a refusal, a client that reconnects cannot write, so it is not worth waiting for.
-            bool staysOpen =
-                ClientsMayReconnect && (handle.Error is not null || !(Lost.IsCompleted || _exclusiveLock.WasRefused));
-            await Task.WhenAll(_exclusiveLock.ReleaseAsync(ClientsMayReconnect), handle.CloseAsync(staysOpen))
-                .NoContext();
+            return;
         }
+
+        bool keepsHandleOpen = ShouldWaitForReconnect(Handle);
+        Task releasing = _exclusiveLock.ReleaseAsync(ClientsMayReconnect);
+        Task closing = Handle.CloseAsync(keepsHandleOpen);
+        await Task.WhenAll(releasing, closing).NoContext();
+    }
+
+    /// <summary>Creates the volume for a handle that has just been opened.</summary>
+    /// <param name="handle">The handle, which is closed if the volume cannot be used.</param>
+    internal static async Task<Volume> OpenAsync(PoolContext pool, OpenHandle handle, VolumeMode mode)
+    {
+        try
+        {
+            CatalogClient catalog = handle.Catalog;
+            VolumeDescription opened = handle.Description;
+            RetryPolicy retryPolicy = new(catalog.Time);
+            Volume volume = new(
+                catalog,
+                pool,
+                opened.Record,
+                handle.Snapshot,
+                opened.Ancestors,
+                retryPolicy,
+                mode,
+                handle
+            );
+            if (volume.IsShared && volume.View.Parent is not null)
+            {
+                throw new VolumeException(
+                    ErrorCode.InvalidArgument,
+                    $"cannot share volume '{volume.Info.Name}' because it is a clone; "
+                        + $"flatten it first with 'cairn volume flatten {volume.Info}'"
+                );
+            }
+
+            handle.Observe(volume.OnHandleChanged, () => volume.WaitReason);
+            return volume;
+        }
+        catch
+        {
+            await handle.CloseAsync().NoContext();
+            throw;
+        }
+    }
+
+    /// <summary>
+    /// Gives access to a volume's own objects without a handle, for statistics that need not be exact.
+    /// </summary>
+    internal static Volume CreateUnregistered(VolumePool pool, VolumeRecord record, ulong snapshot)
+    {
+        // The monitors have not checked the access rights, and only a policy with an owner treats a denial as final.
+        CatalogClient catalog = pool.Catalog;
+        RetryPolicy retryPolicy = new(catalog.Time, owner: new RetryPolicy(catalog.Time));
+        return new Volume(
+            catalog,
+            pool.Context,
+            record,
+            snapshot,
+            ancestors: [],
+            retryPolicy,
+            VolumeMode.WithoutParent
+        );
+    }
+
+    /// <summary>
+    /// Gives access to one of this volume's snapshots, for as long as this volume is open. The result needs no
+    /// disposal.
+    /// </summary>
+    internal Volume AtSnapshot(long id) => _metadata.OpenSnapshot(id);
+
+    /// <summary>Acquires the exclusive lock now instead of at the first write.</summary>
+    /// <inheritdoc cref="ExclusiveLock.AcquireAsync(Func{NamespaceLock, string})"/>
+    internal Task AcquireLockAsync(Func<NamespaceLock, string?>? getRefusalReason = null) =>
+        _exclusiveLock.AcquireAsync(getRefusalReason);
+
+    /// <summary>
+    /// Sets up the write path. The handle was refreshed after the lock was acquired, so the parent is current.
+    /// </summary>
+    internal void OnLockAcquired()
+    {
+        ParentLayer? parent = View.Parent;
+        CloneLayer = parent is null ? null : new CloneLayer(this, parent, _exclusiveLock);
+    }
+
+    /// <summary>Reports to the monitors that this process has completed a job.</summary>
+    internal Task<VolumeReply> FinishJobAsync(VolumeJobKind kind, CancellationToken cancellationToken)
+    {
+        VolumeCommand finish = Handle!.CreateCommand();
+        finish.FinishJob = new VolumeFinishJob
+        {
+            Kind = kind,
+            OpenedVersion = Handle.OpenedVersion,
+            LockEpoch = (uint)_exclusiveLock.AcquiredEpoch,
+        };
+        return _catalog.SendAsync(finish, cancellationToken);
+    }
+
+    /// <inheritdoc cref="VolumeReader.ReadChunkAsync"/>
+    internal ValueTask<ObjectChunk> ReadChunkAsync(
+        long offset,
+        int length,
+        CancellationToken cancellationToken = default
+    ) => _reader.ReadChunkAsync(offset, length, cancellationToken);
+
+    /// <inheritdoc cref="VolumeWriter.ModifyObjectAsync"/>
+    internal ValueTask ModifyObjectAsync(
+        long number,
+        ObjectOperation steps,
+        bool isHint = false,
+        CancellationToken cancellationToken = default
+    ) => _writer.ModifyObjectAsync(number, steps, isHint, cancellationToken);
+
+    /// <inheritdoc cref="HolePuncher.TrimBeyondEndAsync"/>
+    internal ValueTask TrimBeyondEndAsync() => _holePuncher.TrimBeyondEndAsync();
+
+    /// <inheritdoc cref="ObjectLayout.GetLengthInObject"/>
+    internal int GetLengthInObject(long offset, long length) => _layout.GetLengthInObject(offset, length);
+
+    internal long GetOffsetInObject(long offset) => _layout.GetOffsetInObject(offset);
+
+    /// <inheritdoc cref="ObjectLayout.CountObjects"/>
+    internal long CountObjects(long size) => _layout.CountObjects(size);
+
+    /// <summary>Waits as long as the volume's QoS limits require.</summary>
+    internal ValueTask ThrottleAsync(long bytes) =>
+        _throttle.IsUnlimited ? ValueTask.CompletedTask : _throttle.WaitAsync(bytes);
+
+    /// <summary>Returns the start time of an operation, for <see cref="RecordLoad"/>.</summary>
+    internal long GetTimestamp() => _catalog.Time.GetTimestamp();
+
+    /// <summary>Counts a completed operation in the load that the heartbeats report.</summary>
+    internal void RecordLoad(bool isWrite, long bytes, long started) => Handle?.Load.Record(isWrite, bytes, started);
+
+    private static long RoundDownToSector(long offset) => offset & -SectorBytes;
+
+    /// <summary>Applies what the monitors have reported about the handle. Calls are not concurrent.</summary>
+    private void OnHandleChanged()
+    {
+        OpenHandle handle = Handle!;
+        if (handle.Error is not null)
+        {
+            _exclusiveLock.MarkLost();
+            return;
+        }
+
+        _metadata.UpdateRecord(handle);
+
+        VolumeLimits limits = _mode.HasFlag(VolumeMode.Job) ? VolumeLimits.None : Info.Limits.Restrict(handle.Pace);
+        _throttle.SetLimits(limits);
+
+        _metadata.UpdateView(handle);
+    }
+
+    /// <summary>Whether the handle stays registered for a while after the volume is closed.</summary>
+    private bool ShouldWaitForReconnect(OpenHandle handle)
+    {
+        if (!ClientsMayReconnect)
+        {
+            return false;
+        }
+
+        if (handle.Error is not null)
+        {
+            return true;
+        }
+
+        // After a takeover or a refusal, a client that reconnects cannot write, so it is not worth waiting for.
+        return !Lost.IsCompleted && !_exclusiveLock.WasRefused;
     }
 
     private void ValidateWrite(long offset, long length)

@@ -7,14 +7,14 @@ internal static class ZeroWriter
 
     private static readonly Lazy<byte[]> Zeroes = new(static () => new byte[ChunkBytes]);
 
-    public static async ValueTask WriteAsync(Volume volume, long offset, long length)
+    public static async ValueTask WriteAsync(VolumeWriter writer, long offset, long length)
     {
         long end = offset + length;
         while (offset < end)
         {
             long bytesToChunkBoundary = ChunkBytes - (offset & (ChunkBytes - 1));
             int count = (int)Math.Min(bytesToChunkBoundary, end - offset);
-            await volume.WriteCoreAsync(offset, Zeroes.Value.AsMemory(0, count)).NoContext();
+            await writer.WriteAsync(offset, Zeroes.Value.AsMemory(0, count)).NoContext();
             offset += count;
         }
     }

@@ -1,0 +1,100 @@
+using System.Runtime.CompilerServices;
+using Cairn.Client;
+
+namespace Cairn.Volumes;
+
+/// <summary>
+/// Reads a volume's data from its objects. Where an object does not exist, the data comes from the parent of a cloned
+/// volume, or is zero. If the OSDs reject a read, it is repeated with the view that is current after the recovery.
+/// </summary>
+internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
+{
+    /// <summary>Fills a buffer with the data of a range that is within the volume.</summary>
+    /// <returns>The length of the buffer.</returns>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<int> ReadAsync(long offset, Memory<byte> destination)
+    {
+        long started = volume.GetTimestamp();
+        await volume.ThrottleAsync(destination.Length).NoContext();
+
+        if (layout.IsWithinOneObject(offset, destination.Length))
+        {
+            using ObjectChunk chunk = await ReadChunkAsync(offset, destination.Length).NoContext();
+            chunk.CopyTo(destination.Span);
+            volume.RecordLoad(isWrite: false, destination.Length, started);
+            return destination.Length;
+        }
+
+        await layout.ForEachChunkAsync(offset, destination, ReadChunkIntoAsync).NoContext();
+        volume.RecordLoad(isWrite: false, destination.Length, started);
+        return destination.Length;
+    }
+
+    /// <summary>Reads a range within a single object.</summary>
+    /// <returns>The data, which the caller must dispose.</returns>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<ObjectChunk> ReadChunkAsync(
+        long offset,
+        int length,
+        CancellationToken cancellationToken = default
+    )
+    {
+        long number = layout.GetObjectNumber(offset);
+        while (true)
+        {
+            volume.Handle?.ThrowIfInvalid();
+            (ReadView view, bool isAbsent) = LocateObject(number);
+            try
+            {
+                try
+                {
+                    if (!isAbsent)
+                    {
+                        string name = ObjectNames.Get(number);
+                        long start = layout.GetOffsetInObject(offset);
+                        ReadBuffer stored = await view
+                            .Objects.ReadBufferAsync(name, start, length, cancellationToken)
+                            .NoContext();
+                        return new ObjectChunk(stored, length);
+                    }
+                }
+                catch (ObjectNotFoundException)
+                {
+                    // The range has never been written, or has been discarded.
+                }
+
+                if (view.Parent is null)
+                {
+                    return new ObjectChunk(Stored: null, length);
+                }
+
+                return await view.Parent.ReadAsync(offset, length, cancellationToken).NoContext();
+            }
+            catch (CairnException error) when (volume.Views.IsRecoverable(view, error))
+            {
+                await volume.Views.RecoverAsync(view, error).NoContext();
+            }
+        }
+    }
+
+    /// <summary>
+    /// Returns the view through which to read an object, and whether the object is known not to exist.
+    /// </summary>
+    private (ReadView View, bool IsAbsent) LocateObject(long number)
+    {
+        // The object map is consulted first, because it is valid only with a view that is at least as new.
+        PoolContext location = volume.Objects;
+        bool isAbsent = volume.ExclusiveLock.IsObjectAbsent(number);
+        ReadView view = volume.View;
+
+        // If the volume has been moved in the meantime, the object map's answer may be about the old location.
+        bool hasMoved = !ReferenceEquals(location, volume.Objects);
+        return (view, isAbsent && !hasMoved);
+    }
+
+    private async Task ReadChunkIntoAsync(long offset, Memory<byte> destination)
+    {
+        using ObjectChunk chunk = await ReadChunkAsync(offset, destination.Length).NoContext();
+        chunk.CopyTo(destination.Span);
+    }
+}

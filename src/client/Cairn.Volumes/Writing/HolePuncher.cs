@@ -1,0 +1,171 @@
+using Cairn.Client;
+using Cairn.Volumes.Clones;
+
+namespace Cairn.Volumes.Writing;
+
+/// <summary>
+/// Punches holes in a volume: it removes the objects that are entirely within a range, and zeroes the affected parts of
+/// the others. Objects that are known not to exist need no I/O.
+/// </summary>
+/// <remarks>
+/// A hole is ordered, throttled and repeated like a write (see <see cref="VolumeWriter"/>). Each object is changed
+/// atomically, and the request completes only after all of them, so a crash can leave only an unacknowledged hole
+/// incomplete.
+/// </remarks>
+internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveLock exclusiveLock, VolumeMode mode)
+{
+    /// <summary>The number of an object that no volume has.</summary>
+    private const long NonexistentObject = long.MaxValue;
+
+    private readonly bool _isJob = mode.HasFlag(VolumeMode.Job);
+
+    /// <summary>Makes a range read as zeros, and releases its space.</summary>
+    /// <param name="isHint">
+    /// Whether the request is only a discard hint, so that the caller does not rely on the zeros.
+    /// </param>
+    public async ValueTask PunchAsync(long offset, long length, bool isHint)
+    {
+        long end = offset + length;
+        long started = volume.GetTimestamp();
+
+        // A volume may end in the middle of an object. A range that reaches that end covers the rest of the object, so
+        // the object can be removed. If the volume grows in the meantime, a write beyond the old end has to wait. The
+        // other writers of a shared volume would not wait, and may already know a larger size.
+        bool reachesEnd = end >= volume.Size && !volume.IsShared;
+        long extendedEnd = reachesEnd ? layout.GetObjectStart(layout.CountObjects(end)) : end;
+
+        WriteSequencer.Ticket ticket = volume.Sequencer.Enter(offset, extendedEnd - offset);
+        try
+        {
+            await ticket.Ready.NoContext();
+            await volume.ThrottleAsync(bytes: 0).NoContext();
+
+            long firstObject = layout.GetObjectNumber(offset);
+            while (true)
+            {
+                try
+                {
+                    using ExclusiveLock.WriteScope scope = exclusiveLock.BeginWrite();
+                    await exclusiveLock.EnsureAcquiredAsync(firstObject, firstObject).NoContext();
+
+                    // If the volume has already grown, there may be data beyond its old end. Only the lock owner knows
+                    // the current size.
+                    bool stillReachesEnd = reachesEnd && end >= volume.Size;
+                    await PunchRangeAsync(offset, stillReachesEnd ? extendedEnd : end, isHint).NoContext();
+                    return;
+                }
+                catch (LockInterruptedException)
+                {
+                    // The whole request is repeated, like an interrupted write.
+                }
+
+                await exclusiveLock.Resumed.NoContext();
+            }
+        }
+        finally
+        {
+            volume.RecordLoad(isWrite: true, bytes: 0, started);
+            volume.Sequencer.Exit(ticket);
+        }
+    }
+
+    /// <summary>Removes the data beyond the volume's end after it has been shrunk.</summary>
+    public ValueTask TrimBeyondEndAsync()
+    {
+        if (volume.Info.DataEnd <= volume.Size)
+        {
+            return ValueTask.CompletedTask;
+        }
+
+        return PunchAsync(volume.Size, volume.Info.DataEnd - volume.Size, isHint: false);
+    }
+
+    private async Task PunchRangeAsync(long from, long to, bool isHint)
+    {
+        bool hasObjects = false;
+        await Concurrency.ForEachAsync(ListObjectsAsync(from, to), Volume.ObjectConcurrency, VisitAsync).NoContext();
+
+        // A range without objects needs no I/O, so no OSD has confirmed that this process may still write. The lease
+        // suffices for a hint, and for a job, whose completion the monitors check.
+        bool leaseSuffices = isHint || _isJob;
+        bool isConfirmed = hasObjects || (leaseSuffices && volume.Handle!.HasLease);
+        if (!isConfirmed)
+        {
+            await ConfirmLockAsync().NoContext();
+        }
+
+        if (exclusiveLock.Lost.IsCompleted)
+        {
+            throw await exclusiveLock.GetLossErrorAsync().NoContext();
+        }
+
+        Task VisitAsync(long number)
+        {
+            hasObjects = true;
+            return PunchObjectAsync(number, from, to, isHint);
+        }
+    }
+
+    /// <summary>Lists the objects that may contribute data to a range of bytes, including inherited ones.</summary>
+    private IAsyncEnumerable<long> ListObjectsAsync(long from, long to)
+    {
+        long firstObject = layout.GetObjectNumber(from);
+        long endObject = layout.CountObjects(to);
+
+        CloneLayer? clone = volume.CloneLayer;
+        if (clone is not null)
+        {
+            return clone.ListOwnOrInheritedObjectsAsync(firstObject, endObject);
+        }
+
+        return exclusiveLock.ListExistingObjectsAsync(firstObject, endObject);
+    }
+
+    /// <summary>
+    /// Sends an operation that needs the lock but changes nothing. Unlike a heartbeat, it works without the monitors.
+    /// </summary>
+    private Task ConfirmLockAsync() =>
+        volume.ModifyObjectAsync(NonexistentObject, new ObjectOperation().Remove()).ToTask();
+
+    /// <summary>Clears the part of a range that is in one object. A hint is dropped if the pool is full.</summary>
+    private async Task PunchObjectAsync(long number, long from, long to, bool isHint)
+    {
+        try
+        {
+            await RemoveOrZeroObjectAsync(number, from, to, isHint).NoContext();
+        }
+        catch (NoSpaceException) when (isHint)
+        {
+            // In a full pool, only removals succeed. Waiting here would keep the discard from reaching the objects
+            // whose removal frees space.
+        }
+    }
+
+    private async ValueTask RemoveOrZeroObjectAsync(long number, long from, long to, bool isHint)
+    {
+        CloneLayer? clone = volume.CloneLayer;
+        if (clone is not null)
+        {
+            bool isCleared = await clone.TryZeroInheritedRangeAsync(number, from, to, isHint).NoContext();
+            if (isCleared)
+            {
+                return;
+            }
+        }
+
+        long objectStart = layout.GetObjectStart(number);
+        long objectEnd = objectStart + layout.ObjectSize;
+        bool coversObject = from <= objectStart && to >= objectEnd;
+        if (coversObject)
+        {
+            await volume.ModifyObjectAsync(number, new ObjectOperation().Remove()).NoContext();
+            exclusiveLock.MarkObjectRemoved(number);
+            return;
+        }
+
+        long zeroStart = Math.Max(from, objectStart);
+        long zeroEnd = Math.Min(to, objectEnd);
+        ObjectOperation zero = new ObjectOperation().Zero(zeroStart - objectStart, zeroEnd - zeroStart);
+        await volume.ModifyObjectAsync(number, zero, isHint).NoContext();
+    }
+}

@@ -1,0 +1,160 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using Cairn.Client;
+using Cairn.Volumes.Clones;
+
+namespace Cairn.Volumes.Writing;
+
+/// <summary>
+/// Writes data to a volume's objects. A write waits for earlier writes that overlap it, for the rate limits and for the
+/// exclusive lock, in that order. It then sends one operation to each object in its range.
+/// </summary>
+/// <remarks>
+/// A write completes only when all of these operations are durable, so a crash cannot lose acknowledged data. Each
+/// operation is atomic, but an unacknowledged write that spans several objects may have been applied to only some.
+/// </remarks>
+internal sealed class VolumeWriter(
+    Volume volume,
+    ObjectLayout layout,
+    ExclusiveLock exclusiveLock,
+    RetryPolicy retryPolicy
+)
+{
+    /// <summary>Writes a range that is within the volume and is not empty.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    public async ValueTask WriteAsync(long offset, ReadOnlyMemory<byte> data)
+    {
+        long started = volume.GetTimestamp();
+        WriteSequencer.Ticket ticket = volume.Sequencer.Enter(offset, data.Length);
+        try
+        {
+            await ticket.Ready.NoContext();
+            await volume.ThrottleAsync(data.Length).NoContext();
+
+            long firstObject = layout.GetObjectNumber(offset);
+            long lastObject = layout.GetObjectNumber(offset + data.Length - 1);
+            while (true)
+            {
+                try
+                {
+                    using ExclusiveLock.WriteScope scope = exclusiveLock.BeginWrite();
+                    await exclusiveLock.EnsureAcquiredAsync(firstObject, lastObject).NoContext();
+                    await WriteObjectsAsync(offset, data).NoContext();
+                    return;
+                }
+                catch (LockInterruptedException)
+                {
+                    // The whole write is repeated, possibly in another pool. Its ticket keeps later writes from
+                    // overtaking it.
+                }
+
+                await exclusiveLock.Resumed.NoContext();
+            }
+        }
+        finally
+        {
+            volume.RecordLoad(isWrite: true, data.Length, started);
+            volume.Sequencer.Exit(ticket);
+        }
+    }
+
+    /// <summary>
+    /// Applies steps to an object atomically, retrying as often as necessary. The lock must have been acquired.
+    /// </summary>
+    /// <param name="isHint">
+    /// Whether the change is only a hint, which is not worth waiting for if the pool is full.
+    /// </param>
+    /// <param name="cancellationToken">
+    /// If given, it must be linked to <see cref="ExclusiveLock.WritesToken"/>, which it replaces.
+    /// </param>
+    /// <exception cref="NoSpaceException">The pool is full, and the change is only a hint.</exception>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    public async ValueTask ModifyObjectAsync(
+        long number,
+        ObjectOperation steps,
+        bool isHint = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        while (true)
+        {
+            try
+            {
+                CancellationToken token = cancellationToken.CanBeCanceled
+                    ? cancellationToken
+                    : exclusiveLock.WritesToken;
+                await exclusiveLock.Writes.ExecuteAsync(ObjectNames.Get(number), steps, token).NoContext();
+                return;
+            }
+            catch (ObjectNotFoundException)
+            {
+                // There was nothing to remove or to zero.
+                return;
+            }
+            catch (Exception error) when (EndsOwnership(error))
+            {
+                exclusiveLock.Interrupt();
+                if (exclusiveLock.Lost.IsCompleted)
+                {
+                    throw await exclusiveLock.GetLossErrorAsync(error).NoContext();
+                }
+
+                throw new LockInterruptedException();
+            }
+            catch (CairnException error) when (ShouldRetry(error, isHint))
+            {
+                await retryPolicy.WaitAsync(error).NoContext();
+            }
+        }
+    }
+
+    private static bool ShouldRetry(CairnException error, bool isHint)
+    {
+        if (isHint && error is NoSpaceException)
+        {
+            return false;
+        }
+
+        return RetryPolicy.IsRetryable(error);
+    }
+
+    /// <summary>Whether an error means that writes of the current period of ownership can no longer succeed.</summary>
+    private bool EndsOwnership(Exception error)
+    {
+        if (error is FencedException or PoolNotFoundException)
+        {
+            return true;
+        }
+
+        return error is OperationCanceledException && exclusiveLock.WritesToken.IsCancellationRequested;
+    }
+
+    private ValueTask WriteObjectsAsync(long offset, ReadOnlyMemory<byte> data)
+    {
+        if (layout.IsWithinOneObject(offset, data.Length))
+        {
+            return WriteChunkAsync(offset, data);
+        }
+
+        // The buffer is only sliced and read, so treating it as writable is safe.
+        Memory<byte> buffer = MemoryMarshal.AsMemory(data);
+        Task writing = layout.ForEachChunkAsync(offset, buffer, (at, part) => WriteChunkAsync(at, part).ToTask());
+        return new ValueTask(writing);
+    }
+
+    /// <summary>Writes a range within a single object.</summary>
+    private ValueTask WriteChunkAsync(long offset, ReadOnlyMemory<byte> data)
+    {
+        CloneLayer? clone = volume.CloneLayer;
+        if (clone is not null)
+        {
+            return clone.WriteWithCopyUpAsync(offset, data);
+        }
+
+        long number = layout.GetObjectNumber(offset);
+        exclusiveLock.MarkObjectExists(number);
+
+        ObjectOperation write = new ObjectOperation().Write(layout.GetOffsetInObject(offset), data);
+        return ModifyObjectAsync(number, write);
+    }
+}
